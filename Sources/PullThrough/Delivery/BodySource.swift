@@ -1,6 +1,6 @@
 import Upstream
 
-/// A place that a body can come from. Upstreams are one kind; a peer will be another.
+/// A place that a body can come from.
 public protocol BodySource: Sendable {
     /// What logs and references call it.
     var name: String { get }
@@ -18,7 +18,7 @@ extension BodySource {
     func rest(
         from offset: Int64, to end: Int64?, validator: String?
     ) async throws(UpstreamFailure) -> UpstreamAnswer {
-        let answer = try await open(from: offset, to: end, validator: validator)
+        let answer = try await partOrWhole(from: offset, to: end, validator: validator)
         let facts = answer.facts
         var objection: String?
         if ![0, offset].contains(facts.offset) { objection = "it gave those from \(facts.offset)" }
@@ -28,6 +28,22 @@ extension BodySource {
         guard let objection else { return answer }
         answer.body.cancel()
         throw .unusable(upstream: name, reason: "asked for the bytes from \(offset), \(objection)")
+    }
+
+    /// Some servers and firewalls answer 416 to every range. That is believed only where the whole body bears it out.
+    private func partOrWhole(
+        from offset: Int64, to end: Int64?, validator: String?
+    ) async throws(UpstreamFailure) -> UpstreamAnswer {
+        do {
+            return try await open(from: offset, to: end, validator: validator)
+        } catch {
+            guard case .refused(let refusal) = error, refusal.status == 416, offset > 0 || end != nil
+            else { throw error }
+            let whole = try await open(from: 0, to: nil, validator: nil)
+            guard offset > 0, let total = whole.facts.total, total <= offset else { return whole }
+            whole.body.cancel()
+            throw error
+        }
     }
 }
 

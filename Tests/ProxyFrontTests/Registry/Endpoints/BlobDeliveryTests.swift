@@ -128,6 +128,24 @@ import Testing
         }
     }
 
+    @Test func aBodyThatIsCutCompletesWhereEveryRangeIsRefused() async throws {
+        try await on(Self.large) { node, registry in
+            registry.fail { ($0.cutAfter, $0.cuts, $0.refusesRanges) = (1 << 20, 1, true) }
+            let got = await node.ask(path(Self.large))
+            #expect(got.isComplete && got.body == Self.large.layers[0])
+            #expect(registry.count("GET blob") == 3, "\(registry.asked)")
+        }
+    }
+
+    @Test func aFarRangeIsServedWhereEveryRangeIsRefused() async throws {
+        try await on(Self.large, Self.lazy) { node, registry in
+            registry.fail { $0.refusesRanges = true }
+            let got = await node.ask(path(Self.large), headers: ["Range": "bytes=4000000-4099999"])
+            #expect(got.status == 206)
+            #expect(got.body == Array(Self.large.layers[0][4_000_000..<4_100_000]))
+        }
+    }
+
     @Test func aBodyThatWasCutGoesOnAfterARestartWhereItStopped() async throws {
         let directory = TestNode.temporaryDirectory()
         defer { TestNode.remove(directory) }

@@ -28,9 +28,13 @@ final class StandInRegistry: RegistrySource {
     struct Faults: Sendable {
         /// Every call fails so.
         var everything: UpstreamFailure?
+        /// It is known to be away, and not asked.
+        var rests = false
         /// Bodies end after this many bytes of each answer, this many times.
         var cutAfter: Int?
         var cuts = 0
+        /// Every range of a blob is answered with 416.
+        var refusesRanges = false
         /// Bytes of blobs are others than they should be, from the sources of these names.
         var liars: Set<String> = []
         /// Nothing of a blob comes before this opens.
@@ -93,7 +97,7 @@ final class StandInRegistry: RegistrySource {
 
     // MARK: RegistrySource
 
-    func isAsked(_ registry: RegistryHost) -> Bool { true }
+    func isAsked(_ registry: RegistryHost) -> Bool { !state.withLock { $0.faults.rests } }
 
     private static func name(_ identity: UpstreamIdentity) -> String {
         switch identity {
@@ -238,7 +242,10 @@ final class StandInRegistry: RegistrySource {
             let (contents, access) = try registry.contents(
                 repository, "GET blob \(repository)@\(digest)\(range) from \(name)", as: identity)
             guard var bytes = contents.blobs[digest] else { throw StandInRegistry.refused(404) }
-            guard offset < bytes.count || bytes.isEmpty else { throw StandInRegistry.refused(416) }
+            let isRefused = !range.isEmpty && registry.state.withLock { $0.faults.refusesRanges }
+            guard offset < bytes.count || bytes.isEmpty, !isRefused else {
+                throw StandInRegistry.refused(416)
+            }
             let (cut, gate) = registry.state.withLock { state -> (Int?, FaultUpstream.Gate?) in
                 if state.faults.liars.contains(name) { bytes[bytes.count / 2] ^= 0xff }
                 guard let cut = state.faults.cutAfter, state.faults.cuts > 0 else {
