@@ -1,21 +1,51 @@
 import Content
-import Glibc
+import FoundationEssentials
 import NIOSSL
 
-/// Authorities that are trusted for every upstream: the system's, and those of the file that SSL_CERT_FILE names, where the
-/// go command, curl and OpenSSL look too.
-package enum SystemAuthorities {
+/// Authorities that are trusted for every upstream: the system's, and those that SSL_CERT_FILE and SSL_CERT_DIR name, where
+/// the go command, curl and OpenSSL look too. What cannot be used is passed over, as it is by them.
+package struct SystemAuthorities: Sendable {
     /// The client's side of TLS with them.
     package static let tls: TLSConfiguration = {
         var tls = TLSConfiguration.makeClientConfiguration()
-        // A file that cannot be read is passed over, as it is by the others.
-        if let file = getenv("SSL_CERT_FILE").map({ String(cString: $0) }), !file.isEmpty, file != systemFile,
-            let certificates = try? NIOSSLCertificate.fromPEMBytes(PEMFile.certificates(in: file))
-        {
-            tls.additionalTrustRoots = [.certificates(certificates)]
-        }
+        if !named.certificates.isEmpty { tls.additionalTrustRoots = [.certificates(named.certificates)] }
         return tls
     }()
 
-    private static let systemFile = "/etc/ssl/certs/ca-certificates.crt"
+    /// What is named and not trusted, and why.
+    package static var problems: [String] { named.problems }
+
+    private static let named = SystemAuthorities(ProcessInfo.processInfo.environment)
+    private static let systemFolder = "/etc/ssl/certs"
+    private static let systemFile = systemFolder + "/ca-certificates.crt"
+
+    private var certificates: [NIOSSLCertificate] = []
+    private var problems: [String] = []
+    /// Folders have each one under its name, under its hash, and often in a bundle too.
+    private var seen: Set<[UInt8]> = []
+
+    private init(_ environment: [String: String]) {
+        if let file = environment["SSL_CERT_FILE"], !file.isEmpty, file != Self.systemFile {
+            do { try add(file) } catch { problems.append("SSL_CERT_FILE, \(file), is left out: \(error)") }
+        }
+        for folder in (environment["SSL_CERT_DIR"] ?? "").split(separator: ":").map(String.init)
+        where folder != Self.systemFolder && folder != Self.systemFolder + "/" {
+            guard let names = try? FileManager.default.contentsOfDirectory(atPath: folder) else {
+                problems.append("\(folder) of SSL_CERT_DIR is left out: it is no folder that can be read")
+                continue
+            }
+            // Keys and other folders may stand beside the certificates.
+            for name in names.sorted() { try? add("\(folder)/\(name)") }
+        }
+    }
+
+    private mutating func add(_ file: String) throws(PEMFileError) {
+        for (index, bytes) in try PEMFile.eachCertificate(in: file).enumerated()
+        where seen.insert(bytes).inserted {
+            do { certificates += try NIOSSLCertificate.fromPEMBytes(bytes) } catch {
+                problems.append(
+                    "certificate \(index + 1) of \(file) is left out: \(PEMFileError.reason(error))")
+            }
+        }
+    }
 }

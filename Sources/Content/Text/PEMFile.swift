@@ -5,9 +5,14 @@ public enum PEMFile {
     /// The certificates in a file, as PEM.
     /// - Throws: `PEMFileError` when there is none. What stands between their marks is not looked at.
     public static func certificates(in path: String) throws(PEMFileError) -> [UInt8] {
+        try eachCertificate(in: path).flatMap { $0 }
+    }
+
+    /// The same, one by one.
+    public static func eachCertificate(in path: String) throws(PEMFileError) -> [[UInt8]] {
         let blocks = try blocks(in: path)
         let certificates = blocks.filter { $0.label.hasSuffix("CERTIFICATE") }
-        guard certificates.isEmpty else { return certificates.flatMap(\.bytes) }
+        guard certificates.isEmpty else { return certificates.map(\.bytes) }
         if blocks.contains(where: { $0.label == "PKCS7" }) { throw pkcs7(path, "PEM") }
         throw PEMFileError("it holds no certificate" + found(blocks))
     }

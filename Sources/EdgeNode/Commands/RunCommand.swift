@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import Upstream
 
 package struct RunCommand: AsyncParsableCommand {
     package static let configuration = CommandConfiguration(
@@ -59,6 +60,7 @@ package struct RunCommand: AsyncParsableCommand {
                         "upstreams are asked through the environment's proxy",
                         metadata: [variable: "\(proxy.origin)"])
                 }
+                for problem in SystemAuthorities.problems { logger.warning("\(problem)") }
                 for url in node.front { logger.notice("serving", metadata: ["url": "\(url)"]) }
                 manager.ready()
                 ProgramPages.letGo()

@@ -2,12 +2,15 @@ import Foundation
 import Testing
 
 /// A node whose certificate is signed by nobody whom the system knows, as in companies with an authority of their own.
-@Suite("An authority that SSL_CERT_FILE names", .serialized)
+@Suite("An authority that the environment names", .serialized)
 struct SystemAuthorityTests {
+    enum Naming: CaseIterable { case wrongPath, file, behindADamagedOne, folder }
+
     @Test(
         "is trusted by nodes that ask upstream, and by commands that speak to another node",
-        arguments: [false, true])
-    func trusted(isNamed: Bool) async throws {
+        arguments: Naming.allCases)
+    func trusted(_ naming: Naming) async throws {
+        let isNamed = naming != .wrongPath
         let office = try NodeProcess()
         let (key, certificate) = (office.folder.path + "/key", office.folder.path + "/certificate")
         let made = try await ChildProcess.run(
@@ -25,7 +28,20 @@ struct SystemAuthorityTests {
 
         var branch = try NodeProcess()
         branch.environment["EDGENODE_GO_UPSTREAMS"] = url
-        branch.environment["SSL_CERT_FILE"] = isNamed ? certificate : "/none"
+        var warning: String?
+        switch naming {
+        case .wrongPath:
+            branch.environment["SSL_CERT_FILE"] = "/none"
+            warning = "SSL_CERT_FILE, /none, is left out"
+        case .file: branch.environment["SSL_CERT_FILE"] = certificate
+        case .behindADamagedOne:
+            let bundle = try branch.folder.write(
+                "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
+                    + String(contentsOfFile: certificate, encoding: .utf8), to: "bundle")
+            branch.environment["SSL_CERT_FILE"] = bundle
+            warning = "certificate 1 of \(bundle) is left out"
+        case .folder: branch.environment["SSL_CERT_DIR"] = "/etc/ssl/certs:" + office.folder.path
+        }
         let (process, front) = try await branch.start()
         let answer = try await NodeProcess.get(front + "/example.com/m/@v/list")
         #expect(answer.body.contains("no authority that is trusted") != isNamed, "\(answer)")
@@ -33,9 +49,9 @@ struct SystemAuthorityTests {
         #expect(warmed.errors.contains("no node answers") != isNamed, "\(warmed.errors)")
         #expect(!(answer.body + warmed.errors).contains("SSL routines"))
 
-        for process in [process, serving] {
-            process.signal(SIGTERM)
-            #expect(try await process.wait().status == 0)
-        }
+        for process in [process, serving] { process.signal(SIGTERM) }
+        let ended = try await process.wait()
+        #expect(try await serving.wait().status == 0 && ended.status == 0)
+        #expect(ended.errors.contains(warning ?? "is left out") == (warning != nil), "\(ended.errors)")
     }
 }
