@@ -125,13 +125,13 @@ extension ChunkStore {
     public func touch(_ digest: Digest) { parts.cache.touch(digest) }
 
     /// Writes the uses counted in memory to the index, for those who decide by them.
-    package func flushTouches() async { _ = await parts.flushTouches() }
+    package func flushTouches() async { await parts.flushTouches() }
 
     /// Keeps what is counted in memory bounded when nobody calls `flushTouches`.
     func flushManyTouches() {
         guard parts.cache.touchCount >= HotCache.Touches.limit else { return }
-        let (taken, now, logger) = (parts.cache.takeTouches(), parts.clock.milliseconds(), parts.logger)
-        guard let touches = parts.uses.withLock({ $0.add(taken, at: now, isWritten: false) }) else { return }
+        guard let touches = parts.takeTouches(isWritten: false) else { return }
+        let logger = parts.logger
         parts.writer.enqueue(
             cost: 0, delay: .seconds(1), prepare: { _ in },
             apply: { stage, _ in try touches.write(to: stage.connection) }, visible: { _ in },
@@ -180,15 +180,13 @@ extension ChunkStore {
 extension StoreParts {
     /// Takes note of the uses counted in memory. They are written to the index from time to time only: a crash may lose them.
     /// - Parameter isWritten: they are written now, for somebody decides by what the index says.
-    /// - Returns: the hits of each blob since the last call.
-    func flushTouches(isWritten: Bool = true) async -> [Digest: Int64] {
+    /// - Returns: false when the index refused them.
+    @discardableResult
+    func flushTouches(isWritten: Bool = true) async -> Bool {
         ages.follow()
-        let taken = cache.takeTouches()
-        let hits = taken.blobs.mapValues(\.hits)
-        let now = clock.milliseconds()
-        let waiting = uses.withLock { $0.add(taken, at: now, isWritten: isWritten) }
+        let waiting = takeTouches(isWritten: isWritten)
         let isDue = ages.isToBeKept
-        guard waiting != nil || isDue else { return hits }
+        guard waiting != nil || isDue else { return true }
         let touches = waiting ?? HotCache.Touches()
         do {
             try await writer.transaction { stage in
@@ -199,7 +197,16 @@ extension StoreParts {
             logger.log(
                 level: .ofUnstored(error), "uses were not recorded",
                 metadata: ["reason": "\(error)"])
+            return false
         }
-        return hits
+        return true
+    }
+
+    /// Takes the uses out of the cache, for the eviction policy and for the index.
+    /// - Returns: what is to be written to the index now.
+    fileprivate func takeTouches(isWritten: Bool) -> HotCache.Touches? {
+        let (taken, now) = (cache.takeTouches(), clock.milliseconds())
+        hits.withLock { $0.add(taken) }
+        return uses.withLock { $0.add(taken, at: now, isWritten: isWritten) }
     }
 }

@@ -29,6 +29,7 @@ package final class StoreParts: Sendable {
     let runs = MadeRuns()
     /// Uses that are not in the index yet.
     let uses = Mutex(WaitingUses())
+    let hits = Mutex(WaitingHits())
     /// When names were held against the age limits last, and how many there were of any kind then or since, at least.
     let agesLooked = Mutex<(time: Int64, names: Int64)?>(nil)
     /// How many names were looked up in the index on disk.

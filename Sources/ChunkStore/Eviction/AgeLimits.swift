@@ -11,7 +11,7 @@ extension StoreParts {
     @discardableResult
     func dropUnused() async throws -> Int {
         if configuration.maxUnused.isEmpty { return 0 }
-        _ = await flushTouches()
+        await flushTouches()
         try await bringBackFutureUses()
         let now = clock.milliseconds()
         var dropped = 0

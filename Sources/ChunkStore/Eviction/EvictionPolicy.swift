@@ -46,23 +46,14 @@ package struct EvictionPolicy: Sendable {
     /// Replaces the cost function for what is told from now on.
     package mutating func setCost(_ cost: @escaping RefetchCost) { self.cost = cost }
 
-    package mutating func insert(_ candidate: EvictionCandidate) {
+    /// What was there before a restart is to be told from the least to the most lately used.
+    /// - Parameter hits: how often it was read so far.
+    package mutating func insert(_ candidate: EvictionCandidate, hits: Int64 = 0) {
         let cost = cost(candidate.digest, candidate.size)
         update(candidate.rank) {
             $0.insert(
                 candidate.key, fingerprint: Self.fingerprint(candidate.digest), size: candidate.size,
-                cost: cost)
-        }
-    }
-
-    /// As `insert`, for what was there before a restart, from the least to the most lately used.
-    package mutating func restore(_ candidate: EvictionCandidate, hits: Int64) {
-        let cost = cost(candidate.digest, candidate.size)
-        update(candidate.rank) {
-            $0.restore(
-                candidate.key, fingerprint: Self.fingerprint(candidate.digest), size: candidate.size,
-                hits: hits,
-                cost: cost)
+                hits: hits, cost: cost)
         }
     }
 
@@ -79,7 +70,17 @@ package struct EvictionPolicy: Sendable {
         metadata.remove(key)
     }
 
-    /// Chooses the next victim and forgets it; nil when nothing may go.
+    package mutating func remove(where isGone: (Int64) -> Bool) {
+        for key in bulk.keys.filter(isGone) + metadata.keys.filter(isGone) { remove(key) }
+    }
+
+    /// Has what could not go at an earlier look asked about again.
+    package mutating func reconsider() {
+        bulk.reconsider()
+        metadata.reconsider()
+    }
+
+    /// Chooses the next victim and forgets it; nil when nothing may go. What may not go now stays until `reconsider`.
     package mutating func evict(_ evictability: (Int64) -> Evictability) -> Int64? {
         bulk.evict(evictability) ?? metadata.evict(evictability)
     }

@@ -1,6 +1,12 @@
 /// Entries of the eviction queues, in one slab: doubly linked lists by index, so that ten thousands of
 /// entries cost no allocation each.
 struct EvictionSlab: Sendable {
+    enum Queue: Int8, CaseIterable {
+        case small, main
+        /// Set aside, by what was said of them: `Evictability.last` and `.no`.
+        case last, kept
+    }
+
     struct Entry: Sendable {
         var key: Int64
         var fingerprint: UInt64
@@ -10,7 +16,7 @@ struct EvictionSlab: Sendable {
         var older: Int32 = -1
         /// Hits since the last look, capped.
         var frequency: UInt8
-        var inMain = false
+        var queue = Queue.small
     }
 
     private(set) var entries: [Entry] = []

@@ -58,6 +58,7 @@ extension Evictor {
     private func dropFiles(while isWanted: (Int) async throws -> Bool) async throws -> Int {
         var pins: PinnedContent?
         var dropped = 0
+        state.withLock { $0.policy.reconsider() }
         while try await isWanted(dropped) {
             let now = try await self.pins(since: pins)
             pins = now
@@ -97,8 +98,9 @@ extension Evictor {
 
     /// Has the policy know what there is and how it was used.
     func learn() async throws {
-        let uses = await parts.flushTouches()
+        // Blobs that are new to the policy bring the hits that the index has: none is to count twice, or not at all.
+        if await parts.flushTouches() { try await noteHits() }
         try await catchUp()
-        try await note(uses)
+        try await noteHits()
     }
 }

@@ -111,6 +111,7 @@ final class Evictor: RoomMaker {
     /// - Returns: true when nothing is left that may go.
     private func evict(_ incoming: Int64) async throws -> Bool {
         var pins: PinnedContent?
+        state.withLock { $0.policy.reconsider() }
         while try await excess(incoming) > (try await parts.wornPacks().reduce(0) { $0 + $1.dead }) {
             let now = try await self.pins(since: pins)
             pins = now
@@ -225,7 +226,8 @@ final class Evictor: RoomMaker {
     // MARK: What the policy knows
 
     /// Counts uses since the last look.
-    func note(_ uses: [Digest: Int64]) async throws {
+    func noteHits() async throws {
+        let uses = parts.hits.withLock { $0.take() }
         // What it does not know yet it learns from the index.
         guard !uses.isEmpty, state.withLock({ $0.policy.count > 0 }) else { return }
         try await parts.readers.read { connection in
@@ -260,6 +262,8 @@ final class Evictor: RoomMaker {
             }
             if try connection.totals("blobs").count != Int64(known + rows.count) {
                 rows = try Self.rows(connection, after: 0)
+                let held = Set(rows.map(\.id))
+                self.state.withLock { $0.policy.remove { $0 > 0 && !held.contains($0) } }
             }
             if last == 0 { rows.sort { $0.used < $1.used } }
             let cost = self.cost.withLock { $0 }
@@ -268,7 +272,7 @@ final class Evictor: RoomMaker {
                 for row in rows {
                     state.lastRow = max(state.lastRow, row.id)
                     if state.policy.contains(row.id) { continue }
-                    state.policy.restore(Self.candidate(row, size: row.size), hits: row.hits)
+                    state.policy.insert(Self.candidate(row, size: row.size), hits: row.hits)
                 }
                 for partial in parked where !state.policy.contains(-partial.id) {
                     state.policy.insert(

@@ -13,7 +13,8 @@ package enum Evictability: Sendable {
 /// LRU and SIEVE get no hit out of a loop that is longer than the cache, such as a build that runs every night.
 ///
 /// Two things are added. An object whose refetch costs more per byte than the average starts with some hits
-/// to its credit. An object that must not go now is passed over and joins main.
+/// to its credit. An object that must not go now is set aside, so that it is asked about once however many others
+/// go, and has no part in the queues' shares; `reconsider` has it join main.
 package struct S3FIFO: Sendable {
     package static let smallShare = 0.1
     package static let maximumFrequency: UInt8 = 3
@@ -22,8 +23,9 @@ package struct S3FIFO: Sendable {
     package static let ghostShare = 0.9
 
     private var slab = EvictionSlab()
-    private var small = FIFOList()
-    private var main = FIFOList()
+    private var queues = EvictionSlab.Queue.allCases.map { _ in FIFOList() }
+    /// Nothing else was left since the last `reconsider`.
+    private var takesLast = false
     private var ghost = GhostQueue()
     private var places: [Int64: Int32] = [:]
     private var totalCost = 0.0
@@ -32,7 +34,10 @@ package struct S3FIFO: Sendable {
 
     package var count: Int { places.count }
     /// Bytes of all objects held.
-    package var bytes: Int64 { small.bytes + main.bytes }
+    package var bytes: Int64 { queues.reduce(0) { $0 + $1.bytes } }
+    package var keys: some Sequence<Int64> { places.keys }
+
+    private subscript(queue: EvictionSlab.Queue) -> FIFOList { queues[Int(queue.rawValue)] }
 
     package func contains(_ key: Int64) -> Bool { places[key] != nil }
 
@@ -42,73 +47,75 @@ package struct S3FIFO: Sendable {
         slab[index].frequency = min(slab[index].frequency + 1, Self.maximumFrequency)
     }
 
-    /// An object was stored.
+    /// An object was stored. Those from before a restart are to be told from the least to the most lately used.
     ///
     /// - Parameters:
     ///   - key: what it is called from now on; an object of the same key is replaced.
     ///   - fingerprint: what it would be recognised by, were it stored again.
+    ///   - hits: how often it was read before the policy is told of it.
     ///   - cost: what fetching it again costs, in the unit of bytes: `Double(size)` is ordinary.
-    package mutating func insert(_ key: Int64, fingerprint: UInt64, size: Int64, cost: Double) {
-        let entry = EvictionSlab.Entry(
-            key: key, fingerprint: fingerprint, size: size, frequency: credit(cost: cost, size: size))
-        add(entry, toMain: ghost.remove(fingerprint), cost: cost)
-    }
-
-    /// An object that was stored before a restart; to be called from the least to the most lately used.
-    package mutating func restore(
-        _ key: Int64, fingerprint: UInt64, size: Int64, hits: Int64, cost: Double
+    package mutating func insert(
+        _ key: Int64, fingerprint: UInt64, size: Int64, hits: Int64 = 0, cost: Double
     ) {
         let known = UInt8(clamping: min(hits, Int64(Self.maximumFrequency)))
         let entry = EvictionSlab.Entry(
             key: key, fingerprint: fingerprint, size: size,
             frequency: max(known, credit(cost: cost, size: size)))
-        add(entry, toMain: hits > 1, cost: cost)
+        remove(key)
+        let index = slab.take(entry)
+        places[key] = index
+        totalCost = (bytes == 0 ? 0 : totalCost) + max(cost, 0)
+        push(index, to: ghost.remove(fingerprint) || hits > 1 ? .main : .small)
     }
 
     /// An object's bytes on disk changed: it was folded or unfolded.
     package mutating func resize(_ key: Int64, to size: Int64) {
         guard let index = places[key] else { return }
-        var list = slab[index].inMain ? main : small
-        list.resize(index, to: size, in: &slab)
-        if slab[index].inMain { main = list } else { small = list }
+        queues[Int(slab[index].queue.rawValue)].resize(index, to: size, in: &slab)
     }
 
     /// An object is gone for another reason than eviction.
     package mutating func remove(_ key: Int64) {
         guard let index = places.removeValue(forKey: key) else { return }
-        unlink(index)
+        if bytes > 0 { totalCost *= 1 - Double(slab[index].size) / Double(bytes) }
+        queues[Int(slab[index].queue.rawValue)].unlink(index, in: &slab)
         slab.release(index)
+    }
+
+    /// Has what was set aside asked about again: pins and readers may have gone.
+    package mutating func reconsider() {
+        takesLast = false
+        for queue in [EvictionSlab.Queue.last, .kept] { bringBack(queue) }
     }
 
     /// Chooses what goes next and forgets it, remembering only its ghost.
     ///
-    /// Every object is looked at a bounded number of times, so the call ends even when nothing may go.
-    ///
     /// - Returns: the victim's key, nil when nothing may go now.
     package mutating func evict(_ evictability: (Int64) -> Evictability) -> Int64? {
-        takeVictim { evictability($0) == .yes } ?? takeVictim { evictability($0) != .no }
+        if let victim = takeVictim(evictability) { return victim }
+        guard self[.last].count > 0 else { return nil }
+        takesLast = true
+        bringBack(.last)
+        return takeVictim(evictability)
     }
 
-    private mutating func takeVictim(where mayGo: (Int64) -> Bool) -> Int64? {
-        // An object in small is looked at once before it joins main; there each look costs it one hit.
-        var looks = small.count + (small.count + main.count) * (Int(Self.maximumFrequency) + 1)
-        while looks > 0, small.count + main.count > 0 {
-            looks -= 1
+    /// Ends, as each look sets an object aside, takes it out of small, or costs it a hit.
+    private mutating func takeVictim(_ evictability: (Int64) -> Evictability) -> Int64? {
+        while case (let small, let main) = (self[.small], self[.main]), small.count + main.count > 0 {
             let fromSmall =
                 main.count == 0
-                || (small.count > 0 && Double(small.bytes) >= Self.smallShare * Double(bytes))
+                || (small.count > 0
+                    && Double(small.bytes) >= Self.smallShare * Double(small.bytes + main.bytes))
             let index = fromSmall ? small.oldest : main.oldest
             let entry = slab[index]
-            if !mayGo(entry.key) {
-                moveToMain(index, frequency: entry.frequency)
-            } else if fromSmall && entry.frequency > 1 {
-                moveToMain(index, frequency: 0)
-            } else if !fromSmall && entry.frequency > 0 {
-                moveToMain(index, frequency: entry.frequency - 1)
-            } else {
-                places[entry.key] = nil
-                unlink(index)
-                slab.release(index)
+            switch evictability(entry.key) {
+            case .no: move(index, to: .kept)
+            case .last where !takesLast: move(index, to: .last)
+            case _ where entry.frequency > (fromSmall ? 1 : 0):
+                slab[index].frequency = fromSmall ? 0 : entry.frequency - 1
+                move(index, to: .main)
+            case .yes, .last:
+                remove(entry.key)
                 // Only what small threw out unread may prove that a mistake: the paper's ghost.
                 if fromSmall { ghost.insert(entry.fingerprint, size: entry.size, limit: ghostLimit) }
                 return entry.key
@@ -131,25 +138,17 @@ package struct S3FIFO: Sendable {
         return credit
     }
 
-    private mutating func add(_ entry: EvictionSlab.Entry, toMain: Bool, cost: Double) {
-        remove(entry.key)
-        var entry = entry
-        entry.inMain = toMain
-        let index = slab.take(entry)
-        places[entry.key] = index
-        totalCost = (bytes == 0 ? 0 : totalCost) + max(cost, 0)
-        if toMain { main.push(index, in: &slab) } else { small.push(index, in: &slab) }
+    private mutating func push(_ index: Int32, to queue: EvictionSlab.Queue) {
+        slab[index].queue = queue
+        queues[Int(queue.rawValue)].push(index, in: &slab)
     }
 
-    private mutating func moveToMain(_ index: Int32, frequency: UInt8) {
-        unlink(index, keepingCost: true)
-        slab[index].frequency = frequency
-        slab[index].inMain = true
-        main.push(index, in: &slab)
+    private mutating func move(_ index: Int32, to queue: EvictionSlab.Queue) {
+        queues[Int(slab[index].queue.rawValue)].unlink(index, in: &slab)
+        push(index, to: queue)
     }
 
-    private mutating func unlink(_ index: Int32, keepingCost: Bool = false) {
-        if !keepingCost, bytes > 0 { totalCost *= 1 - Double(slab[index].size) / Double(bytes) }
-        if slab[index].inMain { main.unlink(index, in: &slab) } else { small.unlink(index, in: &slab) }
+    private mutating func bringBack(_ queue: EvictionSlab.Queue) {
+        while self[queue].count > 0 { move(self[queue].oldest, to: .main) }
     }
 }

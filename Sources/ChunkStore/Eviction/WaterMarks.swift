@@ -34,8 +34,9 @@ package struct WaterMarks: Sendable, Equatable {
         let left = free - incoming
         // Where not even an empty store would leave that much, others have it, and what is held is worth more than the rest.
         if left < reservedFree, left + used >= reservedFree {
-            // The margin of the marks keeps the next write from starting it all again.
-            let margin = Int64((high - low) * Double(max(capacity, reservedFree)))
+            // The margin of the marks keeps the next write from starting it all again. The capacity may be far more
+            // than this disk has.
+            let margin = Int64((high - low) * Double(max(min(capacity, used), reservedFree)))
             excess = max(excess, reservedFree - left + margin)
         }
         return excess

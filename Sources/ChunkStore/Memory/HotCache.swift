@@ -15,10 +15,10 @@ final class HotCache: Sendable {
         var touches = Touches()
 
         /// Counts a use of a name that `NameTable` answered; of very many in one minute the first ones stand for all.
-        mutating func sample(_ name: ReferenceName, _ digest: Digest, now: Int64) {
+        mutating func sample(_ name: ReferenceName, _ digest: Digest?, now: Int64) {
             guard touches.count < Touches.limit else { return }
             touches.references[name] = now
-            touch(digest, now: now)
+            if let digest { touch(digest, now: now) }
         }
 
         mutating func touch(_ digest: Digest, times: Int64 = 1, now: Int64) {
@@ -81,8 +81,10 @@ final class HotCache: Sendable {
         switch held.blob {
         case .other(let digest, let size):
             let object = state.withLock { state in
-                if counts { state.sample(name, digest, now: now) }
-                return Self.find(digest, in: &state)
+                let object = Self.find(digest, in: &state)
+                // What is not in memory counts when it is opened.
+                if counts { state.sample(name, object?.object.digest, now: now) }
+                return object
             }
             return (held.reference(name, to: digest, size: size), object.flatMap { sound($0, now) })
         case .record(let place, let proof):

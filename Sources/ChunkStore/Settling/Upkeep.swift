@@ -150,7 +150,8 @@ final class Upkeep: Sendable {
     func round() async {
         await parts.tryDisk()
         parts.runs.dropIdle()
-        await attempt("note uses") { try await evictor.note(await parts.flushTouches(isWritten: false)) }
+        await parts.flushTouches(isWritten: false)
+        await attempt("note uses") { try await evictor.noteHits() }
         await attempt("forget what has gone") { try await forgetGone() }
         await attempt("settle") { try await settleAll() }
         await attempt("settle") { try await settlePublished() }

@@ -149,6 +149,8 @@ public final class Delivery: Sendable {
     /// The body under `name`, if its bytes are held.
     /// - Throws: `.tooManyFiles`. All else that cannot be read is fetched again.
     package func local(_ name: ReferenceName) async throws(DeliveryFailure) -> (Reference, StoredObject)? {
+        // Each look-up that finds the bytes counts as a use of them.
+        if case (let reference, let object?)? = store.hotReference(name) { return (reference, object) }
         do {
             guard let reference = try await store.reference(name) else { return nil }
             // What was just read of the name says where small content stands: no second wait for the index.

@@ -33,9 +33,27 @@ struct EvictionPolicyTests {
         var policy = EvictionPolicy()
         for key in 1...100 { policy.insert(candidate(Int64(key))) }
         #expect(order(&policy) { $0 % 10 == 0 ? .no : .yes }.count == 90)
+        policy.reconsider()
         #expect(policy.evict { _ in .no } == nil)
         #expect(policy.count == 10)
+        policy.reconsider()
         #expect(order(&policy).count == 10)
+    }
+
+    @Test(
+        "Beside much that is to stay, the rest goes first, and the looks grow with the objects only",
+        arguments: [Evictability.no, .last])
+    func mostlyKept(_ kept: Evictability) {
+        var policy = EvictionPolicy()
+        for key in 1...1000 { policy.insert(candidate(Int64(key))) }
+        for key in 1001...1100 { policy.insert(candidate(Int64(key), size: 10, rank: .metadata)) }
+        var looks = 0
+        let victims = order(&policy) { key in
+            looks += 1
+            return key <= 950 ? kept : .yes
+        }
+        #expect(victims == Array(951...1000) + (kept == .last ? Array(1...950) : []) + Array(1001...1100))
+        #expect(looks <= 2 * 1100)
     }
 
     @Test("Last copies go only when nothing else is left")
@@ -82,7 +100,7 @@ struct EvictionPolicyTests {
     @Test("A restart keeps roughly the order: read objects first, then by last use")
     func restores() {
         var policy = EvictionPolicy()
-        for key in 1...10 { policy.restore(candidate(Int64(key)), hits: key == 3 ? 4 : 0) }
+        for key in 1...10 { policy.insert(candidate(Int64(key)), hits: key == 3 ? 4 : 0) }
         let victims = order(&policy)
         #expect(victims == [1, 2, 4, 5, 6, 7, 8, 9, 10, 3])
     }
@@ -95,7 +113,8 @@ struct EvictionPolicyTests {
         policy.remove(3)
         policy.remove(99)
         #expect(policy.bytes == 2100 && policy.count == 3)
-        #expect(order(&policy).count == 3 && policy.bytes == 0)
+        policy.remove { $0 == 4 }
+        #expect(order(&policy) == [1, 2] && policy.bytes == 0)
     }
 
     @Test(
@@ -103,8 +122,8 @@ struct EvictionPolicyTests {
         arguments: [
             (used: 70, free: 1000, incoming: 5, excess: 0), (used: 75, free: 1000, incoming: 1, excess: 26),
             (used: 95, free: 1000, incoming: 0, excess: 45), (used: 10, free: 60, incoming: 0, excess: 0),
-            (used: 10, free: 45, incoming: 0, excess: 30), (used: 10, free: 60, incoming: 20, excess: 35),
-            (used: 10, free: 39, incoming: 0, excess: 0), (used: 80, free: 0, incoming: 0, excess: 75),
+            (used: 10, free: 45, incoming: 0, excess: 17), (used: 10, free: 60, incoming: 20, excess: 22),
+            (used: 10, free: 39, incoming: 0, excess: 0), (used: 80, free: 0, incoming: 0, excess: 70),
         ] as [(used: Int64, free: Int64, incoming: Int64, excess: Int64)])
     func marks(_ row: (used: Int64, free: Int64, incoming: Int64, excess: Int64)) {
         let marks = WaterMarks(capacity: 100, high: 0.75, low: 0.5, reservedFree: 50)

@@ -39,6 +39,52 @@ struct EvictorTests {
         await store.close()
     }
 
+    @Test("Reads keep a blob in a store that was full before, whoever wrote them to the index meanwhile")
+    func readsBeforeAListing() async throws {
+        let directory = TestDirectory()
+        let store = try await open(directory, capacity: 1_000_000)
+        let log = EventLog(store)
+        var seed: UInt64 = 0
+        func publish() async throws -> Digest {
+            seed += 1
+            return try await store.publish(randomBytes(90_000, seed: seed), ["go/x@v\(seed).zip"])
+        }
+        for _ in 0..<8 { _ = try await publish() }
+        let (read, unread) = (try await publish(), try await publish())
+        // The policy learns of both, as of blobs that nobody has read.
+        _ = await store.makeRoom(for: 200_000)
+        #expect(store.usedBytes < 800_000)
+        for _ in 0..<3 { #expect(try await store.bytes(read) != nil) }
+        await store.flushTouches()
+        for _ in 0..<30 { _ = try await publish() }
+        #expect(log.evicted.count > 20)
+        #expect(try await store.bytes(unread) == nil)
+        #expect(try await store.bytes(read) != nil)
+        await store.close()
+    }
+
+    @Test("A loop that is half as large again as the store gets hits")
+    func loop() async throws {
+        let directory = TestDirectory()
+        let store = try await directory.open(files: HastyFileSystem()) {
+            ($0.capacity, $0.smallObjectLimit) = (3_000_000, 4096)
+        }
+        var hits = 0
+        for round in 0..<4 {
+            for seed in 0..<90 {
+                let name = "oci/r/a@\(seed)"
+                if let held = try await store.reference(ReferenceName(name)) {
+                    #expect(try await store.bytes(held.digest) != nil)
+                    if round >= 2 { hits += 1 }
+                } else {
+                    try await store.publish(randomBytes(50_000, seed: UInt64(seed)), [name])
+                }
+            }
+        }
+        #expect(hits > 180 / 4)
+        await store.close()
+    }
+
     @Test("What a pinned name reaches stays with it, by eviction and by age, and goes once the pin is gone")
     func reach() async throws {
         let directory = TestDirectory()

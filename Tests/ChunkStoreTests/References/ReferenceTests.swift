@@ -82,6 +82,23 @@ import Testing
         await store.close()
     }
 
+    @Test func aFileThatIsNotOpenCountsWhenItIsOpenedAndNotWhenItsNameIsLookedUp() async throws {
+        let directory = TestDirectory()
+        let store = try await directory.open { ($0.memory.references, $0.memory.openFiles) = (1, 1) }
+        let digest = try await store.publish(randomBytes(300_000, seed: 1), ["a"])
+        for seed in 2..<5 as Range<UInt64> {
+            try await store.publish(randomBytes(300_000, seed: seed), ["b\(seed)"])
+        }
+        for _ in 0..<3 {
+            let (reference, object) = try #require(store.hotReference(ReferenceName("a")))
+            #expect(reference.digest == digest && object == nil)
+        }
+        #expect(try await store.object(digest) != nil)
+        await store.flushTouches()
+        #expect(try await store.blobs().first { $0.digest == digest }?.hits == 1)
+        await store.close()
+    }
+
     @Test func aBlobIsPublicOnceOneOfItsReferencesIs() async throws {
         let directory = TestDirectory()
         let store = try await directory.open(files: HastyFileSystem())
