@@ -9,6 +9,7 @@ import Testing
 struct ImageReachTests {
     private let store: ChunkStore
     private let repository: Repository
+    private let clock = TestClock()
 
     private init(in folder: String) async throws {
         var configuration = ChunkStore.Configuration(directory: folder)
@@ -17,8 +18,10 @@ struct ImageReachTests {
         configuration.lowWater = 0.5
         configuration.reservedFree = 0
         configuration.upkeep.isEnabled = false
+        configuration.maxUnused = [.init(pattern: "oci/*", age: .seconds(3600))]
         store = try await ChunkStore.open(
-            configuration, logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
+            configuration, clock: clock.storeClock,
+            logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
         repository = try ImageReference(parsing: "nginx").repository
         store.keepPinnedImagesWhole()
     }
@@ -92,6 +95,18 @@ struct ImageReachTests {
         #expect(try await !store.evict(own[2].digest))
         try await store.unpin(pattern)
         #expect(try await store.evict(own[2].digest))
+        await store.close()
+    }
+
+    @Test("is the name of its manifest by digest too, which clients ask for behind the tag")
+    func age() async throws {
+        let pinned = try await image([try await blob(1, size: 2000)], tag: "1.27")
+        let other = try await image([try await blob(2, size: 2000)], tag: "1.28")
+        try await store.pin(repository.referenceName(of: try Tag("1.27")).text)
+        clock.advance(seconds: 7200)
+        try await store.collectGarbage()
+        #expect(try await store.reference(repository.referenceName(of: pinned.digest)) != nil)
+        #expect(try await store.reference(repository.referenceName(of: other.digest)) == nil)
         await store.close()
     }
 

@@ -2,10 +2,13 @@ public import ChunkStore
 public import Content
 
 extension ChunkStore {
-    /// Has the pin of an image keep what it is made of: the manifests that its index lists, their configurations
+    /// Has the pin of an image keep what it is made of: its manifest, the manifests that its index lists, their configurations
     /// and layers, whichever of them are held now or later.
     public func keepPinnedImagesWhole() {
-        setPinReach { [weak self] pinned in await self?.contents(ofImages: pinned) ?? [] }
+        setPinReach { [weak self] pinned in
+            // Clients learn a tag's digest, and ask for the manifest by that.
+            await self?.contents(ofImages: pinned).union(pinned.filter(\.isManifest).map(\.digest)) ?? []
+        }
     }
 
     /// Everything that the manifests among `references` list, through every index that is held.
