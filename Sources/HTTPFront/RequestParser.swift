@@ -176,7 +176,9 @@ package struct RequestParser: Sendable {
     /// Where the next request's first line and its whole head end, when nothing of it was read yet and its header lines
     /// are byte for byte those of the request before; nil when it has to be parsed.
     func repeatedEnds(in bytes: UnsafeRawBufferPointer) -> (line: Int, head: Int)? {
+        // An empty line is no request line: the parser passes over it to a request that may be any.
         guard case .requestLine = state, searched == 0, let previous,
+            bytes.first.map(ByteClass.isToken) == true,
             let lineFeed = ByteSearch.first(UInt8(ascii: "\n"), in: bytes),
             let end = previous.end(in: bytes, from: lineFeed + 1)
         else { return nil }

@@ -63,6 +63,25 @@ struct RepeatTests {
         #expect(reuse.uses.withLock { $0 } == [7])
     }
 
+    @Test("is not any request behind the same empty lines")
+    func emptyLines() async throws {
+        let reuse = ScriptedReuse(isLasting: true)
+        let responder = ScriptedResponder { request in
+            var response = Response(status: .ok, body: .array(Array(request.target.utf8)))
+            if request.wantsReuse { response.reuse = reuse }
+            return .now(response)
+        }
+        try await withServer(responder) { configuration in
+            configuration.eventLoops = 1
+        } _: { port in
+            for path in ["/a", "/b", "/c", "/d"] {
+                let client = try RawClient(port: port)
+                try await client.send("\r\n\r\nGET \(path) HTTP/1.0\r\n\r\n")
+                #expect(try await client.answer().body == path)
+            }
+        }
+    }
+
     @Test("is answered in its turn among pipelined ones")
     func pipelined() throws {
         let (front, asked) = try Self.front(ScriptedReuse())
