@@ -280,7 +280,7 @@ public final class HTTPUpstreamClient: UpstreamTransport {
             bytes.append(contentsOf: part.readableBytesView.prefix(UpstreamRefusal.bodyLimit - bytes.count))
         }
         body.cancel()
-        return bytes
+        return LabelledBody.words(bytes)
     }
 
     private func pump(

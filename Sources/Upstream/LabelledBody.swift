@@ -38,6 +38,11 @@ enum LabelledBody {
         }
         return (ResumedBody([ByteBuffer(bytes: plain)], body), Int64(plain.count))
     }
+
+    /// The words of a refusal, which gateways pack like everything else.
+    static func words(_ bytes: [UInt8]) -> [UInt8] {
+        bytes.starts(with: Gzip.magic) ? Gzip.unpack(bytes, limit: UpstreamRefusal.bodyLimit) ?? [] : bytes
+    }
 }
 
 /// A body of which some parts were taken already.

@@ -40,24 +40,44 @@ import Upstream
         ("what is not packed at all", long, long, false),
     ]
 
-    @Test(arguments: bodies.indices)
-    func theBytesTell(row: Int) async throws {
-        let (name, sent, meant, isKnown) = Self.bodies[row]
+    private func asking(
+        _ status: Int, _ sent: [UInt8], _ use: (HTTPUpstreamClient, UpstreamRequest) async throws -> Void
+    ) async throws {
         try await FaultUpstream.serving { _ in
-            [.send(.answer(200, sent, ["Content-Encoding: x-gzip"]))]
+            [.send(.answer(status, sent, ["Content-Encoding: x-gzip"]))]
         } _: { server in
             let target = try UpstreamURL(parsing: server.url)
             let client = try HTTPUpstreamClient(
                 HTTPUpstreamClient.Configuration(redirects: RedirectPolicy(configured: [target.origin])),
                 group: MultiThreadedEventLoopGroup.singleton, logger: Logger(label: "test"))
-            var request = UpstreamRequest(target, limit: 1 << 20)
+            try await use(client, UpstreamRequest(target, limit: 1 << 20))
+            try await client.shutdown()
+        }
+    }
+
+    @Test(arguments: bodies.indices)
+    func theBytesTell(row: Int) async throws {
+        let (name, sent, meant, isKnown) = Self.bodies[row]
+        try await asking(200, sent) { client, request in
+            var request = request
             if isKnown { request.expected = Digest(of: meant) }
             let answer = try await client.get(request)
             var body: [UInt8] = []
             while let part = try await answer.body.next() { body += part.readableBytesView }
-            try await client.shutdown()
             #expect(body == meant, "\(name)")
             #expect(answer.facts.length == Int64(meant.count), "\(name)")
+        }
+    }
+
+    /// Its words tell a registry's 404, which drops a tag, from a gateway's.
+    @Test func aRefusalIsUnpacked() async throws {
+        let words = Array(#"{"errors":[{"code":"MANIFEST_UNKNOWN"}]}"#.utf8)
+        try await asking(404, Self.gzip(words)) { client, request in
+            var body: [UInt8]?
+            do { _ = try await client.get(request) } catch UpstreamFailure.refused(let refusal) {
+                body = refusal.body
+            }
+            #expect(body == words)
         }
     }
 }

@@ -250,4 +250,18 @@ import Upstream
             }
         }
     }
+
+    @Test(arguments: ["<html>log in", "\u{feff}<!doctype html>", #" {"error":"quota exceeded"}"#])
+    func whatAGatewaySaysIsKeptNeitherAsAGoModNorAsAList(body: String) async throws {
+        try await FaultUpstream.serving { _ in
+            [.send(.answer(200, body))]
+        } _: { upstream in
+            try await TestNode.running(TestNode.Settings(upstream.url)) { node in
+                #expect(await node.get(Self.module.modPath).status == 502)
+                #expect(await node.get("/example.com/toy/@v/list").status == 502)
+                let held = try await reference(node, "go/example.com/toy@v1.0.0.mod")
+                #expect(held == nil)
+            }
+        }
+    }
 }

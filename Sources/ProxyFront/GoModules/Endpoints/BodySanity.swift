@@ -22,8 +22,10 @@ enum BodySanity {
             }
             return nil
         case .mod, .list:
-            let first = bytes.first { $0 != 0x20 && $0 != 0x09 && $0 != 0x0a && $0 != 0x0d }
+            let text = bytes.dropFirst(bytes.starts(with: [0xef, 0xbb, 0xbf]) ? 3 : 0)
+            let first = text.first { $0 != 0x20 && $0 != 0x09 && $0 != 0x0a && $0 != 0x0d }
             if first == UInt8(ascii: "<") { return "it looks like HTML" }
+            if first == UInt8(ascii: "{") { return "it looks like JSON" }
             return resource.kind == .list || isText(bytes.prefix(1024)) ? nil : "it is no text"
         case .zip: return nil
         }
