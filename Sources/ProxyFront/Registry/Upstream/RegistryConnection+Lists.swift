@@ -22,6 +22,12 @@ extension RegistryConnection {
         let reply = try await reply(to: ask, as: identity)
         let tags = try await pages(of: ask, from: reply) { bytes in
             (try? JSONDecoder().decode(TagPage.self, from: Data(bytes)))?.tags
+        } unlinked: { page in
+            // The specification leaves `Link` to the registry: behind a full page there may be more without one.
+            guard page.count == Self.pageSize, let last = page.last, (try? Tag(last)) != nil else {
+                return nil
+            }
+            return "?n=\(Self.pageSize)&last=\(last)"
         }
         // What is no tag cannot be asked for.
         return RegistryList(
@@ -109,9 +115,12 @@ extension RegistryConnection {
     }
 
     /// The elements of a first page and of all that follow it.
-    /// - Parameter read: a page's elements; nil when it cannot be read.
+    /// - Parameters:
+    ///   - read: a page's elements; nil when it cannot be read.
+    ///   - unlinked: where the list may go on behind a page that names no next one.
     private func pages<Element: Hashable>(
-        of ask: RegistryAsk, from first: Reply, _ read: ([UInt8]) -> [Element]?
+        of ask: RegistryAsk, from first: Reply, _ read: ([UInt8]) -> [Element]?,
+        unlinked: ([Element]) -> String? = { _ in nil }
     ) async throws(UpstreamFailure) -> [Element] {
         let endpoint = first.endpoint
         let name = endpoint.upstream.name
@@ -119,13 +128,19 @@ extension RegistryConnection {
         let place = ask.request(at: endpoint.upstream.base, namespace: nil).url
         var asked: Set = [place]
         var (elements, seen, idle) = ([Element](), Set<Element>(), 0)
+        // A registry that has named no further page need not understand the question for one.
+        var isGuessed = false
         while true {
             guard let found = read(try await answer.body.whole()) else {
+                if isGuessed { return elements }
                 throw .unusable(upstream: name, reason: "the list \(ask.path) cannot be read")
             }
             let before = elements.count
             for element in found where seen.insert(element).inserted { elements.append(element) }
-            guard let target = LinkHeader.next(in: answer.facts.links) else { return elements }
+            let link = LinkHeader.next(in: answer.facts.links)
+            guard let target = link ?? (elements.count > before ? unlinked(found) : nil) else {
+                return elements
+            }
             guard let next = LinkHeader.page(target, of: place) else {
                 throw .unusable(upstream: name, reason: "the list \(ask.path) goes on at another place")
             }
@@ -139,8 +154,11 @@ extension RegistryConnection {
                     reason: "the list \(ask.path) has more than \(Self.elementsAtMost) elements")
             }
             var page = ask
-            page.page = next
-            answer = try await send(page, first.login, to: endpoint)
+            (page.page, isGuessed) = (next, link == nil)
+            do throws(UpstreamFailure) { answer = try await send(page, first.login, to: endpoint) } catch {
+                guard isGuessed, error.isAnswer, ![401, 429].contains(error.status) else { throw error }
+                return elements
+            }
         }
     }
 }

@@ -46,6 +46,23 @@ import Upstream
         }
     }
 
+    enum Later: CaseIterable { case given, ignored, refused }
+
+    @Test(arguments: Later.allCases)
+    func aFullPageWithoutALinkMayBeFollowedByMore(_ later: Later) async throws {
+        try await tags { asked in
+            let last = asked.path.split(separator: "last=v").dropFirst().first.flatMap { Int($0) }
+            if last != nil, later == .refused { return [.send(.answer(400, "no such parameter"))] }
+            let start = later == .given ? last ?? 0 : 0
+            let names = (start..<min(start + 1000, 2500)).map { #""v\#($0 + 1)""# }
+            return [.send(.answer(200, #"{"tags":[\#(names.joined(separator: ","))]}"#))]
+        } _: { result, server in
+            let found = try result.get().count
+            #expect(found == (later == .given ? 2500 : 1000))
+            #expect(server.asked.count == (later == .given ? 3 : 2))
+        }
+    }
+
     /// Behind a reverse proxy many a registry does not know its own address.
     @Test(arguments: [
         "http://other.test/repository/hub/v2/app/tags/list?last=b&n=2", "/app/tags/list?last=b&n=2",
