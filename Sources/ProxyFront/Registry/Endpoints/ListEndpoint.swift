@@ -40,7 +40,8 @@ final class ListEndpoint: Sendable {
             name: name, contentType: type, admitted: admitted, access: access, source: source,
             clock: delivery.clock, freshFor: min(freshFor, admitted.upstream.freshFor), ask: ask,
             read: read, shared: shared, joined: joined)
-        switch await names.answer(list, held: await list.held(in: delivery)) {
+        let held = await list.held(in: delivery)
+        switch await names.answer(list, held: held, isRenewal: admitted.request.wantsRenewal) {
         case .found(let content, let stale): return (content, stale)
         case .failed(let failure, _): throw failure
         }

@@ -31,7 +31,7 @@ final class ManifestEndpoint: Sendable {
         var tag: Tag?
         if case .tag(let mutable) = reference {
             guard delivery.age(of: held) < admitted.upstream.freshFor(admitted.repository, mutable),
-                AcceptList(admitted.request.headers).accepts(held.contentType)
+                !admitted.request.wantsRenewal, AcceptList(admitted.request.headers).accepts(held.contentType)
             else { return nil }
             tag = mutable
         }

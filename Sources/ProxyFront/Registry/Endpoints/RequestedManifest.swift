@@ -15,6 +15,7 @@ struct RequestedManifest: RegistryResource {
     let linker: PartLinker
 
     private var repository: Repository { admitted.repository }
+    private var former: FormerImages { FormerImages(manifestStore: manifestStore, repository: repository) }
 
     var name: ReferenceName { repository.referenceName(of: reference) }
     var access: RepositoryAccess { manifests.access }
@@ -53,8 +54,12 @@ struct RequestedManifest: RegistryResource {
             }
             return content(try await manifests.get(reference, of: repository, as: asker), from: .upstream)
         case .tag(let tag):
-            if let held, held.reference.isOfManifest { return try await revalidate(tag, held, as: asker) }
-            return try await resolve(tag, as: asker)
+            guard let held, held.reference.isOfManifest else { return try await resolve(tag, as: asker) }
+            let content = try await revalidate(tag, held, as: asker)
+            if content.reference.digest != held.reference.digest {
+                await former.note(held.reference, of: tag)
+            }
+            return content
         }
     }
 
@@ -178,6 +183,15 @@ struct RequestedManifest: RegistryResource {
             do throws(UpstreamFailure) { try await probe(asker) } catch { return }
         }
         await manifestStore.forget(name)
+        if case .tag(let tag) = reference {
+            _ = try? await manifests.delivery.store.removeReference(repository.formerName(of: tag))
+        }
+    }
+
+    /// Not while upstream is merely slow: the new image may be what keeps the line busy.
+    func completed(_ held: NamedContent?) async -> NamedContent? {
+        guard let held, case .tag(let tag) = reference, isAway else { return held }
+        return await former.substitute(for: held, of: tag) ?? held
     }
 
     /// Clients that look for signatures give up at an image if they are not told that it has none.

@@ -45,6 +45,9 @@ extension Repository {
     /// digest, whether or not what it names is held.
     public func partName(of digest: Digest) -> ReferenceName { name("oci-part/\(self)@\(digest)") }
 
+    /// `oci-former/docker.io/library/nginx:1.27`: points at the last whole image that the tag has moved away from.
+    func formerName(of tag: Tag) -> ReferenceName { name("oci-former/\(self):\(tag)") }
+
     /// `oci-tags/docker.io/library/nginx`: the tags that upstream listed last.
     public var tagsName: ReferenceName { name("\(Self.tagsPrefix)\(self)") }
 

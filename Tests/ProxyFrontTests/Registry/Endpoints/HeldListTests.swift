@@ -41,6 +41,18 @@ import Upstream
         }
     }
 
+    @Test("are asked for anew, however fresh, for whoever takes no stored answer")
+    func renewal() async throws {
+        try await onHeldList { node, registry in
+            #expect(await node.ask(path).text == Self.listing("1"))
+            registry.change(Self.repository) { $0.tags["2"] = image.digest }
+            #expect(await node.ask(path).text == Self.listing("1"))
+            _ = await node.ask(path, headers: ["Cache-Control": "no-cache"])
+            // Behind the answer, where the registry takes long.
+            try await waitUntil { await node.ask(path).text == Self.listing("1", "2") }
+        }
+    }
+
     @Test("are served as last seen when the registry does not answer soon")
     func silence() async throws {
         let gate = FaultUpstream.Gate()

@@ -53,6 +53,41 @@ import Upstream
         }
     }
 
+    enum Since: CaseIterable { case lookedAt, lookedAtTwice, pulled, formerRemoved, merelyFailing }
+
+    @Test(arguments: Since.allCases)
+    func aTagThatHasMovedGivesTheLastImageThatCanBePulled(_ since: Since) async throws {
+        let registry = StandInRegistry()
+        registry.change("docker.io/library/app") { image.add(to: &$0, tags: ["1"]) }
+        try await RegistryNode.running(registry) { node in
+            try await node.pull("app", "1", image)
+            var newest = image
+            for seed in since == .lookedAtTwice ? ["second", "third"] : ["second"] {
+                let next = TestImage(seed)
+                registry.change("docker.io/library/app") { next.add(to: &$0, tags: ["1"]) }
+                node.clock.advance(seconds: 301)
+                let head = await node.ask("/v2/app/manifests/1", .head)
+                #expect(head.headers["Docker-Content-Digest"] == "\(next.digest)")
+                newest = next
+            }
+            if since == .pulled { try await node.pull("app", "1", newest) }
+            try await node.waitUntilQuiet()
+            if since == .formerRemoved { try await node.store.remove(image.layerDigest(), because: "a test") }
+            registry.goDown()
+            registry.fail { $0.rests = since != .merelyFailing }
+            node.clock.advance(seconds: 301)
+            let got = await node.ask("/v2/app/manifests/1")
+            let isFormer = since == .lookedAt || since == .lookedAtTwice
+            #expect(got.body == (isFormer ? image : newest).manifest)
+            #expect(got.headers["Warning"] != nil)
+            if isFormer { try await node.pull("app", "1", image) }
+
+            registry.comeBack()
+            registry.fail { $0.rests = false }
+            try await node.pull("app", "1", newest)
+        }
+    }
+
     @Test func thatAnImageHasNoSignatureIsRemembered() async throws {
         let directory = TestNode.temporaryDirectory()
         defer { TestNode.remove(directory) }

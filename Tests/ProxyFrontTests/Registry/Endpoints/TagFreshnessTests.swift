@@ -42,6 +42,17 @@ import Upstream
         }
     }
 
+    /// As `edgenode warm` asks.
+    @Test func aFreshTagThatHasMovedIsRenewedForWhoeverTakesNoStoredAnswer() async throws {
+        try await onImage { node, registry in
+            _ = await node.ask(tag)
+            registry.change("docker.io/library/app") { next.add(to: &$0, tags: ["1"]) }
+            #expect(await node.ask(tag).body == image.manifest)
+            #expect(await node.ask(tag, headers: ["Cache-Control": "no-cache"]).body == next.manifest)
+            #expect(await node.ask(tag).body == next.manifest)
+        }
+    }
+
     @Test func aTagPastItsTimeIsCheckedByHeadAndFreshAgain() async throws {
         try await onImage { node, registry in
             _ = await node.ask(tag)
