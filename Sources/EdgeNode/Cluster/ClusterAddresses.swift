@@ -68,7 +68,11 @@ package struct ClusterAddresses: Sendable {
     /// Whether an interface is a bridge to the machine's own containers or virtual machines, whose addresses are the
     /// same on every machine.
     package static func isForGuests(_ interface: String) -> Bool {
-        ["docker", "br-", "podman", "cni", "flannel", "cali", "virbr", "lxcbr", "lxdbr"].contains {
+        // docker names them by the id of their network; br-lan and br-ex are the machine's own way out.
+        if interface.hasPrefix("br-") {
+            return interface.count > 8 && interface.dropFirst(3).allSatisfy(\.isHexDigit)
+        }
+        return ["docker", "podman", "cni", "flannel", "cali", "virbr", "lxcbr", "lxdbr"].contains {
             interface.hasPrefix($0)
         }
     }
