@@ -82,6 +82,8 @@ package struct NodeClient: Sendable {
         package var size: Int64
         /// The body, as far as it was kept.
         package var body: [UInt8]
+        /// Why it is not what upstream says at present.
+        package var warning: String?
 
         package var text: String { String(decoding: body, as: UTF8.self) }
     }
@@ -100,6 +102,7 @@ package struct NodeClient: Sendable {
         request.headers.add(contentsOf: headers)
         let response = try await send(request, timeout: timeout)
         var answer = Answer(status: Int(response.status.code), size: 0, body: [])
+        answer.warning = response.headers.first(name: "warning")
         try await Self.read(response.body) { part in
             answer.size += Int64(part.readableBytes)
             if response.status == .ok { received(part.readableBytes) }

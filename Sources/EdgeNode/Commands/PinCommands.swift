@@ -26,7 +26,8 @@ package struct PinCommand: AsyncParsableCommand {
     package func run() async throws {
         let configuration = try options.load().configuration
         // A slip in the last one pins nothing.
-        let patterns = try PinPattern(configuration).parse(subjects)
+        let parser = try PinPattern(configuration)
+        let patterns = try subjects.map { try parser.parseNew($0) }
         try await StoreAccess.withStore(configuration) { store in
             for pattern in patterns {
                 try await store.pin(pattern)

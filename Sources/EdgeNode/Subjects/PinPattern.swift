@@ -43,6 +43,30 @@ package struct PinPattern: Sendable {
         return patterns
     }
 
+    /// As `parse`, for new pins.
+    /// - Throws: `CommandFailure.usage` also for what no module is ever stored as.
+    package func parseNew(_ word: String) throws(CommandFailure) -> String {
+        let pattern = try parse(word)
+        guard !word.contains("*"), !Self.prefixes.contains(where: { word.hasPrefix($0) }) else {
+            return pattern
+        }
+        if SubjectFile.exists(word) {
+            throw CommandFailure(
+                .usage, "\(word) is a file or folder; edgenode warm --pin \(word) pins what it names")
+        }
+        guard case .module(let module) = subject(word) else { return pattern }
+        let parts = module.split(separator: "@", maxSplits: 1)
+        if parts.count == 2, parts[1].first != "v" || parts[1].dropFirst().first?.isNumber != true {
+            throw CommandFailure(
+                .usage,
+                "\(parts[1]) is no version; edgenode warm --pin \(word) pins the one that it stands for")
+        }
+        do { _ = try ModulePath(String(parts.first ?? "")) } catch {
+            throw CommandFailure(.usage, "\(error)")
+        }
+        return pattern
+    }
+
     private static func module(_ subject: String) -> String {
         if let at = subject.lastIndex(of: "@") {
             let version = subject[subject.index(after: at)...]

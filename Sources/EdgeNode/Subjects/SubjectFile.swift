@@ -45,7 +45,7 @@ package enum SubjectFile {
             var modules: [GoModFile] = []
             for folder in file.folders {
                 let path = (folder.hasPrefix("/") ? folder : top + folder) + "/go.mod"
-                modules.append(try Self.module(try Self.text(of: path), path))
+                modules.append(try Self.module(try Self.text(of: path), path, workspace: file))
             }
             self = .workspace(file, modules)
         }
@@ -91,10 +91,19 @@ package enum SubjectFile {
         }
     }
 
-    private static func module(_ text: String, _ name: String) throws(CommandFailure) -> GoModFile {
-        do throws(GoFileError) { return try GoModFile(parsing: text, file: name) } catch {
+    private static func module(
+        _ text: String, _ name: String, workspace: GoModFile? = nil
+    ) throws(CommandFailure) -> GoModFile {
+        do throws(GoFileError) {
+            return try GoModFile(parsing: text, file: name, workspace: workspace)
+        } catch {
             throw CommandFailure(.badData, "\(error)")
         }
+    }
+
+    /// Whether a word means a file or a folder, and that is there.
+    static func exists(_ word: String) -> Bool {
+        isFile(program(in: word) ?? word) && access(word, F_OK) == 0
     }
 
     /// Paths are files, and so is what ends as the go command's files do, or what is there. A single word without a dot

@@ -48,6 +48,7 @@ package struct WarmList: Sendable, Equatable {
         var replacements: [[GoModFile.Replacement]] = []
         /// Modules that are built with it and come from nowhere.
         var own: Set<String> = []
+        var excluded: Set<ModuleIdentity> = []
         /// The highest version of each module that is required anywhere in the graph; nil where the program names all that
         /// it needs.
         var selected: [ModulePath: ModuleVersion]?
@@ -59,6 +60,20 @@ package struct WarmList: Sendable, Equatable {
         var used: Set<ModulePath>?
         /// The module that was named and whose own requirements are the program's.
         var main: ModuleIdentity?
+
+        /// What is fetched for a requirement; nil where it is built with the program, from a folder, or excluded.
+        func source(of path: ModulePath, _ query: VersionQuery) -> (path: ModulePath, query: VersionQuery)? {
+            guard !own.contains(path.text), !excludes(path, query) else { return nil }
+            switch replacements.lazy.compactMap({ $0.target(of: path, query) }).first {
+            case .directory: return nil
+            case .module(let path, let query): return (path, query)
+            case nil: return (path, query)
+            }
+        }
+
+        func excludes(_ path: ModulePath, _ query: VersionQuery) -> Bool {
+            query.version.map { excluded.contains(ModuleIdentity(path: path, version: $0)) } ?? false
+        }
     }
 
     /// Each once, in the order in which they were asked for.
@@ -112,6 +127,7 @@ package struct WarmList: Sendable, Equatable {
 
     private mutating func add(_ files: [GoModFile], _ root: Root, _ sums: [GoSum]) {
         var root = root
+        root.excluded = Set(files.flatMap(\.exclusions))
         // Versions from before the last update may still be listed.
         var newest: [ModulePath: ModuleVersion] = [:]
         for module in sums.flatMap(\.modulesWithZips) {
@@ -142,7 +158,9 @@ package struct WarmList: Sendable, Equatable {
     private mutating func noteUntidied(_ file: GoModFile, of index: Int) {
         guard roots[index].untidied != nil else { return }
         for requirement in file.requirements where !roots[index].own.contains(requirement.path.text) {
-            guard let version = requirement.version.version else { continue }
+            guard let version = requirement.version.version,
+                !roots[index].excludes(requirement.path, requirement.version)
+            else { continue }
             let known = roots[index].untidied?[requirement.path]
             roots[index].untidied?[requirement.path] = max(known ?? version, version)
         }
@@ -159,8 +177,10 @@ package struct WarmList: Sendable, Equatable {
         guard whole || !file.prunesGraph else {
             // They are in the build list, though what they require is not looked at.
             for requirement in file.requirements {
-                guard let version = requirement.version.version else { continue }
-                add(.file(ModuleIdentity(path: requirement.path, version: version), .mod))
+                guard let source = roots[root].source(of: requirement.path, requirement.version),
+                    let version = source.query.version
+                else { continue }
+                add(.file(ModuleIdentity(path: source.path, version: version), .mod))
             }
             return
         }
@@ -172,17 +192,12 @@ package struct WarmList: Sendable, Equatable {
         _ requirement: GoModFile.Requirement, of index: Int, whole: Bool, isDirect: Bool = true
     ) {
         let (path, query) = (requirement.path, requirement.version)
-        guard !roots[index].own.contains(path.text) else { return }
-        let target = roots[index].replacements.lazy.compactMap { $0.target(of: path, query) }.first
-        switch target {
-        case .directory: return
-        case .module(let path, let query):
-            guard let version = query.version else { return add(.named(path, query)) }
-            add(.graph(ModuleIdentity(path: path, version: version), whole: whole, root: index))
-        case nil:
-            guard let version = query.version else { return isDirect ? add(.named(path, query)) : () }
-            add(.graph(ModuleIdentity(path: path, version: version), whole: whole, root: index))
+        guard let source = roots[index].source(of: path, query) else { return }
+        guard let fetched = source.query.version else {
+            if isDirect || source != (path, query) { add(.named(source.path, source.query)) }
+            return
         }
+        add(.graph(ModuleIdentity(path: source.path, version: fetched), whole: whole, root: index))
         guard let version = query.version else { return }
         if let last = roots[index].selected?[path], version <= last { return }
         if roots[index].selected != nil {
@@ -206,15 +221,10 @@ package struct WarmList: Sendable, Equatable {
     private mutating func select(
         _ module: ModuleIdentity, of index: Int, among used: Set<ModulePath>? = nil
     ) {
-        var module = module
-        let query = VersionQuery(module.version)
-        switch roots[index].replacements.lazy.compactMap({ $0.target(of: module.path, query) }).first {
-        case .directory: return
-        case .module(let path, let query):
-            guard let version = query.version else { return }
-            module = ModuleIdentity(path: path, version: version)
-        case nil: break
-        }
+        guard let source = roots[index].source(of: module.path, VersionQuery(module.version)),
+            let version = source.query.version
+        else { return }
+        let module = ModuleIdentity(path: source.path, version: version)
         guard used?.contains(module.path) ?? true else { return }
         add(.file(module, .info))
         add(.file(module, .zip))

@@ -25,6 +25,17 @@ struct WarmPins: Sendable {
         if !earlier.contains(pattern) { _ = try await store.unpin(pattern) }
     }
 
+    /// The `go.mod` files that came for the module graph alone: a program is not built without them.
+    func keepGraph(among files: [WarmRun.File], besides modules: Set<ModuleIdentity>) async throws {
+        let pinned = Set(modules.map { "go/\($0).mod" })
+        for name in files.map(\.content) where name.hasSuffix(".mod") && !pinned.contains(name) {
+            try await store.pin(name)
+        }
+    }
+
+    /// Whether it was pinned before this run.
+    func wasPinned(_ image: ImageReference) -> Bool { images[image].map(earlier.contains) ?? false }
+
     /// Once the manifest is there: a tag that is pinned does not move any more.
     func keep(_ image: ImageReference) async throws {
         if let pattern = images[image] { try await store.pin(pattern) }

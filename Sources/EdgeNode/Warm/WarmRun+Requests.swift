@@ -47,6 +47,12 @@ extension WarmRun {
             }
         case .module(.file(let module, let kind)): return .came(file("go/\(module).\(kind.rawValue)"))
         case .image(.manifest(let image)):
+            if case .tag = image.manifest, pins?.wasPinned(image) == true {
+                report(.failed("\(item) is pinned, so it stays the image that it is; unpin it to update it"))
+            } else if let warning = answer.warning {
+                let reason = warning.drop { $0 != "\"" }
+                report(.failed("\(item) is the copy that is held, and may be outdated: \(reason)"))
+            }
             do throws(ManifestError) {
                 let digest = Self.digest(of: answer, image)
                 return .manifest(file("\(digest)"), image, try Manifest(parsing: answer.body), digest)
@@ -55,8 +61,9 @@ extension WarmRun {
             }
         case .module(.graph(let module, let whole, let root)):
             do {
-                let requirements = try GoModFile(
-                    parsing: try SavedText.decode(answer.body), isDependency: true)
+                // Comments may be in any encoding.
+                let text = String(decoding: answer.body, as: UTF8.self)
+                let requirements = try GoModFile(parsing: text, isDependency: true)
                 return .graph(
                     file("go/\(module).mod"), requirements, module, whole: whole, root: root)
             } catch {

@@ -191,6 +191,7 @@ struct WarmRun: Sendable {
             }
             group.cancelAll()
         }
+        try await pins?.keepGraph(among: summary.files, besides: modules.modules)
         return summary
     }
 

@@ -192,6 +192,11 @@ struct NodeProcessTests {
         let node = try NodeProcess()
         let running = isRunning ? try await node.start().process : nil
         #expect(try await node.run("pin", "example.com/m@v1.0.0", "example.com/n").status == 0)
+        let list = try node.folder.write("nginx:1.27\n", to: "images.txt")
+        for word in [list, "example.com/m@latest", "./nowhere"] {
+            let refused = try await node.run("pin", "example.com/other", word)
+            #expect(refused.status == 64, "\(word): \(refused.errors)")
+        }
         let pins = try await node.run("pins")
         #expect(pins.output == "go/example.com/m@v1.0.0.*\ngo/example.com/n@*\n", "\(pins.errors)")
         #expect(try await node.run("unpin", "example.com/n").status == 0)

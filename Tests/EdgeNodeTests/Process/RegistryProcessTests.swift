@@ -60,6 +60,10 @@ struct RegistryProcessTests {
         #expect(warmed.output.hasSuffix("; 0 failed\n"), "\(warmed.output)")
         let pins = try await node.run("pins", "--config", config)
         #expect(pins.output == "oci/demo.example/library/app:1\n")
+        #expect(!warmed.errors.contains("is pinned"), "\(warmed.errors)")
+        let twice = try await node.run(
+            "warm", "--config", config, "--pin", "--all-platforms", "demo.example/app:1")
+        #expect(twice.status == 0 && twice.errors.contains("app:1 is pinned"), "\(twice.errors)")
         let missing = try await node.run("warm", "--config", config, "demo.example/none:1")
         #expect(missing.status == 1)
         #expect(missing.errors.contains("edgenode: demo.example/none:1: "), "\(missing.errors)")
@@ -85,6 +89,10 @@ struct RegistryProcessTests {
         let states = (report?["node"] as? [String: Any])?["registries"] as? [[String: Any]]
         #expect((states?.first?["held"] as? [String: Any])?["tags"] as? Int == 1)
         #expect(try await NodeProcess.get(again + "/metrics").body.contains("\nedgenode_image_tags 1\n"))
+        #expect(try await node.run("unpin", "--config", config, "demo.example/app:1").status == 0)
+        let unchecked = try await node.run(
+            "warm", "--config", config, "--all-platforms", "demo.example/app:1")
+        #expect(unchecked.status == 0 && unchecked.errors.contains("may be outdated"), "\(unchecked.errors)")
         second.signal(SIGTERM)
         _ = try await second.wait()
     }

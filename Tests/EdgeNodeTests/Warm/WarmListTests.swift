@@ -48,6 +48,35 @@ struct WarmListTests {
             ])
     }
 
+    @Test("asks for no version of a dependency's requirement that the program replaces or excludes")
+    func replacedInTheGraph() throws {
+        let main = """
+            module example.com/main
+            go 1.26
+            require example.com/a v1.0.0
+            require example.com/api v0.0.0 // indirect
+            replace example.com/api => example.com/api v0.31.0
+            replace example.com/staged => ./staged
+            exclude example.com/withdrawn v1.9.0
+            """
+        let requires = """
+            module example.com/a
+            go 1.26
+            require example.com/api v0.0.0
+            require example.com/staged v0.0.0
+            require example.com/other v1.0.0
+            require example.com/withdrawn v1.9.0
+            """
+        var list = WarmList()
+        list.add(try GoModFile(parsing: main))
+        list.addGraph(
+            of: try GoModFile(parsing: requires), try Self.module("example.com/a"), whole: false, root: 0)
+        #expect(
+            Set(list.items.map(\.description).filter { $0.hasSuffix(".mod") }) == [
+                "example.com/a@v1.0.0.mod", "example.com/api@v0.31.0.mod", "example.com/other@v1.0.0.mod",
+            ])
+    }
+
     private static func zips(_ list: WarmList) -> [String] {
         list.items.map(\.description).filter { $0.hasSuffix(".zip") }
     }

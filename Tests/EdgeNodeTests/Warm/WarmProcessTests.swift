@@ -52,6 +52,25 @@ struct WarmProcessTests {
         #expect(result.output.hasPrefix("3 files came, "), "\(result.output)")
     }
 
+    @Test("pins the go.mod files that only the module graph needs too")
+    func pinsGraph() async throws {
+        let server = try await HTTPServer.start(
+            .init(listen: [.init(host: "127.0.0.1", port: 0)]),
+            responder: Script { _ in .now(.text(.ok, "module example.com/leaf\n")) }, metrics: FrontMetrics())
+        var node = try NodeProcess()
+        node.environment["EDGENODE_GO_UPSTREAMS"] = "http://127.0.0.1:\(server.addresses.first?.port ?? 0)"
+        let config = try node.folder.write("sumdb = []\n", to: "c.toml")
+        let sums = try node.folder.write(
+            "example.com/leaf v1.0.0/go.mod \(WarmListTests.hash)\n", to: "go.sum")
+        let (process, _) = try await node.start("--config", config)
+        let warmed = try await node.run("warm", "--config", config, "--pin", sums)
+        #expect(warmed.status == 0, "\(warmed.errors)")
+        #expect(try await node.run("pins", "--config", config).output == "go/example.com/leaf@v1.0.0.mod\n")
+        process.signal(SIGTERM)
+        _ = try await process.wait()
+        await server.shutdown(grace: .zero)
+    }
+
     @Test("gives a file up that ends at the same place each time")
     func damaged() async throws {
         let asked = Mutex(0)

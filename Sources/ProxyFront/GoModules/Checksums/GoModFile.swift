@@ -39,16 +39,23 @@ public struct GoModFile: Sendable {
     public private(set) var toolchain: String?
     public private(set) var requirements: [Requirement] = []
     public private(set) var replacements: [Replacement] = []
+    /// Versions that count as not required, whoever requires them.
+    public private(set) var exclusions: [ModuleIdentity] = []
     public private(set) var retractions: [Retraction] = []
     /// The folders of a go.work's modules (golang.org/ref/mod, "go.work files").
     public private(set) var folders: [String] = []
     private let isDependency: Bool
+    /// Requirements of modules that no proxy can have, such as `mylib`, with the reason, and what replaces such modules.
+    private var localRequirements: [(line: GoModWords, number: Int, reason: String)] = []
+    private var localTargets: [String: Replacement.Target] = [:]
 
-    /// - Parameter isDependency: whether replacements are skipped, as the go command does then, and requirements that no
-    ///   proxy can have.
+    /// - Parameters:
+    ///   - isDependency: whether replacements are skipped, as the go command does then, and requirements that no
+    ///     proxy can have.
+    ///   - workspace: the go.work that it belongs to, whose replacements and other modules meet such requirements too.
     /// - Throws: `GoFileError` naming the first line that cannot be read.
     public init(
-        parsing text: String, file: String = "go.mod", isDependency: Bool = false
+        parsing text: String, file: String = "go.mod", isDependency: Bool = false, workspace: GoModFile? = nil
     ) throws(GoFileError) {
         guard text.utf8.count <= 16 << 20 else {
             throw GoFileError(file: file, line: 1, reason: "the file is larger than 16 MiB")
@@ -69,6 +76,8 @@ public struct GoModFile: Sendable {
                     try add(open.verb, words, line: number)
                 } else if words.words.count == 2, words.words[1] == "(" {
                     block = (first, number)
+                } else if words.words.dropFirst() == ["(", ")"] {
+                    continue
                 } else {
                     words.words.removeFirst()
                     try add(first, words, line: number)
@@ -80,6 +89,15 @@ public struct GoModFile: Sendable {
         if let open = block {
             throw GoFileError(
                 file: file, line: open.line, reason: "the block \"\(open.verb) (\" is not closed")
+        }
+        for (line, number, reason) in localRequirements {
+            switch workspace?.localTarget(of: line) ?? localTarget(of: line) {
+            case .module(let path, let version):
+                requirements.append(
+                    Requirement(path: path, version: version, isIndirect: line.isIndirect, line: number))
+            case nil where workspace == nil: throw GoFileError(file: file, line: number, reason: reason)
+            case .directory, nil: break
+            }
         }
     }
 
@@ -109,11 +127,20 @@ public struct GoModFile: Sendable {
             toolchain = words[0]
         case "require":
             guard words.count == 2 else { throw GoSumSyntaxError("\"require\" takes a path and a version") }
-            if isDependency, (try? Self.module(words[0], words[1])) == nil { break }
-            let (path, version) = try Self.module(words[0], words[1])
-            requirements.append(
-                Requirement(path: path, version: version, isIndirect: line.isIndirect, line: number))
-        case "replace" where !isDependency: replacements.append(try Self.replacement(words))
+            do throws(GoSumSyntaxError) {
+                let (path, version) = try Self.module(words[0], words[1])
+                requirements.append(
+                    Requirement(path: path, version: version, isIndirect: line.isIndirect, line: number))
+            } catch {
+                if isDependency { break }
+                guard Self.isLocal(words[0]) else { throw error }
+                localRequirements.append((line, number, error.reason))
+            }
+        case "replace" where !isDependency: try replace(words)
+        case "exclude" where words.count == 2:
+            if let path = try? ModulePath(words[0]), let version = try? ModuleVersion(words[1]) {
+                exclusions.append(ModuleIdentity(path: path, version: version))
+            }
         case "use": folders += words
         case "retract":
             // One version, or two in brackets. What cannot be read retracts nothing.
@@ -127,29 +154,42 @@ public struct GoModFile: Sendable {
         }
     }
 
-    private static func replacement(_ words: [String]) throws(GoSumSyntaxError) -> Replacement {
+    private mutating func replace(_ words: [String]) throws(GoSumSyntaxError) {
         guard let arrow = words.firstIndex(of: "=>"), (1...2).contains(arrow),
             (1...2).contains(words.count - arrow - 1)
         else { throw GoSumSyntaxError("\"replace\" reads <path> [<version>] => <path> [<version>]") }
-        let new = words[(arrow + 1)...]
+        let new = words[arrow + 1]
+        var target = Replacement.Target.directory(new)
+        if words.count == arrow + 3 {
+            let (path, version) = try Self.module(new, words[arrow + 2])
+            target = .module(path, version)
+        } else if !Self.isDirectory(new) {
+            throw GoSumSyntaxError("the replacement \(QuotedText(new)) needs a version")
+        }
+        guard !Self.isLocal(words[0]) else {
+            localTargets[words[..<arrow].joined(separator: " ")] = target
+            return
+        }
         do {
-            let path = try ModulePath(words[0])
             let version: VersionQuery? = arrow == 2 ? try VersionQuery(words[1]) : nil
-            guard new.count == 2 else {
-                let directory = words[arrow + 1]
-                guard directory.hasPrefix("./") || directory.hasPrefix("../") || directory.hasPrefix("/")
-                else {
-                    throw GoSumSyntaxError("the replacement \(QuotedText(directory)) needs a version")
-                }
-                return Replacement(path: path, version: version, target: .directory(directory))
-            }
-            let (target, targetVersion) = try module(words[arrow + 1], words[arrow + 2])
-            return Replacement(path: path, version: version, target: .module(target, targetVersion))
-        } catch let error as GoSumSyntaxError {
-            throw error
+            replacements.append(Replacement(path: try ModulePath(words[0]), version: version, target: target))
         } catch {
             throw GoSumSyntaxError("\(error)")
         }
+    }
+
+    private func localTarget(of requirement: GoModWords) -> Replacement.Target? {
+        localTargets[requirement.words.joined(separator: " ")] ?? localTargets[requirement.words[0]]
+    }
+
+    /// Whether a module's path names no host.
+    private static func isLocal(_ path: String) -> Bool { !path.prefix { $0 != "/" }.contains(".") }
+
+    /// The go command takes the paths of Unix and of Windows on both.
+    private static func isDirectory(_ word: String) -> Bool {
+        let first = word.prefix { $0 != "/" && $0 != "\\" }
+        let hasDrive = word.first?.isLetter == true && word.dropFirst().first == ":"
+        return !word.isEmpty && ["", ".", ".."].contains(first) || hasDrive
     }
 
     private static func module(
@@ -170,7 +210,7 @@ extension [GoModFile.Replacement] {
 }
 
 /// The words of one line of a go.mod file, comments taken off and quotes undone.
-private struct GoModWords {
+private struct GoModWords: Sendable {
     var words: [String] = []
     var isIndirect = false
 

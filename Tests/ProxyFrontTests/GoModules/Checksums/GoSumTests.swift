@@ -113,6 +113,30 @@ import Testing
         #expect(work.folders == ["./a", "./b", "./c"])
     }
 
+    @Test func `modules without a host are met by what replaces them, or by a workspace`() throws {
+        let text = """
+            module app
+            require ()
+            require (
+                mylib v0.0.0
+                shared/util v0.1.0
+                example.com/parent v1.0.0
+                example.com/beside v1.0.0
+                rsc.io/a v1.0.0
+            )
+            replace mylib => ../mylib
+            replace shared/util v0.1.0 => example.com/util v1.2.0
+            replace example.com/parent => ..
+            replace example.com/beside => ..\\beside
+            """
+        let wanted = try GoModFile(parsing: text).wanted.map { "\($0.path) \($0.version)" }
+        #expect(wanted == ["rsc.io/a v1.0.0", "example.com/util v1.2.0"])
+        let member = try GoModFile(
+            parsing: "module app\nrequire sibling v0.0.0\nrequire mylib v0.0.0\nreplace mylib => ../mylib\n",
+            workspace: try GoModFile(parsing: "use ./app\nreplace mylib => example.com/lib v1.2.0\n"))
+        #expect(member.requirements.map(\.path.text) == ["example.com/lib"])
+    }
+
     @Test(arguments: [
         ("module a.b\nrequire x v1.0.0\n", 2), ("require (\n\tgolang.org/x/net v1.0.0\n", 1),
         ("\n\nrequire golang.org/x/net\n", 3),
