@@ -37,8 +37,16 @@ struct WarmPins: Sendable {
     func wasPinned(_ image: ImageReference) -> Bool { images[image].map(earlier.contains) ?? false }
 
     /// Once the manifest is there: a tag that is pinned does not move any more.
-    func keep(_ image: ImageReference) async throws {
-        if let pattern = images[image] { try await store.pin(pattern) }
+    /// - Returns: whether the pin is new.
+    func keep(_ image: ImageReference) async throws -> Bool {
+        guard let pattern = images[image] else { return false }
+        try await store.pin(pattern)
+        return !earlier.contains(pattern)
+    }
+
+    /// Takes a new pin back.
+    func release(_ image: ImageReference) async throws {
+        if let pattern = images[image] { _ = try await store.unpin(pattern) }
     }
 
     private func pattern(_ module: ModuleIdentity) throws(CommandFailure) -> String {

@@ -210,7 +210,13 @@ struct WarmRun: Sendable {
         if let zip { try await pins?.keep(zip) }
         let outcome = try await fetch(item, arrived)
         switch outcome {
-        case .manifest(_, let image, _, _): try await pins?.keep(image)
+        case .manifest(_, let image, _, let digest):
+            // While upstream is away, a tag may give an earlier image than the one that it stands for, and that is pinned.
+            guard try await pins?.keep(image) == true,
+                case .manifest(_, _, _, let pinned) = try await fetch(item, Tally()), pinned != digest
+            else { break }
+            try await pins?.release(image)
+            return .failed(item, reason: "it has moved to \(pinned), which is not held: it is not pinned")
         case .failed: if let zip { try await pins?.release(zip) }
         default: break
         }

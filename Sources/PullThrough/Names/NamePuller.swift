@@ -118,7 +118,11 @@ package final class NamePuller: Sendable {
         if let answer = await substitute(
             for: resource, held, plan, verdict, "\(failure)", asNode: reply.asker == .node, &doubted)
         {
-            return answer
+            guard case .found(let content, var stale) = answer, case .upstream(let reason) = failure else {
+                return answer
+            }
+            stale?.isNobodyThere = reason.isNobodyThere
+            return .found(content, stale: stale)
         }
         if let held, verdict == .missing { await resource.gone(held, for: reply.asker) }
         if !doubted.isEmpty, case .upstream(let reason) = failure {

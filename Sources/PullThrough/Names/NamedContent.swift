@@ -40,6 +40,8 @@ package struct Staleness: Sendable {
     package let age: Duration
     /// Why upstream does not say now; nil while it is being asked behind the answer.
     package let outage: String?
+    /// Upstream has just taken no connection, as against being late or giving an error.
+    package var isNobodyThere = false
 
     package init(age: Duration, outage: String?) { (self.age, self.outage) = (age, outage) }
 

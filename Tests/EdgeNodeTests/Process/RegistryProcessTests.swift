@@ -1,3 +1,4 @@
+import Content
 import EdgeNode
 import Foundation
 import ProxyFront
@@ -95,5 +96,43 @@ struct RegistryProcessTests {
         #expect(unchecked.status == 0 && unchecked.errors.contains("may be outdated"), "\(unchecked.errors)")
         second.signal(SIGTERM)
         _ = try await second.wait()
+    }
+
+    @Test("gives the last whole image of a tag that was only looked at before its registry went away")
+    func lookedAt() async throws {
+        let (registry, registryConfig) = try node(registry: "demo.example", at: "http://127.0.0.1:1")
+        let (upstream, upstreamURL) = try await registry.start("--config", registryConfig)
+        let (node, config) = try node(registry: "demo.example", at: upstreamURL)
+        let (process, url) = try await node.start("--config", config)
+        func publish(_ image: TestImage) async throws {
+            let layout = registry.folder.path + "/" + image.index.digest.hex
+            try TestImage.write(image.layout(annotations: [:]), below: layout)
+            let imported = try await registry.run(
+                "import", "--config", registryConfig, "--public", "--as", "demo.example/library/app:1", layout
+            )
+            try #require(imported.status == 0, "\(imported.errors)")
+        }
+        func look() async throws -> String {
+            try await ChildProcess.run(
+                "/usr/bin/curl", ["-sI", "-H", "Cache-Control: no-cache", url + "/v2/app/manifests/1"]
+            ).output
+        }
+        let name = "demo.example/app:1"
+        let (old, new) = (try TestImage(seed: 1), try TestImage(seed: 2))
+        try await publish(old)
+        #expect(try await node.run("warm", "--config", config, "--all-platforms", name).status == 0)
+        try await publish(new)
+        #expect(try await look().contains("\(new.index.digest)"))
+
+        upstream.signal(SIGTERM)
+        _ = try await upstream.wait()
+        let answer = try await look()
+        #expect(answer.contains("\(old.index.digest)") && answer.contains("Warning: 299"), "\(answer)")
+        let pinning = try await node.run("warm", "--config", config, "--all-platforms", "--pin", name)
+        #expect(pinning.status == 1 && pinning.errors.contains("it has moved"), "\(pinning.errors)")
+        #expect(try await node.run("pins", "--config", config).output == "")
+        #expect(try await node.run("warm", "--config", config, "--all-platforms", name).status == 0)
+        process.signal(SIGTERM)
+        _ = try await process.wait()
     }
 }

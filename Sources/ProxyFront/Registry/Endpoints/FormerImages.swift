@@ -10,24 +10,39 @@ struct FormerImages {
 
     private var delivery: Delivery { manifestStore.delivery }
 
-    /// Takes note of what a tag moves away from, unless that would replace a whole image by a part of one.
-    func note(_ last: Reference, of tag: Tag) async {
+    /// Takes note of what upstream says of a tag that stood for `last`. Once its image was whole here, no earlier one takes its
+    /// place, whatever is evicted: machines run it by then.
+    func note(_ tag: Tag, from last: Reference, to digest: Digest) async {
+        guard digest != last.digest else {
+            if await former(tag) != nil, await isPullable(digest) { await forget(tag) }
+            return
+        }
         guard await isPullable(last.digest) else { return }
         var former = last
         former.name = repository.formerName(of: tag)
         await manifestStore.set(former)
     }
 
-    /// The image to serve in the place of `held`, which the tag stands for; nil where that one does as well.
+    func forget(_ tag: Tag) async {
+        guard let former = await former(tag) else { return }
+        // What stays is of an image that the tag did stand for.
+        _ = try? await delivery.store.removeReference(former.name)
+    }
+
+    private func former(_ tag: Tag) async -> Reference? {
+        try? await delivery.store.reference(repository.formerName(of: tag))
+    }
+
+    /// The image to serve in the place of `held`, which the tag stands for; nil where that one does as well, or was brought by
+    /// an import or by other nodes' word.
     func substitute(for held: NamedContent, of tag: Tag) async -> NamedContent? {
-        guard let former = try? await delivery.store.reference(repository.formerName(of: tag)),
+        guard case .upstream = held.reference.origin, let former = await former(tag),
             former.digest != held.reference.digest,
             // An image that was removed has no link. Whoever asks may have what has the class of `held`.
-            var link = await manifestStore.manifest(repository.referenceName(of: former.digest)),
+            let link = await manifestStore.manifest(repository.referenceName(of: former.digest)),
             link.reference.access == .public || held.reference.access == .private,
             await !isPullable(held.reference.digest), await isPullable(former.digest)
         else { return nil }
-        (link.reference.name, link.reference.checked) = (held.reference.name, former.checked)
         return link
     }
 

@@ -78,6 +78,10 @@ final class ManifestEndpoint: Sendable {
         switch await names.answer(requested, held: open, isRenewal: admitted.request.wantsRenewal) {
         case .found(var content, let stale):
             if stale == nil { content = await fitting(content, tag, admitted) }
+            // Not while upstream is merely slow: the new image may be what keeps the line busy.
+            if let stale, stale.isNobodyThere || requested.isAway {
+                content = await requested.former.substitute(for: content, of: tag) ?? content
+            }
             if content.reference.digest != known {
                 try await access.obey(.image(repository, tag: tag, digest: content.reference.digest))
             }

@@ -15,7 +15,7 @@ struct RequestedManifest: RegistryResource {
     let linker: PartLinker
 
     private var repository: Repository { admitted.repository }
-    private var former: FormerImages { FormerImages(manifestStore: manifestStore, repository: repository) }
+    var former: FormerImages { FormerImages(manifestStore: manifestStore, repository: repository) }
 
     var name: ReferenceName { repository.referenceName(of: reference) }
     var access: RepositoryAccess { manifests.access }
@@ -54,11 +54,13 @@ struct RequestedManifest: RegistryResource {
             }
             return content(try await manifests.get(reference, of: repository, as: asker), from: .upstream)
         case .tag(let tag):
-            guard let held, held.reference.isOfManifest else { return try await resolve(tag, as: asker) }
-            let content = try await revalidate(tag, held, as: asker)
-            if content.reference.digest != held.reference.digest {
-                await former.note(held.reference, of: tag)
+            guard let held, held.reference.isOfManifest else {
+                // The tag may have been here before, and removed.
+                await former.forget(tag)
+                return try await resolve(tag, as: asker)
             }
+            let content = try await revalidate(tag, held, as: asker)
+            await former.note(tag, from: held.reference, to: content.reference.digest)
             return content
         }
     }
@@ -183,15 +185,6 @@ struct RequestedManifest: RegistryResource {
             do throws(UpstreamFailure) { try await probe(asker) } catch { return }
         }
         await manifestStore.forget(name)
-        if case .tag(let tag) = reference {
-            _ = try? await manifests.delivery.store.removeReference(repository.formerName(of: tag))
-        }
-    }
-
-    /// Not while upstream is merely slow: the new image may be what keeps the line busy.
-    func completed(_ held: NamedContent?) async -> NamedContent? {
-        guard let held, case .tag(let tag) = reference, isAway else { return held }
-        return await former.substitute(for: held, of: tag) ?? held
     }
 
     /// Clients that look for signatures give up at an image if they are not told that it has none.

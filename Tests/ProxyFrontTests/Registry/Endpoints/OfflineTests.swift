@@ -53,7 +53,9 @@ import Upstream
         }
     }
 
-    enum Since: CaseIterable { case lookedAt, lookedAtTwice, pulled, formerRemoved, merelyFailing }
+    enum Since: CaseIterable {
+        case lookedAt, lookedAtTwice, pulled, pulledAndEvicted, formerRemoved, tagRemoved, merelyFailing
+    }
 
     @Test(arguments: Since.allCases)
     func aTagThatHasMovedGivesTheLastImageThatCanBePulled(_ since: Since) async throws {
@@ -70,11 +72,22 @@ import Upstream
                 #expect(head.headers["Docker-Content-Digest"] == "\(next.digest)")
                 newest = next
             }
-            if since == .pulled { try await node.pull("app", "1", newest) }
+            if since == .pulled || since == .pulledAndEvicted { try await node.pull("app", "1", newest) }
+            if since == .tagRemoved {
+                try await node.store.removeReference(ReferenceName("oci/docker.io/library/app:1"))
+            }
+            if since == .tagRemoved || since == .pulledAndEvicted {
+                node.clock.advance(seconds: 301)
+                #expect(await node.ask("/v2/app/manifests/1").body == newest.manifest)
+            }
+            if since == .pulledAndEvicted {
+                try await node.store.remove(newest.layerDigest(), because: "a test")
+            }
             try await node.waitUntilQuiet()
             if since == .formerRemoved { try await node.store.remove(image.layerDigest(), because: "a test") }
             registry.goDown()
-            registry.fail { $0.rests = since != .merelyFailing }
+            if since == .merelyFailing { registry.fail { $0.everything = StandInRegistry.refused(500) } }
+            registry.fail { $0.rests = since == .lookedAtTwice }
             node.clock.advance(seconds: 301)
             let got = await node.ask("/v2/app/manifests/1")
             let isFormer = since == .lookedAt || since == .lookedAtTwice

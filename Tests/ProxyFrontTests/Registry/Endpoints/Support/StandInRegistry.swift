@@ -108,7 +108,7 @@ final class StandInRegistry: RegistrySource {
         }
     }
 
-    private static func refused(_ status: Int) -> UpstreamFailure {
+    static func refused(_ status: Int) -> UpstreamFailure {
         .refused(UpstreamRefusal(upstream: "stand-in", status: status))
     }
 
