@@ -29,7 +29,14 @@ struct DownloadTests {
 
     @Test("32 clients of one cold zip cost one upstream GET, and all get the same bytes")
     func singleFlight() async throws {
-        try await withSite(.modules) { site in
+        var plan = SitePlan.modules
+        plan.node = { upstream in
+            var node = try Node.Plan(upstream: upstream, proxy: "modules")
+            // Upstream stalls until all have begun, however long that takes on a busy machine.
+            node.settings = ["upstream": ["stall_timeout = \"5m\""]]
+            return node
+        }
+        try await withSite(plan) { site in
             let expected = try Self.file("1.27.3")
             try await site.upstream.set([.init(path: "/modules" + Self.zip, action: "stall", at: 1 << 20)])
             let url = site.node.url + Self.zip
@@ -49,7 +56,7 @@ struct DownloadTests {
                 }
             }
             let counts = try await site.upstream.counts()
-            #expect(counts["/modules" + Self.zip]?.requests == 1)
+            #expect(counts["/modules" + Self.zip]?.requests == 1, "\(site.node.process.text.suffix(2000))")
         }
     }
 

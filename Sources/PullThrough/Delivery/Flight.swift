@@ -142,7 +142,8 @@ package final class Flight: Sendable {
             let step = state.plan.next(event, isWanted: state.isWanted(now), now: now)
             // Under the same lock: who comes from now on is heard, or finds the door closed.
             switch step {
-            case .standBy: state.demand = OneShot()
+            // The first reader may have wanted all before the transfer came to stand still.
+            case .standBy: state.demand = state.plan.isDue ? nil : OneShot()
             case .giveUp: state.isClosed = true
             default: break
             }

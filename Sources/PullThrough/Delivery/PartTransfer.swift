@@ -88,6 +88,8 @@ extension Flight {
         guard let ingest = state.withLock({ $0.ingest }) else { return false }
         let present = ingest.present
         guard !present.contains(where: { $0.contains(range.lowerBound) }) else { return false }
+        // A large part is in the file before the plan hears of it: whoever has read that is not ahead of the transfer.
+        if range.lowerBound <= ingest.front, !state.withLock({ $0.plan.isLazy }) { return false }
         let held = present.map(\.lowerBound).first { $0 > range.lowerBound } ?? .max
         let (plan, range, demand) = state.withLock { state in
             let range = state.plan.free(range.lowerBound..<min(range.upperBound, held))
