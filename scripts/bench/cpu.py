@@ -6,6 +6,7 @@ import os
 import re
 import signal
 import subprocess
+import time
 
 _tick = 1 / os.sysconf("SC_CLK_TCK")
 
@@ -31,6 +32,17 @@ def is_at_work(pids):
                 if stat.read().rpartition(")")[2].split()[0] in "RD":
                     return True
     return False
+
+
+def wait_until_calm(programs, seconds=90):
+    """Waits for a second in which the programs do next to nothing: what they catch up on after a start or many misses is no
+    cost of the hits that follow."""
+    pids = [pid for program in programs for pid in program.tree()]
+    for _ in range(seconds):
+        before = seconds_of(pids)
+        time.sleep(1)
+        if seconds_of(pids) - before < 0.05:
+            return
 
 
 def resident_of(pids):

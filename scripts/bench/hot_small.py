@@ -3,7 +3,7 @@
 from . import load, servers
 from .client import check
 from .content import Content
-from .cpu import Meter
+from .cpu import Meter, wait_until_calm
 from .processes import Failed
 from .results import OURS, Result
 from .rounds import alternate
@@ -32,11 +32,15 @@ class Comparison:
     def run(self, case, competitors, paths, connections=64, **options):
         """Each competitor, some times; the options are those of `load.wrk`."""
         self.bench.say(case)
+        wait_until_calm(competitors.values())
 
         def one(name, round_):
             with Meter(competitors[name]) as used:
-                found = load.wrk(competitors[name].port, paths, connections, self.bench.choose(2, 1), self.bench.folder,
-                                 seed=round_ + 1, **options)
+                try:
+                    found = load.wrk(competitors[name].port, paths, connections, self.bench.choose(2, 1),
+                                     self.bench.folder, seed=round_ + 1, **options)
+                except Failed as reason:
+                    raise Failed(f"{name}: {reason}")
             return {"cpu": used.seconds / found["requests"], "rate": found["requests"] / found["microseconds"] * 1e6,
                     "p50": found["p50"], "p99": found["p99"]}
 
@@ -69,7 +73,9 @@ def measure(bench):
         start(name, builder, started, result)
     for name, server in started.items():
         bench.say(f"{name}: {len(paths):,} objects")
-        load.fill(server.port, few[len(paths)], bench.folder)
+        # The load ends with requests under way, whose files nginx and varnish then do not keep.
+        for _ in range(2):
+            load.fill(server.port, few[len(paths)], bench.folder)
         for path in paths[:20]:
             check(server.port, path, SIZE)
     origin.stop()
@@ -104,7 +110,8 @@ reason = "withdrawn"
     started = {}
     start(OURS, lambda: servers.node(f"{bench.folder}/ruled", origin.port, extra=rules), started, result)
     start("the node without rules", lambda: servers.node(f"{bench.folder}/node", origin.port), started, result)
-    load.fill(started[OURS].port, paths, bench.folder)
+    for server in started.values():
+        load.fill(server.port, paths, bench.folder)
     compared.run("5,000 objects, 10,000 rules", started, paths)
     for server in [origin, *started.values()]:
         server.stop()
