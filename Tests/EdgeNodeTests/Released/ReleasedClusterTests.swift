@@ -7,33 +7,32 @@ struct ReleasedClusterTests {
         "goes on: members meet, give each other what they hold, let in who was invited, and show the same metrics"
     )
     func goesOn() async throws {
-        let site = try await ReleasedSite("closed")
+        let release = Release.v48882de
+        let site = try await ReleasedSite(release, "closed")
         let (first, front) = try await site.node.start()
-        var member = try await ReleasedSite("member")
+        var member = try await ReleasedSite(release, "member")
         member.node.environment["EDGENODE_CLUSTER_SEEDS"] = site.clusterAddress
         member.node.environment["EDGENODE_LOG_LEVEL"] = "debug"
         let (second, url) = try await member.node.start()
-        _ = try await second.waitForErrors(containing: "what \(ReleasedSite.founder) holds has changed")
-        let released = try ReleasedSite.served("closed").filter {
+        _ = try await second.waitForErrors(containing: "what \(release.founderKey) holds has changed")
+        let released = try release.served("closed").filter {
             $0.path.contains("/example.com/kit/@v/v1.1.0.")
         }
         #expect(released.count == 3)
         let answers = try await member.answers(released.map(\.path), of: url)
         for (one, answer) in zip(released, answers) { #expect(answer == one.answer, "\(one.path)") }
 
-        var invited = try await ReleasedSite(nil)
+        var invited = try await ReleasedSite(release, nil)
         invited.node.environment["EDGENODE_CLUSTER_SEEDS"] = site.clusterAddress
-        let invitation = try String(contentsOfFile: ReleasedSite.folder + "/invitation", encoding: .utf8)
+        let invitation = try release.read("invitation")
         let joined = try await invited.node.run("join", "-", input: invitation)
         #expect(joined.status == 0 && joined.output.contains("zone bergen"), "\(joined)")
         let key = try await invited.node.run("key").output.trimmingCharacters(in: .newlines)
         let (third, _) = try await invited.node.start()
         _ = try await first.waitForErrors(containing: "\(key) joined")
 
-        try Surface.expect("metric", in: Surface.metrics(try await NodeProcess.get(front + "/metrics").body))
-        for process in [third, second, first] {
-            process.signal(SIGTERM)
-            #expect(try await process.wait().status == 0)
-        }
+        try Surface(release).expect(
+            "metric", in: Surface.metrics(try await NodeProcess.get(front + "/metrics").body))
+        try await ReleasedSite.stop(third, second, first)
     }
 }

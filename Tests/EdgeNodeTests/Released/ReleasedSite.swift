@@ -1,27 +1,22 @@
+import ChunkStore
 import Content
 import Foundation
+import Testing
 
-/// What the users of release 48882de keep (Tests/Data/releases/48882de/README.md), copied for one test, and a node of
-/// today that is to go on with it, every upstream being away.
+/// A copy of a release's configuration and of one of its data folders, with today's program. No upstream is reachable.
 struct ReleasedSite {
-    static let folder = PackagingTests.root + "/Tests/Data/releases/48882de"
-    static let founder = "edgenode-ed25519:TnlTougGFC8sCGRpoi6BGbSPOlNenQyPVF_wcvj0awI"
     static let user = "alice:sample user password"
     static let token = "ci:edgenode_ee47c49497aed0ee185e6c9ca2c388ec306923ac1ae3d1b03aae26f37800991d"
 
     var node: NodeProcess
     let clusterAddress: String
 
-    /// - Parameters:
-    ///   - data: which data folder; nil = an empty one.
-    ///   - registry: where the registry of the site's images is, if anywhere.
-    init(_ data: String?, registry: String? = nil) async throws {
+    /// - Parameter data: the name of a data folder; nil = an empty one.
+    init(_ release: Release, _ data: String?) async throws {
         node = try NodeProcess()
         clusterAddress = "127.0.0.1:\(try NodeProcess.freePort())"
-        let files = try Self.copyFiles(to: node.folder)
-        var text = try node.folder.read("etc/cluster.toml").replacingOccurrences(
-            of: "/etc/edgenode", with: files)
-        if let registry { text = text.replacingOccurrences(of: "http://127.48.88.3:5000", with: registry) }
+        let files = try release.copyFiles(to: node.folder)
+        let text = try release.read("etc/cluster.toml").replacing("/etc/edgenode", with: files)
         node.environment["EDGENODE_CONFIG"] = try node.folder.write(text, to: "cluster.toml")
         node.environment["EDGENODE_CLUSTER_LISTEN"] = clusterAddress
         guard let data else { return }
@@ -30,22 +25,39 @@ struct ReleasedSite {
         let unpacked = try await ChildProcess.run(
             "/usr/bin/tar",
             [
-                "-xzpf", "\(Self.folder)/data/\(data).tar.gz", "-C", node.data, "--strip-components=1",
+                "-xzpf", "\(release.folder)/data/\(data).tar.gz", "-C", node.data, "--strip-components=1",
                 "--no-same-owner",
             ])
-        guard unpacked.status == 0 else { throw CocoaError(.fileReadCorruptFile) }
+        try #require(unpacked.status == 0, "\(unpacked.errors)")
     }
 
-    /// Copies the files of /etc/edgenode, closed to others as their users had them.
-    static func copyFiles(to folder: TemporaryFolder) throws -> String {
-        let files = folder.path + "/etc"
-        try FileManager.default.copyItem(atPath: Self.folder + "/etc", toPath: files)
-        for name in try FileManager.default.contentsOfDirectory(atPath: files) {
-            try FileManager.default.setAttributes(
-                [.posixPermissions: 0o600], ofItemAtPath: files + "/" + name)
-        }
-        return files
+    // MARK: changes before the start
+
+    func configure(_ change: (String) -> String) throws {
+        _ = try node.folder.write(change(try node.folder.read("cluster.toml")), to: "cluster.toml")
     }
+
+    /// Deletes the index, so that the node must rebuild it from the catalog and the packs.
+    func deleteIndex() throws {
+        try FileManager.default.removeItem(atPath: node.data + "/store/index.sqlite")
+    }
+
+    /// Moves the times of all references in the index and the catalog.
+    func shiftReferences(byMilliseconds shift: Int64) throws {
+        for name in ["index.sqlite", "catalog"] {
+            try database(name).run(
+                "UPDATE refs SET learned = learned + ?, checked = checked + ?", .integer(shift),
+                .integer(shift))
+        }
+    }
+
+    /// Opens a database of the store. The node must not run.
+    func database(_ name: String) throws -> Connection {
+        try Connection(
+            path: "\(node.data)/store/\(name)", writable: true, files: try DatabaseFiles(PosixFileSystem()))
+    }
+
+    // MARK: requests
 
     /// Something that the release served, and to whom.
     struct Served: Sendable {
@@ -60,17 +72,21 @@ struct ReleasedSite {
         var type: String
     }
 
-    /// All that a store of the release served.
-    static func served(_ data: String) throws -> [Served] {
-        try String(contentsOfFile: "\(folder)/data/\(data).txt", encoding: .utf8).split(separator: "\n")
-            .filter { !$0.hasPrefix("#") }
-            .map { line in
-                let words = line.split(separator: "\t", omittingEmptySubsequences: false).map(String.init)
-                guard words.count == 4 else { throw CocoaError(.fileReadCorruptFile) }
-                return Served(
-                    path: words[0], isPublic: words[1] == "anybody",
-                    answer: Answer(digest: words[2], type: words[3]))
-            }
+    /// Checks that a user gets the released bytes under each path, and that anonymous clients get only public ones.
+    func expectServed(_ released: [Served], at url: String) async throws {
+        let paths = released.map(\.path)
+        for (one, answer) in zip(released, try await answers(paths, of: url, as: Self.user)) {
+            #expect(answer == one.answer, "\(one.path)")
+        }
+        for (one, answer) in zip(released, try await answers(paths, of: url)) {
+            #expect((answer.status == 200) == one.isPublic, "\(one.path): \(answer.status)")
+        }
+    }
+
+    /// The paths for which a user gets another status than 404.
+    func found(_ paths: [String], at url: String) async throws -> [String] {
+        zip(paths, try await answers(paths, of: url, as: Self.user)).filter { $1.status != 404 }
+            .map { "\($0): \($1.status)" }
     }
 
     /// What a node answers under many paths, asked one after the other over one connection.
@@ -88,6 +104,36 @@ struct ReleasedSite {
             let words = line.split(separator: "\t", omittingEmptySubsequences: false).map(String.init)
             let body = FileManager.default.contents(atPath: "\(bodies.path)/\(number)") ?? Data()
             return Answer(status: Int(words[0]) ?? 0, digest: Digest(of: body).hex, type: words[1])
+        }
+    }
+
+    /// The body that a user gets for a request, which must succeed.
+    static func body(_ url: String, method: String = "GET") async throws -> String {
+        let result = try await ChildProcess.run(
+            "/usr/bin/curl", ["-fsS", "-m", "60", "-u", user, "-X", method, url])
+        try #require(result.status == 0, "\(method) \(url): \(result.errors)")
+        return result.output
+    }
+
+    /// Polls until `pending` returns nothing. After two minutes the test fails with what it returned last.
+    static func waitFor(
+        _ subject: String, sourceLocation: SourceLocation = #_sourceLocation,
+        pending: () async throws -> [String]
+    ) async throws {
+        let deadline = ContinuousClock.now + .seconds(120)
+        while case let rest = try await pending(), !rest.isEmpty {
+            try #require(
+                ContinuousClock.now < deadline, "\(subject): \(rest)", sourceLocation: sourceLocation)
+            try await Task.sleep(for: .milliseconds(250))
+        }
+    }
+
+    /// Stops nodes, which must exit with status 0.
+    static func stop(_ processes: ChildProcess...) async throws {
+        for process in processes {
+            process.signal(SIGTERM)
+            let result = try await process.wait()
+            #expect(result.status == 0, "\(result.errors)")
         }
     }
 }

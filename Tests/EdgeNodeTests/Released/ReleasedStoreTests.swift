@@ -1,3 +1,4 @@
+import ChunkStore
 import EdgeNode
 import Foundation
 import HTTPFront
@@ -5,41 +6,74 @@ import ProxyFront
 import Synchronization
 import Testing
 
-@Suite("What a store of release 48882de holds", .serialized)
+@Suite("A store of an earlier release", .serialized)
 struct ReleasedStoreTests {
-    private static let pins = """
-        go/example.com/kit@v1.0.0.*
-        go/example.com/tiny@*
-        oci/registry.sample.test/library/app:1
+    /// A data folder of a release.
+    struct Store: Sendable, CustomTestStringConvertible {
+        let release: Release
+        let name: String
+        /// The schema version of its index.
+        var schema: Int64 = 5
+        var pins: Set<String> = []
 
-        """
+        var testDescription: String { "\(release.commit)/\(name)" }
+    }
+
+    private static let pins: Set = [
+        "go/example.com/kit@v1.0.0.*", "go/example.com/tiny@*", "oci/registry.sample.test/library/app:1",
+    ]
+    private static let withoutCatalog = [
+        Store(release: .v48882de, name: "closed", pins: pins),
+        Store(release: .v48882de, name: "killed", pins: pins.union(["go/example.com/late@*"])),
+    ]
+    private static let withCatalog =
+        [
+            Store(
+                release: .vf94722c8, name: "first", schema: 6,
+                pins: ["oci/registry.sample.test/library/base:1"]),
+            Store(release: .vf94722c8, name: "second"),
+        ] + (6...9).map { Store(release: .vf94722c8, name: "schema\($0)", schema: $0) }
+
+    /// The release of the bundle, the inventory and the interrupted download.
+    private let release = Release.v48882de
 
     @Test(
         "is served byte for byte without upstream, to those who may have it, closed in order or killed",
-        arguments: ["closed", "killed"])
-    func served(data: String) async throws {
-        let site = try await ReleasedSite(data)
-        let (process, url) = try await site.node.start()
-        let released = try ReleasedSite.served(data)
-        let paths = released.map(\.path)
-        let answers = try await site.answers(paths, of: url, as: ReleasedSite.user)
-        for (one, answer) in zip(released, answers) { #expect(answer == one.answer, "\(one.path)") }
-        let strangers = try await site.answers(paths, of: url)
-        for (one, answer) in zip(released, strangers) {
-            #expect((answer.status == 200) == one.isPublic, "\(one.path): \(answer.status)")
-        }
-        let secret = released.filter { !$0.isPublic }
+        arguments: withoutCatalog + withCatalog)
+    func served(store: Store) async throws {
+        try await expectIntact(store, in: try await ReleasedSite(store.release, store.name))
+    }
+
+    @Test("is served byte for byte after its index was rebuilt from its catalog", arguments: withCatalog)
+    func rebuilt(store: Store) async throws {
+        let site = try await ReleasedSite(store.release, store.name)
+        try site.deleteIndex()
+        try await expectIntact(store, in: site)
+        let schema = try site.database("index.sqlite").first("PRAGMA user_version") { $0.integer(0) }
         #expect(
-            try await site.answers(secret.map(\.path), of: url, as: ReleasedSite.token)
-                == secret.map(\.answer))
-        let pins = try await site.node.run("pins").output.split(separator: "\n")
-        let late = data == "killed" ? ["go/example.com/late@*"] : []
-        #expect(Set(pins) == Set((Self.pins.split(separator: "\n") + late.map { $0[...] })))
+            try #require(schema) >= store.schema, "releases that cannot read the store must still refuse it")
+    }
+
+    private func expectIntact(_ store: Store, in site: ReleasedSite) async throws {
+        let (process, url) = try await site.node.start()
+        let released = try store.release.served(store.name)
+        try await site.expectServed(released, at: url)
+        let secret = released.filter { !$0.isPublic }
+        if !secret.isEmpty {
+            #expect(
+                try await site.answers(secret.map(\.path), of: url, as: ReleasedSite.token)
+                    == secret.map(\.answer))
+        }
+        let pins = try await site.node.run("pins")
+        #expect(
+            pins.status == 0 && Set(pins.output.split(separator: "\n").map(String.init)) == store.pins,
+            "\(pins)")
         let verified = try await site.node.run("verify")
         #expect(verified.status == 0 && verified.output.hasSuffix(": 0 damaged\n"), "\(verified)")
-        #expect(try await site.node.run("key").output == ReleasedSite.founder + "\n")
-        process.signal(SIGTERM)
-        #expect(try await process.wait().status == 0)
+        if store.name == store.release.founderData {
+            #expect(try await site.node.run("key").output == store.release.founderKey + "\n")
+        }
+        try await ReleasedSite.stop(process)
     }
 
     @Test("is gone on with where a download was cut off")
@@ -52,48 +86,41 @@ struct ReleasedStoreTests {
             ranges.withLock { $0.append(request.headers["Range"] ?? "all of it") }
             return .now(Response(status: .ok, headers: ["ETag": "\"1\""], body: .array(LargeLayer.bytes)))
         }
-        let site = try await ReleasedSite("closed", registry: registry.url)
+        let site = try await ReleasedSite(release, "closed")
+        try site.configure { $0.replacing("http://127.48.88.3:5000", with: registry.url) }
         let (process, url) = try await site.node.start()
         let path = "/v2/registry.sample.test/library/large/blobs/sha256:" + LargeLayer.digest
         let answer = try #require(try await site.answers([path], of: url).first)
         #expect(answer.status == 200 && answer.digest == LargeLayer.digest)
         let asked = ranges.withLock { $0 }
         #expect(!asked.isEmpty && asked.allSatisfy { $0.hasPrefix("bytes=2097152-") }, "\(asked)")
-        process.signal(SIGTERM)
-        _ = try await process.wait()
+        try await ReleasedSite.stop(process)
         await registry.stop()
     }
 
     @Test("comes in by a bundle, signed by a node of that release")
     func bundle() async throws {
-        let site = try await ReleasedSite(nil)
-        let bundle = ReleasedSite.folder + "/site.bundle"
+        let site = try await ReleasedSite(release, nil)
+        let bundle = release.folder + "/site.bundle"
         #expect(try await site.node.run("import", bundle).status == 77, "a key that nobody trusts")
-        let imported = try await site.node.run("import", "--trust", ReleasedSite.founder, bundle)
+        let imported = try await site.node.run("import", "--trust", release.founderKey, bundle)
         #expect(imported.status == 0, "\(imported.errors)")
         let (process, url) = try await site.node.start()
         let parts = ["kit/@v/v1.2.0.", "tiny/@v/v1.0.1.", "secret/@v/v1.1.0.", "library/docker/"]
-        let released = try ReleasedSite.served("closed").filter { one in
+        let released = try release.served("closed").filter { one in
             parts.contains { one.path.contains($0) }
         }
         #expect(released.count == 13)
-        let paths = released.map(\.path)
-        let answers = try await site.answers(paths, of: url, as: ReleasedSite.user)
-        for (one, answer) in zip(released, answers) { #expect(answer == one.answer, "\(one.path)") }
-        let strangers = try await site.answers(paths, of: url)
-        for (one, answer) in zip(released, strangers) {
-            #expect((answer.status == 200) == one.isPublic, "\(one.path): \(answer.status)")
-        }
-        process.signal(SIGTERM)
-        _ = try await process.wait()
+        try await site.expectServed(released, at: url)
+        try await ReleasedSite.stop(process)
     }
 
     @Test("is left out of a bundle for a site whose inventory lists it")
     func inventory() async throws {
-        let site = try await ReleasedSite("closed")
+        let site = try await ReleasedSite(release, "closed")
         let output = site.node.folder.path + "/bundle"
         let exported = try await site.node.run(
-            "export", "-o", output, "--inventory", ReleasedSite.folder + "/inventory",
+            "export", "-o", output, "--inventory", release.folder + "/inventory",
             "example.com/kit@v1.2.0")
         #expect(exported.status == 0, "\(exported.errors)")
         let manifest = String(decoding: try Data(contentsOf: URL(filePath: output)), as: UTF8.self)

@@ -1,26 +1,35 @@
 import Foundation
 import Testing
 
-/// What users, scripts, dashboards and programs of other releases hold on to, a fact a line, as release 48882de showed it.
-enum Surface {
-    /// What a release showed of one kind; each line's words.
-    static func released(_ kind: String) throws -> [[String]] {
-        let text = try String(contentsOfFile: ReleasedSite.folder + "/surface.txt", encoding: .utf8)
-        let lines = text.split(separator: "\n").map { $0.split(separator: "\t").map(String.init) }
-            .filter { $0.first == kind }.map { Array($0.dropFirst()) }
+/// The public interface of a release, as listed in its surface.txt: one command, option, route or metric per line.
+struct Surface {
+    let release: Release
+
+    init(_ release: Release) { self.release = release }
+
+    /// The columns of each line of one kind, without the kind.
+    func released(_ kind: String) throws -> [[String]] {
+        let lines = try release.table("surface.txt").filter { $0.first == kind }.map { Array($0.dropFirst()) }
         try #require(!lines.isEmpty, "no \(kind) in surface.txt")
         return lines
     }
 
-    static let advice = """
-        People, scripts and other programs hold on to it since release 48882de. Let it go on working as it did, beside \
-        what is new (keys: RenamedKey). Only where it cannot: take the line out of \
-        Tests/Data/releases/48882de/surface.txt, and say in docs/operations.md, "Upgrade", what to do.
+    var advice: String {
         """
+        Users and scripts rely on this since release \(release.commit). Keep it working beside its replacement (keys: \
+        RenamedKey). Only if that is impossible, remove the line from Tests/Data/releases/\(release.commit)/surface.txt \
+        and describe the upgrade step in docs/operations.md, "Upgrade".
+        """
+    }
 
-    /// Everything of one kind that the release showed is there.
-    static func expect(_ kind: String, in today: Set<String>) throws {
-        let lost = try released(kind).map { $0.joined(separator: " ") }.filter { !today.contains($0) }
+    /// The released lines of one kind that are missing today.
+    func missing(_ kind: String, in today: Set<String>) throws -> [String] {
+        try released(kind).map { $0.joined(separator: " ") }.filter { !today.contains($0) }
+    }
+
+    /// Checks that no released line of one kind is missing today.
+    func expect(_ kind: String, in today: Set<String>) throws {
+        let lost = try missing(kind, in: today)
         #expect(lost.isEmpty, "\(advice)")
     }
 
@@ -72,7 +81,7 @@ enum Surface {
         let lines = text.split(separator: "\n").map { line -> String in
             if line.hasPrefix("# TYPE ") { return String(line.dropFirst("# TYPE ".count)) }
             let series = String(line.split(separator: "}").first ?? "") + "}"
-            return series.replacing(#/(upstream|peer|registry|le)="[^"]*"/#) { "\($0.output.1)" }
+            return series.replacing(#/(upstream|peer|registry|le|name|version)="[^"]*"/#) { "\($0.output.1)" }
         }
         return Set(lines)
     }

@@ -3,80 +3,138 @@ import Foundation
 import ProxyFront
 import Testing
 
-@Suite("What release 48882de showed is there", .serialized)
+@Suite("The interface of an earlier release is still there", .serialized)
 struct SurfaceTests {
-    @Test("commands, their options and defaults, and the variables that override settings")
-    func commands() async throws {
+    @Test(
+        "commands, their options and defaults, and the variables that override settings",
+        arguments: Release.all)
+    func commands(release: Release) async throws {
         let node = try NodeProcess()
         let help = try await node.run("--experimental-dump-help").output
         let facts = try JSONDecoder().decode(Surface.Help.self, from: Data(help.utf8)).command.facts()
-        try Surface.expect("command", in: facts.commands)
-        try Surface.expect("option", in: facts.options)
+        try Surface(release).expect("command", in: facts.commands)
+        try Surface(release).expect("option", in: facts.options)
         let variables = try await node.run("config", "variables").output.split(separator: "\n").map(
             String.init)
-        try Surface.expect("variable", in: Set(variables + ["EDGENODE_CONFIG"]))
+        try Surface(release).expect("variable", in: Set(variables + ["EDGENODE_CONFIG"]))
     }
 
-    @Test("every configuration key, with its default, and with another value and the files that it names")
-    func keys() async throws {
-        let example = try String(
-            contentsOfFile: ReleasedSite.folder + "/cluster.example.toml", encoding: .utf8)
+    @Test(
+        "every configuration key, with its default, and with another value and the files that it names",
+        arguments: Release.all)
+    func keys(release: Release) async throws {
+        let example = try release.read("cluster.example.toml")
         let environment = ["HOME": "/h"]
         let defaults = try Configuration.parse(example, environment: environment)
         let none = try Configuration.parse("", environment: environment)
-        #expect(defaults.configuration == none.configuration, "a default is another one. \(Surface.advice)")
+        #expect(
+            defaults.configuration == none.configuration,
+            "a default is another one. \(Surface(release).advice)")
         let node = try NodeProcess()
-        let files = try ReleasedSite.copyFiles(to: node.folder)
-        let text = try node.folder.read("etc/every-key.toml").replacingOccurrences(
-            of: "/etc/edgenode", with: files)
-        let checked = try await node.run(
-            "config", "check", "--config", try node.folder.write(text, to: "c.toml"))
-        #expect(checked.status == 0, "\(checked.errors) \(Surface.advice)")
-    }
-
-    @Test("exit statuses, by which scripts know what went wrong")
-    func exitStatuses() async throws {
-        var site = try await ReleasedSite("closed")
-        site.node.environment["EDGENODE_NODE_LISTEN"] = "127.0.0.1:\(try NodeProcess.freePort())"
-        for line in try Surface.released("exit") {
-            let words = line[1].split(separator: " ").map(String.init)
-            let result = try await ChildProcess.run(
-                NodeProcess.program, words, environment: site.node.environment, input: "\n")
-            #expect(result.status == Int32(line[0]), "\(line[1]): \(result.errors) \(Surface.advice)")
+        let files = try release.copyFiles(to: node.folder)
+        let names = try FileManager.default.contentsOfDirectory(atPath: files).filter { $0.contains("-key") }
+        #expect(names.contains("every-key.toml"))
+        for name in names {
+            let text = try node.folder.read("etc/\(name)").replacing("/etc/edgenode", with: files)
+            let checked = try await node.run(
+                "config", "check", "--config", try node.folder.write(text, to: "c.toml"))
+            #expect(checked.status == 0, "\(name): \(checked.errors) \(Surface(release).advice)")
         }
     }
 
-    @Test("the fields of the status API and of edgenode peers, read and written as they were")
-    func reports() throws {
+    @Test("exit statuses, by which scripts know what went wrong", arguments: Release.all)
+    func exitStatuses(release: Release) async throws {
+        var site = try await ReleasedSite(release, release.founderData)
+        site.node.environment["EDGENODE_NODE_LISTEN"] = "127.0.0.1:\(try NodeProcess.freePort())"
+        for line in try Surface(release).released("exit") {
+            let words = line[1].split(separator: " ").map(String.init)
+            let result = try await ChildProcess.run(
+                NodeProcess.program, words, environment: site.node.environment, input: "\n")
+            #expect(
+                result.status == Int32(line[0]), "\(line[1]): \(result.errors) \(Surface(release).advice)")
+        }
+    }
+
+    @Test(
+        "the fields of the status API and of edgenode peers, read and written as they were",
+        arguments: Release.all)
+    func reports(release: Release) throws {
         let (decoder, encoder) = (JSONDecoder(), JSONEncoder())
-        try same(ClusterLine.self, "peers", decoder, encoder)
+        try same(ClusterLine.self, "peers", of: release, decoder, encoder)
         decoder.keyDecodingStrategy = .convertFromSnakeCase
         encoder.keyEncodingStrategy = .convertToSnakeCase
-        try same(StatusReport.self, "status", decoder, encoder)
+        try same(StatusReport.self, "status", of: release, decoder, encoder)
     }
 
     /// What a node of the release wrote comes out of today's types with every field as it was; new ones may stand beside.
     private func same<Report: Codable>(
-        _ type: Report.Type, _ name: String, _ decoder: JSONDecoder, _ encoder: JSONEncoder
+        _ type: Report.Type, _ name: String, of release: Release, _ decoder: JSONDecoder,
+        _ encoder: JSONEncoder
     ) throws {
-        let bytes = try Data(contentsOf: URL(filePath: "\(ReleasedSite.folder)/json/\(name).json"))
-        let report = try decoder.decode(type, from: bytes)
-        let released = Self.leaves(try JSONSerialization.jsonObject(with: bytes))
-        let today = Self.leaves(try JSONSerialization.jsonObject(with: try encoder.encode(report)))
-        #expect(released.count > 20)
-        #expect(released.subtracting(today).isEmpty, "\(Surface.advice)")
+        let bytes = Data(try release.read("json/\(name).json").utf8)
+        let released = try JSONLeaves(bytes)
+        let today = try JSONLeaves(try encoder.encode(try decoder.decode(type, from: bytes)))
+        #expect(released.values.count > 20)
+        #expect(released.missing(in: today).isEmpty, "\(Surface(release).advice)")
     }
 
-    /// Every value of a document, with the way to it.
-    private static func leaves(_ value: Any, at path: String = "") -> Set<String> {
-        switch value {
-        case let object as [String: Any]:
-            object.reduce(into: []) { $0.formUnion(leaves($1.value, at: "\(path).\($1.key)")) }
-        case let list as [Any]:
-            list.enumerated().reduce(into: []) {
-                $0.formUnion(leaves($1.element, at: "\(path)[\($1.offset)]"))
-            }
-        default: ["\(path) = \(value)"]
+    @Test("routes, metrics and JSON fields of a running cluster", arguments: [Release.vf94722c8])
+    func running(release: Release) async throws {
+        let surface = Surface(release)
+        let site = try await ReleasedSite(release, release.founderData)
+        let extra = try release.read("etc/surface.toml")
+        try site.configure { $0 + extra }
+        let (first, url) = try await site.node.start()
+        var member = try await ReleasedSite(release, "second")
+        member.node.environment["EDGENODE_CLUSTER_SEEDS"] = site.clusterAddress
+        let (second, _) = try await member.node.start()
+        try await expectRoutes(of: surface, at: url)
+        // Some series and fields appear only after the nodes have met.
+        try await ReleasedSite.waitFor(surface.advice) {
+            try surface.missing("metric", in: Surface.metrics(try await ReleasedSite.body(url + "/metrics")))
         }
+        for (source, lines) in Dictionary(grouping: try surface.released("field"), by: { $0[0] }) {
+            try await ReleasedSite.waitFor("\(source). \(surface.advice)") {
+                let today = try await fields(from: source, of: site, at: url)
+                return lines.map { $0[1] }.filter { !today.contains($0) }
+            }
+        }
+        try await ReleasedSite.stop(second, first)
+    }
+
+    /// Sends the released requests in order. The path `LOCATION` stands for the last `Location` header.
+    private func expectRoutes(of surface: Surface, at url: String) async throws {
+        var location = ""
+        for line in try surface.released("route") {
+            let (method, status) = (line[0], line[2])
+            var words = ["-s", "-m", "60", "-o", "/dev/null", "-u", ReleasedSite.user]
+            words += ["-w", "%{http_code} %header{location}"] + (method == "HEAD" ? ["-I"] : ["-X", method])
+            if line.count == 5 { words += ["-H", "Content-Type: \(line[3])", "--data-raw", line[4]] }
+            words.append(url + line[1].replacing("LOCATION", with: location))
+            let answer = try await ChildProcess.run("/usr/bin/curl", words).output.split(separator: " ")
+            #expect(answer.first.map(String.init) == status, "\(method) \(line[1]). \(surface.advice)")
+            if answer.count == 2 { location = String(answer[1]) }
+        }
+    }
+
+    /// The JSON fields of a command's output (`edgenode ...`), of a file with a document per line (`file ...`), or of the
+    /// response to a request (`GET ...`).
+    private func fields(from source: String, of site: ReleasedSite, at url: String) async throws -> Set<
+        String
+    > {
+        let words = source.split(separator: " ").map(String.init)
+        let documents: [String]
+        switch words[0] {
+        case "edgenode":
+            let result = try await ChildProcess.run(
+                NodeProcess.program, Array(words.dropFirst()), environment: site.node.environment)
+            documents = [result.output]
+        case "file":
+            let text = try String(contentsOfFile: "\(site.node.data)/\(words[1])", encoding: .utf8)
+            // The last line may still be incomplete.
+            documents = Array(text.components(separatedBy: "\n").dropLast())
+        default: documents = [try await ReleasedSite.body(url + words[1], method: words[0])]
+        }
+        return Set(try documents.flatMap { try JSONLeaves(Data($0.utf8)).fields })
     }
 }

@@ -1,0 +1,58 @@
+import Foundation
+import Testing
+
+/// A release whose files are kept in Tests/Data/releases. Each folder has a README.
+struct Release: Sendable, CustomTestStringConvertible {
+    let commit: String
+    /// The data folder of the node that created the release's cluster.
+    let founderData: String
+    /// That node's public key.
+    let founderKey: String
+
+    static let v48882de = Release(
+        commit: "48882de", founderData: "closed",
+        founderKey: "edgenode-ed25519:TnlTougGFC8sCGRpoi6BGbSPOlNenQyPVF_wcvj0awI")
+    static let vf94722c8 = Release(
+        commit: "f94722c8", founderData: "first",
+        founderKey: "edgenode-ed25519:QHmWyekVWT15o-QzAa8GWmd6Q9Kw7c8xZ1GsaJReZ2s")
+    static let all = [v48882de, vf94722c8]
+
+    var folder: String { "\(PackagingTests.root)/Tests/Data/releases/\(commit)" }
+    var testDescription: String { commit }
+
+    func read(_ file: String) throws -> String {
+        try String(contentsOfFile: "\(folder)/\(file)", encoding: .utf8)
+    }
+
+    /// The tab-separated columns of each line of a file, without comments. The file must not be empty.
+    func table(_ file: String) throws -> [[String]] {
+        let rows = try read(file).split(separator: "\n").filter { !$0.hasPrefix("#") }
+            .map { $0.split(separator: "\t", omittingEmptySubsequences: false).map(String.init) }
+        try #require(!rows.isEmpty, "\(file) is empty")
+        return rows
+    }
+
+    /// Everything that the release served from a data folder.
+    func served(_ data: String) throws -> [ReleasedSite.Served] {
+        try table("data/\(data).txt").map { words in
+            try #require(words.count == 4)
+            return ReleasedSite.Served(
+                path: words[0], isPublic: words[1] == "anybody",
+                answer: ReleasedSite.Answer(digest: words[2], type: words[3]))
+        }
+    }
+
+    /// The paths of the content that was deleted from a data folder.
+    func deleted(_ data: String) throws -> [String] { try table("data/\(data).deleted.txt").map { $0[0] } }
+
+    /// Copies the files of /etc/edgenode with mode 0600, and returns the copy's path.
+    func copyFiles(to target: TemporaryFolder) throws -> String {
+        let files = target.path + "/etc"
+        try FileManager.default.copyItem(atPath: folder + "/etc", toPath: files)
+        for name in try FileManager.default.contentsOfDirectory(atPath: files) {
+            try FileManager.default.setAttributes(
+                [.posixPermissions: 0o600], ofItemAtPath: files + "/" + name)
+        }
+        return files
+    }
+}

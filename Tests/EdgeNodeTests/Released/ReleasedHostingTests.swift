@@ -1,0 +1,153 @@
+import Foundation
+import Testing
+
+@testable import ProxyFront
+
+@Suite("Hosted content, queued pushes and traffic history of release f94722c8", .serialized)
+struct ReleasedHostingTests {
+    private let release = Release.vf94722c8
+    /// A time shortly after the data folders were written, in seconds since 1970.
+    private let written: Int64 = 1_798_247_400
+
+    @Test(
+        "A node lists the same tags and referrers, and deleted content stays deleted",
+        arguments: ["first", "second"])
+    func alone(data: String) async throws {
+        let site = try await ReleasedSite(release, data)
+        let (process, url) = try await site.node.start()
+        try await expectListsAndDeletions(of: data, in: site, at: url)
+        try await ReleasedSite.stop(process)
+    }
+
+    @Test(
+        "A node that missed pushes and deletions catches up, and brings nothing deleted back",
+        arguments: [false, true])
+    func replication(isIndexLost: Bool) async throws {
+        let site = try await ReleasedSite(release, "first")
+        var member = try await ReleasedSite(release, "second")
+        member.node.environment["EDGENODE_CLUSTER_SEEDS"] = site.clusterAddress
+        // Tombstones expire after 90 days, so the nodes must appear to have stopped a moment ago.
+        let shift = (Int64(Date().timeIntervalSince1970) - written) * 1000
+        for one in [site, member] {
+            try one.shiftReferences(byMilliseconds: shift)
+            if isIndexLost { try one.deleteIndex() }
+        }
+        let (first, firstURL) = try await site.node.start()
+        let (second, secondURL) = try await member.node.start()
+        let deleted = try release.deleted("first")
+        try await ReleasedSite.waitFor("deletions are not replicated") {
+            try await member.found(deleted, at: secondURL)
+        }
+        try await ReleasedSite.waitFor("replicas are missing") {
+            let node = try await status(firstURL)
+            let hosting = try #require(node.registries.compactMap(\.hosting).first)
+            let isComplete = hosting.lackingCopies == 0 && node.modules?.lackingCopies == 0
+            return isComplete ? [] : ["\(hosting)", "\(String(describing: node.modules))"]
+        }
+        try await expectListsAndDeletions(of: "first", in: site, at: firstURL)
+        try await site.expectServed(try release.served("first"), at: firstURL)
+
+        // Without its peer, the second node can serve only its own replicas. Queued pushes are not replicated.
+        try await ReleasedSite.stop(first)
+        try await expectListsAndDeletions(of: "first", in: member, at: secondURL)
+        try await member.expectServed(
+            try release.served("first").filter { !$0.path.hasPrefix("/v2/corp.sample.test/") }, at: secondURL)
+        try await ReleasedSite.stop(second)
+    }
+
+    @Test("The lists that nodes exchange for replication are read and written as they were")
+    func replicationLists() throws {
+        let now = Date(timeIntervalSince1970: Double(written))
+        for line in try release.table("replication.txt") {
+            let bytes = Array(try #require(Data(base64Encoded: line[1])))
+            let encoded =
+                switch line[0] {
+                case "hosted/go": PublishedVersion.encode(try PublishedVersion.parse(bytes))
+                case "hosted/oci/site": try HostedIndex(parsing: bytes).bytes
+                default: try HostedList(parsing: bytes, now: now).bytes
+                }
+            #expect(encoded == bytes, "\(line[0])")
+        }
+    }
+
+    @Test(
+        "Queued pushes are delivered in order, each with its login, once the registry is reachable",
+        arguments: [false, true])
+    func queuedPushes(isIndexLost: Bool) async throws {
+        let queued = try release.table("data/first.queued.txt").map {
+            RecordingRegistry.Push(
+                user: $0[0], repository: $0[1], tag: $0[2], manifest: $0[3],
+                blobs: Set($0[4].components(separatedBy: " ")))
+        }
+        let site = try await ReleasedSite(release, "first")
+        if isIndexLost { try site.deleteIndex() }
+        let (offline, offlineURL) = try await site.node.start()
+        try await waitForQueue(at: offlineURL, toHave: queued.count)
+        try await ReleasedSite.stop(offline)
+
+        let clientPassword = "sample registry account"
+        let nodePassword = try release.read("etc/registry.password").trimmingCharacters(in: .newlines)
+        let registry = RecordingRegistry(passwords: ["edge": nodePassword, "bob": clientPassword])
+        let server = try await ScriptedNode { .now(registry.respond(to: $0)) }
+        try site.configure { $0.replacing("http://127.48.88.3:5001", with: server.url) }
+        let (online, url) = try await site.node.start()
+        try await ReleasedSite.waitFor("pushes are not delivered") {
+            let delivered = registry.pushes
+            return queued.filter { !delivered.contains($0) }.map { "\($0)" }
+        }
+        try await waitForQueue(at: url, toHave: 0)
+        try await ReleasedSite.waitFor("the client's password is still stored") {
+            let logins = FileManager.default.contents(atPath: site.node.data + "/push-logins.json") ?? Data()
+            return String(decoding: logins, as: UTF8.self).contains(clientPassword)
+                ? ["push-logins.json"] : []
+        }
+        try await ReleasedSite.stop(online)
+        await server.stop()
+        #expect(
+            Dictionary(grouping: registry.pushes, by: \.repository)
+                == Dictionary(grouping: queued, by: \.repository))
+    }
+
+    @Test("The traffic history is read, and shown on the status page")
+    func history() async throws {
+        let site = try await ReleasedSite(release, "first")
+        let history = TrafficHistory(path: site.node.data + "/history")
+        let day = try #require(history.spans(1, of: 86_400, now: written).first)
+        #expect([day.served, day.line, day.answers, day.hits, day.stored] == [83_329, 1544, 62, 59, 60_864])
+
+        // The page covers only the last 30 days, so the file gets the same figures under today's date.
+        try FileManager.default.removeItem(atPath: site.node.data + "/history")
+        let recent = TrafficHistory(path: site.node.data + "/history")
+        recent.add(day, now: Int64(Date().timeIntervalSince1970) - 3600)
+        recent.save()
+        let (process, url) = try await site.node.start()
+        #expect(try await ReleasedSite.body(url + "/").contains(">\(day.answers) answers"))
+        try await ReleasedSite.stop(process)
+    }
+
+    private func expectListsAndDeletions(of data: String, in site: ReleasedSite, at url: String) async throws
+    {
+        #expect(try await site.found(try release.deleted(data), at: url) == [])
+        let json = Data(try release.read("data/\(data).lists.json").utf8)
+        for (path, list) in try #require(try JSONSerialization.jsonObject(with: json) as? [String: Any]) {
+            let today = try JSONLeaves(Data(try await ReleasedSite.body(url + path).utf8))
+            #expect(today == JSONLeaves(object: list), "\(path)")
+        }
+    }
+
+    private func waitForQueue(at url: String, toHave count: Int) async throws {
+        try await ReleasedSite.waitFor("the queue does not have \(count) pushes") {
+            let pushes = try await status(url).registries.compactMap(\.pushes)
+            let isExpected =
+                pushes.reduce(0) { $0 + $1.waiting } == count && pushes.allSatisfy { $0.refused == 0 }
+            return isExpected ? [] : ["\(pushes)"]
+        }
+    }
+
+    private func status(_ url: String) async throws -> NodeStatus {
+        let decoder = JSONDecoder()
+        decoder.keyDecodingStrategy = .convertFromSnakeCase
+        let json = try await ReleasedSite.body(url + "/api/v1/status")
+        return try decoder.decode(StatusReport.self, from: Data(json.utf8)).node
+    }
+}
