@@ -36,6 +36,8 @@ final class Upkeep: Sendable {
         var unsettled: ArraySlice<Int64> = []
         /// The cold blob that was looked at last; nil = the walk over them is to begin.
         var lastCold: BlobRow?
+        /// Cold blobs that were open when the walk reached them; bounded.
+        var postponed: Set<Digest> = []
         /// When that walk began, in milliseconds since 1970.
         var coldWalkBegan: Int64 = 0
         var isStopped = false
@@ -281,9 +283,25 @@ final class Upkeep: Sendable {
     private func foldCold() async throws {
         for row in try await nextCold() where !settlePace.isStopped {
             state.withLock { $0.lastCold = row }
-            if parts.isInUse(row.digest) { continue }
-            _ = try await settlePace.behind.locked { try await fold(row) }
+            try await foldOrPostpone(row)
         }
+        // The walk returns only after a day, but most files are closed a moment later.
+        for digest in state.withLock({ $0.postponed }) where !settlePace.isStopped {
+            state.withLock { _ = $0.postponed.remove(digest) }
+            guard let row = try await parts.readers.read({ try $0.blob(digest) }), row.place == .file,
+                row.used < coldBefore
+            else { continue }
+            try await foldOrPostpone(row)
+        }
+    }
+
+    private func foldOrPostpone(_ row: BlobRow) async throws {
+        let isOpen = parts.isInUse(row.digest)
+        state.withLock { state in
+            state.postponed.remove(row.digest)
+            if isOpen, state.postponed.count < Self.queueLimit { state.postponed.insert(row.digest) }
+        }
+        if !isOpen { _ = try await settlePace.behind.locked { try await fold(row) } }
     }
 
     private func nextCold() async throws -> [BlobRow] {

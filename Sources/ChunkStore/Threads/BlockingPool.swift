@@ -56,18 +56,47 @@ package final class BlockingPool: Sendable {
         if !accepted { job() }
     }
 
-    /// Runs `work` on one of the threads and gives what it returns.
+    /// Runs `work` on one of the threads and gives what it returns. By then the thread has released everything that `work`
+    /// captured or returned, so a file among it no longer counts as in use for eviction and deduplication.
     package func run<Result: Sendable>(
         _ work: @escaping @Sendable () throws -> Result
     ) async throws -> Result {
-        try await withCheckedThrowingContinuation { continuation in
-            submit { continuation.resume(with: Swift.Result { try work() }) }
+        let call = PoolCall(work)
+        await withCheckedContinuation { continuation in
+            submit {
+                call.perform()
+                continuation.resume()
+            }
         }
+        return try call.takeResult()
     }
 
     /// Ends the threads once all submitted work is done. Blocks; not to be called from a pool thread.
     package func stop() {
         state.update(waking: .all) { $0.stopped = true }
         for thread in threads { thread.join() }
+    }
+}
+
+/// Carries one closure to a pool thread and its result back, and keeps neither after handing it over.
+private final class PoolCall<Value: Sendable>: Sendable {
+    private let work: Mutex<(@Sendable () throws -> Value)?>
+    private let result = Mutex<Result<Value, any Error>?>(nil)
+
+    init(_ work: @escaping @Sendable () throws -> Value) { self.work = Mutex(work) }
+
+    // Not inlined, so that the optimiser cannot move its releases behind the caller's `resume`.
+    @inline(never)
+    func perform() {
+        guard let work = work.withLock({ $0.take() }) else { return }
+        let outcome = Result { try work() }
+        result.withLock { $0 = outcome }
+    }
+
+    func takeResult() throws -> Value {
+        guard let outcome = result.withLock({ $0.take() }) else {
+            preconditionFailure("the call has not run")
+        }
+        return try outcome.get()
     }
 }

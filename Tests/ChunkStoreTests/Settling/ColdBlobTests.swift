@@ -34,6 +34,29 @@ struct ColdBlobTests {
         await store.close()
     }
 
+    @Test("A cold blob that is open during one round is deduplicated in the next round after it is closed")
+    func openBlobIsRetried() async throws {
+        let (directory, time) = (TestDirectory(), TestClock())
+        let store = try await directory.open(files: HastyFileSystem(), clock: time.clock) {
+            $0.smallObjectLimit = 1024
+            $0.foldAfter = .seconds(1000)
+        }
+        var digest = Digest(of: [])
+        for bytes in TestZip.family(versions: 2, files: 40, changed: 1, seed: 7) {
+            digest = try await store.publish(bytes)
+        }
+        do {
+            let open = try #require(try await store.object(digest))
+            time.advance(.seconds(2000))
+            await store.keepUp()
+            #expect(try await store.place(digest) == .file)
+            withExtendedLifetime(open) {}
+        }
+        await store.keepUp()
+        #expect(try await store.place(digest) == .recipe)
+        await store.close()
+    }
+
     @Test("Cold blobs that stay whole do not keep those behind them from being folded")
     func coldBlobsTakeTurns() async throws {
         let directory = TestDirectory()
