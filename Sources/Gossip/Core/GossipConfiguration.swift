@@ -49,8 +49,9 @@ public struct GossipConfiguration: Sendable {
     public var datagramRate = 2_000
     /// Cards a second of one member whose signatures are checked, about 150 us each.
     public var cardRate = 100
-    /// An owner's answer is given up after this, and the second owner asked.
-    public var ownerTimeout: Duration = .milliseconds(50)
+    /// An owner's answer is given up after this, and the second owner asked. A busy owner needs as long as it does for a
+    /// probe, and a timeout can cost a second download from upstream.
+    public var ownerTimeout: Duration = .milliseconds(500)
     public var leaseTime: Duration = .seconds(5)
 
     /// False: datagrams are not encrypted. For simulations of very many nodes only.

@@ -168,7 +168,7 @@ public final class GossipService: Sendable {
     /// Members in the order in which they are to be asked.
     public func nearest() async -> [NodeID] { await onLoop { $0.core.nearest(now: Self.now) } }
 
-    /// Asks the owners of an object; answered within two owners' patience, about 100 ms on a near network.
+    /// Asks the owners of an object; answered within two owner timeouts.
     /// - Parameter doubting: whom the last answer named as fetching it, when nothing could be had from it.
     public func ask(_ id: InventoryID, wantsLease: Bool, doubting: NodeID? = nil) async -> OwnerAnswer {
         let alone = OwnerAnswer(lease: wantsLease ? .unreachable : .notAsked, holders: [], fetchers: [])

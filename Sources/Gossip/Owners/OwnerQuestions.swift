@@ -17,6 +17,8 @@ package struct OwnerQuestions: Sendable {
         var isFirstOwner = true
         var asked = GossipTime()
         var timeout = GossipTime()
+        /// When an owner that is not busy has answered.
+        var expected = GossipTime()
         /// When it is sent once more, and after which pause again.
         var again = GossipTime()
         var pause = Duration.zero
@@ -34,6 +36,9 @@ package struct OwnerQuestions: Sendable {
     package var leases = LeaseBook()
     private var questions: [Question] = []
     private var lastNumber: UInt32
+    /// Owners that let a question time out and have not answered since. They get a short timeout, so that an unreachable
+    /// owner delays few requests.
+    private var unresponsive: Set<NodeTag> = []
 
     init(lastNumber: UInt32) { self.lastNumber = lastNumber }
 
@@ -61,7 +66,7 @@ package struct OwnerQuestions: Sendable {
     }
 
     /// Asks the first of the owners that are left. A far one gets the time that its answers take; a datagram
-    /// that may be lost is sent up to four times within it.
+    /// that may be lost is sent up to four times within it, and then at growing intervals until the timeout.
     private mutating func put(_ question: Question, _ cluster: inout ClusterView) {
         guard let owner = question.owners.first else { return finish(question, nil, &cluster) }
         guard owner != cluster.own.tag else {
@@ -73,10 +78,13 @@ package struct OwnerQuestions: Sendable {
         guard let position = cluster.position(of: owner) else { return }
         var question = question
         let roundTrip = cluster[position].nearness.roundTrip ?? .zero
-        let patience = max(cluster.configuration.ownerTimeout, min(roundTrip * 3, .milliseconds(500)))
+        let patience = max(.milliseconds(50), min(roundTrip * 3, .milliseconds(500)))
         question.pause = max(patience / 4, min(roundTrip * 3 / 2, patience / 2))
         question.asked = cluster.now
-        question.timeout = cluster.now + patience
+        question.expected = cluster.now + patience
+        question.timeout =
+            cluster.now
+            + (unresponsive.contains(owner) ? patience : max(patience, cluster.configuration.ownerTimeout))
         question.again = cluster.now + question.pause
         questions.append(question)
         cluster.send([question.message], to: position)
@@ -87,15 +95,17 @@ package struct OwnerQuestions: Sendable {
         let late = questions.filter { cluster.now >= $0.timeout }
         for index in questions.indices
         where cluster.now < questions[index].timeout && cluster.now >= questions[index].again {
-            questions[index].again = cluster.now + questions[index].pause
+            questions[index].again =
+                cluster.now + max(questions[index].pause, (cluster.now - questions[index].asked) / 2)
             if let owner = questions[index].owners.first.flatMap({ cluster.position(of: $0) }) {
                 cluster.send([questions[index].message], to: owner)
             }
         }
         guard !late.isEmpty else { return }
         questions.removeAll { cluster.now >= $0.timeout }
+        unresponsive = unresponsive.filter { cluster.position(of: $0) != nil }
         for var question in late {
-            question.owners.removeFirst()
+            unresponsive.insert(question.owners.removeFirst())
             question.isFirstOwner = false
             put(question, &cluster)
         }
@@ -105,12 +115,16 @@ package struct OwnerQuestions: Sendable {
         _ answer: Answer, to number: UInt32, from position: Int, _ cluster: inout ClusterView
     ) {
         let owner = cluster[position].tag
+        unresponsive.remove(owner)
         guard let index = questions.firstIndex(where: { $0.number == number && $0.owners.first == owner })
         else {
             return
         }
         let question = questions.remove(at: index)
-        cluster[position].nearness.sample(cluster.now - question.asked)
+        // A late answer measures the owner's load or a retransmission, not the network.
+        if cluster.now <= question.expected {
+            cluster[position].nearness.sample(cluster.now - question.asked)
+        }
         finish(question, answer, &cluster)
     }
 
