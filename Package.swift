@@ -226,13 +226,13 @@ let package = Package(
             name: "EdgeNodeTests",
             dependencies: [
                 "EdgeNode", "ProxyFront", "PullThrough", "HTTPFront", "Upstream", "PeerExchange", "Gossip",
-                "ChunkStore",
-                "Content",
+                "ChunkStore", "Content", "ServerTesting",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "Logging", package: "swift-log"),
             ], swiftSettings: settings),
-        .testTarget(name: "ClientTests", dependencies: ["Content"], swiftSettings: settings),
+        .testTarget(
+            name: "ClientTests", dependencies: ["Content", "ServerTesting"], swiftSettings: settings),
         .executableTarget(
             name: "LyingNode",
             dependencies: [

@@ -6,7 +6,7 @@
 #
 # crowd      NODES (4) ask at once for a blob of BYTES (200,000,000) that nobody holds
 # late       the last one asks 8 s later
-# kill       the node that fetches from upstream is killed half-way
+# kill       the node that fetches from upstream is killed once every client has a third of the blob
 # loss       5 % of the datagrams are lost
 # thin       as crowd, with a hundredth of the blob; upstream has 1 Mbit/s, the nodes 10
 # cuts       one node away from upstream, then another from everybody, then all whole again
@@ -46,7 +46,11 @@ done
 shift $((OPTIND - 1))
 [ $# -gt 0 ] || set -- crowd late kill loss thin cuts churn strangers doctor idle private liars skew later addresses sites outages far
 
-# crowd_of NAME TIMES_LATE KILL LIMIT: a pull by every node; upstream may send LIMIT hundredths of the blob.
+# all_have BYTES: has the client of every node received so much?
+all_have() { [ "$(find "$work" -maxdepth 1 -name 'copy*' -size "+$1c" | wc -l)" = "$net_nodes" ]; }
+
+# crowd_of NAME TIMES_LATE KILL LIMIT: a pull by every node; upstream may send LIMIT hundredths of the blob. With KILL the
+# limit is for the surviving nodes: how far the killed node was ahead of them depends on the machine's load.
 crowd_of() {
     local name=$1 late=$2 kill=$3 limit=$4 number victim=0 words="" bad="" times
     new_blob "$size"
@@ -54,13 +58,13 @@ crowd_of() {
     for number in $(seq "$net_nodes"); do
         (
             if [ "$number" = "$net_nodes" ]; then sleep "$late"; fi
+            if [ "$kill" != 0 ]; then copy=$work/copy$number; fi
             pull "$number" "$blob" >"$work/pull$number"
         ) &
         pulls[number]=$!
     done
     if [ "$kill" != 0 ]; then
-        until_true "a fetch from upstream" begun
-        sleep "$kill"
+        until_true "every client has a third of the blob" all_have $((size / 3))
         victim=$(awk '$1 == "begin" { split($2, a, "."); print a[4] - 10; exit }' "$work/upstream")
         end_node "$victim"
     fi
@@ -71,10 +75,11 @@ crowd_of() {
         words+=" $times"
         [ "$times" != failed ] || bad=" FAILED: a pull"
     done
-    sleep 1
-    local all
+    until_true "upstream ends its bodies" bodies_ended
+    local all counted
     all=$(sent)
-    [ $((all * 100)) -le $((size * limit)) ] || bad+=" FAILED: upstream sent too much"
+    counted=$(awk -v killed="$(address_of "$victim")" '$1 == "end" && $2 != killed { sum += $3 } END { printf "%.0f", sum }' "$work/upstream")
+    [ $((counted * 100)) -le $((size * limit)) ] || bad+=" FAILED: upstream sent too much"
     report "$name: done after$words s; upstream sent $(python3 -c "print('%.3f' % ($all / $size))")x$bad"
 }
 
@@ -87,6 +92,7 @@ cuts() {
     expect "cuts: node 3 takes it from node 1" 3 "$first" yes
     expect "cuts: node 1 fetches another" 1 "$second" yes
     sever 2 up
+    until_true "upstream ends its bodies" bodies_ended
     before=$(sent)
     expect "cuts: node 2, away from upstream, gets what node 1 holds" 2 "$second" yes
     expect "cuts: node 2 does not get what nobody holds" 2 "$third" no
@@ -97,6 +103,7 @@ cuts() {
     mend 2
     mend 3
     until_true "the nodes meet again" all_met
+    until_true "upstream ends its bodies" bodies_ended
     before=$(sent)
     expect "cuts: healed, node 3 takes the other from a peer" 3 "$second" yes
     [ "$(sent)" = "$before" ] || report "cuts: node 3 asked upstream: FAILED"
@@ -136,7 +143,7 @@ flood() {
     report "strangers: $kind: $(python3 -c "print('%.1f' % (($after - $before) * 1000 / $dropped))") us of processor time for each of $dropped"
     start=$(now)
     [ "$(pull 1 "$blob")" != failed ] && [ "$(pull 2 "$blob")" != failed ] || report "strangers: a pull after $kind: FAILED"
-    all_met || report "strangers: members lost each other after $kind: FAILED"
+    all_kept || report "strangers: members lost each other after $kind: FAILED"
 }
 
 # logs N WORDS: does a node's log say so?
@@ -156,7 +163,7 @@ strangers() {
     run_node stranger
     sleep 8
     expect "strangers: another cluster's node does not get what node 1 holds" stranger "$held" no
-    if meets stranger 0 && all_met; then
+    if meets stranger 0 && all_kept; then
         report "strangers: another cluster's node meets nobody"
     else
         report "strangers: another cluster's node is taken for a member: FAILED"
@@ -255,7 +262,7 @@ idle() {
     sleep "$span"
     for number in "${names[@]}"; do after=$((after + $(processor "$number"))) bytes=$((bytes + $(on_wire "$number"))); done
     report "idle: ${#names[@]} nodes for $span s: each sends $(python3 -c "print('%.2f kbit/s on the wire and uses %.2f %% of a core' % ($bytes * 8 / 1000 / $span / ${#names[@]}, ($after - $before) / 10 / $span / ${#names[@]}))"), has $(resident) MiB resident at most"
-    all_met || report "idle: nodes lost each other: FAILED"
+    all_kept || report "idle: nodes lost each other: FAILED"
 }
 
 # on_wire N: bytes that node N has sent, headers included.
@@ -275,7 +282,7 @@ for scenario in "$@"; do
     kill)
         # Slowly enough for the other nodes to keep up on two shared cores: what only the killed node had is sent again.
         up_rate=${up_rate:-50mbit} start_site "${count:-4}" &&
-            crowd_of "fetching node killed after ${kill_after:=$((size / 12500000))} s" 0 "$kill_after" 120
+            crowd_of "fetching node killed after a third" 0 1 72
         ;;
     loss) start_site "${count:-4}" && lose 50 && crowd_of "5 % of datagrams lost" 0 0 105 ;;
     thin) up_rate=1mbit lan_rate=10mbit && start_site "${count:-4}" && size=$((size / 100)) crowd_of "upstream at 1 Mbit/s" 0 0 110 ;;

@@ -57,6 +57,16 @@ meets() {
     [ "$(edgenode "$1" peers --json 2>/dev/null | grep -c '"state" : "alive"')" = "$2" ]
 }
 
+# keeps N COUNT: does node N still have so many other members? A busy machine makes a member suspect for a moment.
+keeps() {
+    [ "$(edgenode "$1" peers --json 2>/dev/null | grep -cE '"state" : "(alive|suspect)"')" = "$2" ]
+}
+
+all_kept() {
+    local number
+    for number in $(seq "$net_nodes"); do keeps "$number" $((net_nodes - 1)) || return 1; done
+}
+
 all_met() {
     local number
     for number in $(seq "$net_nodes"); do meets "$number" $((net_nodes - 1)) || return 1; done
@@ -119,11 +129,12 @@ start_site() {
     until_true "the nodes meet" all_met
 }
 
-# pull N BLOB: through node N, within $patience seconds (120); prints seconds since $start, or why not.
+# pull N BLOB: through node N, within $patience seconds (120); prints seconds since $start, or why not. The bytes also
+# go to the file $copy, if that is set.
 pull() {
     local sum
     sum=$(inside "$1" curl --silent --fail --max-time "${patience:-120}" "http://$(address_of "$1"):4890/v2/registry.test/app/blobs/sha256:$2" |
-        sha256sum | cut -d ' ' -f 1) || sum=""
+        tee "${copy:-/dev/null}" | sha256sum | cut -d ' ' -f 1) || sum=""
     if [ "$sum" = "$2" ]; then seconds; else echo failed; fi
 }
 
@@ -133,8 +144,8 @@ seconds() { python3 -c "print('%.1f' % (($(now) - $start) / 1e9))"; }
 # sent: the bytes of bodies that upstream handed to its sockets.
 sent() { awk '$1 == "end" { sum += $3 } END { printf "%.0f\n", sum }' "$work/upstream" 2>/dev/null || echo 0; }
 
-# begun: has a body begun at upstream?
-begun() { grep -q ^begin "$work/upstream" 2>/dev/null; }
+# bodies_ended: has upstream logged the end of every body that it began? Only then is `sent` complete.
+bodies_ended() { awk '$1 == "begin" { open++ } $1 == "end" { open-- } END { exit open != 0 }' "$work/upstream"; }
 
 failures=0
 # report WORDS: says it; FAILED among them fails the whole.

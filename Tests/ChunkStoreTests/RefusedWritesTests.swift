@@ -154,13 +154,15 @@ struct RefusedWritesTests {
 
     /// A real file system that somebody else fills to its last byte, where this user may mount one.
     @Test(
-        "opens when it is full to the last byte, and makes room by itself", .enabled(if: geteuid() == 0),
+        "opens when it is full to the last byte, and makes room by itself",
+        .enabled(if: geteuid() == 0, "only root may mount"),
         arguments: [true, false])
     func full(isPinned: Bool) async throws {
         let directory = TestDirectory()
         try PosixFileSystem().makeDirectory(directory.path)
-        // A container may be root and yet not allowed to mount.
-        guard mount("tmpfs", directory.path, "tmpfs", 0, "size=8m,mode=700") == 0 else { return }
+        try #require(
+            mount("tmpfs", directory.path, "tmpfs", 0, "size=8m,mode=700") == 0,
+            "cannot mount a tmpfs; a container needs CAP_SYS_ADMIN")
         defer { umount2(directory.path, Int32(MNT_DETACH)) }
         let path = directory.path + "/store"
         func open() async throws -> ChunkStore {

@@ -3,7 +3,9 @@ import Testing
 
 /// Repositories on this machine in the place of github.com, in a network of their own: the go command fetches from them
 /// itself, and through a node that has nothing but git.
-@Suite("Modules straight from git", .timeLimit(.minutes(5)))
+@Suite(
+    "Modules straight from git", .timeLimit(.minutes(5)),
+    .enabled(if: geteuid() == 0, "network namespaces need root"))
 struct GitModuleTests {
     /// A module of each kind that has rules of its own.
     private static let repositories = #"""

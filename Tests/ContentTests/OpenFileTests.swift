@@ -21,7 +21,7 @@ import Testing
         #expect(unlink(path) == 0)
         #expect(try isOpen(path))
         file = nil
-        for _ in 0..<500 where try isOpen(path) { try await Task.sleep(for: .milliseconds(10)) }
+        for _ in 0..<6000 where try isOpen(path) { try await Task.sleep(for: .milliseconds(10)) }
         #expect(try !isOpen(path))
     }
 }

@@ -113,7 +113,8 @@ struct AcceptorTests {
         } _: { port in
             let (silent, asking) = (try RawClient(port: port), try RawClient(port: port))
             try await asking.send(Self.get)
-            let acceptor = try await asking.answer().body
+            _ = try await asking.answer()
+            let eventLoop = "0"
             // Once the event loop has one that came after them, it has them too.
             var (younger, count) = ([RawClient](), 2)
             try await waitUntil {
@@ -122,11 +123,11 @@ struct AcceptorTests {
                 guard younger.count > 4 else { return false }
                 let oldest = younger.removeFirst()
                 try await oldest.send(Self.get)
-                return try await oldest.answer().body != acceptor
+                return try await oldest.answer().body == eventLoop
             }
             for client in [silent, asking] {
                 try await client.send(Self.get)
-                #expect(try await client.answer().body != acceptor)
+                #expect(try await client.answer().body == eventLoop)
             }
             younger = []
             try await waitUntil { metrics.connections.value == 2 }

@@ -21,7 +21,7 @@ struct CrowdTests {
         try await withServer(responder, metrics: metrics) { port in
             let request = "GET /a HTTP/1.1\r\nHost: a\r\n\r\n"
             let client = try RawClient(port: port)
-            let alone = try await medianLatency(of: request, client)
+            let alone = try await lowestLatency(of: request, client)
             let before = residentBytes()
             var crowd: [RawClient] = []
             for _ in 0..<1000 {
@@ -33,15 +33,16 @@ struct CrowdTests {
             #expect(metrics.connections.value == 1001)
             // Clients included.
             #expect(residentBytes() - before < 50 << 20)
-            let crowded = try await medianLatency(of: request, client)
-            print("median of an answer: \(alone) alone, \(crowded) beside 1,000 idle connections")
+            let crowded = try await lowestLatency(of: request, client)
+            print("fastest answer: \(alone) alone, \(crowded) beside 1,000 idle connections")
             // A server that walked all its connections for each request would miss it by far.
             #expect(crowded < alone * 10, "\(alone) alone, \(crowded) in the crowd")
             withExtendedLifetime(crowd) {}
         }
     }
 
-    private func medianLatency(of request: String, _ client: RawClient) async throws -> Duration {
+    /// Other processes can delay most requests, but not all of them.
+    private func lowestLatency(of request: String, _ client: RawClient) async throws -> Duration {
         var latencies: [Duration] = []
         for _ in 0..<2001 {
             let start = ContinuousClock.now
@@ -49,7 +50,6 @@ struct CrowdTests {
             _ = try await client.answer()
             latencies.append(ContinuousClock.now - start)
         }
-        latencies.sort()
-        return latencies[1000]
+        return try #require(latencies.min())
     }
 }

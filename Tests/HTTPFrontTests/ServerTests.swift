@@ -182,13 +182,14 @@ struct ServerTests {
         let size = 16 << 10
         let answer = Response(status: .ok, body: .array([UInt8](repeating: 0x61, count: size)))
         let metrics = FrontMetrics()
-        /// Waits until the server has answered so many more, or answers no more, and tells how many.
-        @Sendable func answered(since before: Int, upTo count: Int = .max) async throws -> Int {
+        /// Waits until the server has filled its own buffer of 1 MiB and answers no more, and tells how many it answered.
+        @Sendable func answered() async throws -> Int {
+            try await waitUntil { metrics.responses.value(.success) >= (1 << 20) / size }
             var (answers, still) = (0, 0)
-            while answers < count, still < 20 {
+            while still < 20 {
                 try await Task.sleep(for: .milliseconds(20))
-                let now = metrics.responses.value(.success) - before
-                still = now == answers && now > 0 ? still + 1 : 0
+                let now = metrics.responses.value(.success)
+                still = now == answers ? still + 1 : 0
                 answers = now
             }
             return answers
@@ -198,14 +199,14 @@ struct ServerTests {
             // MiB less, all are given, and the last of them still wait in the server when the rest is looked at.
             let deaf = try RawClient(port: port, receiveBuffer: 32 << 10)
             try await deaf.send(String(repeating: Self.get, count: 1000))
-            let count = try await answered(since: 0) - (512 << 10) / size
+            let count = try await answered() - (512 << 10) / size
             try #require(count > 0 && count < 900)
             for rest in ["\r\n", "GET /a HT", "POST /a HTTP/1.1\r\nHost: a\r\nContent-Length: 3\r\n\r\nab"] {
                 let before = metrics.responses.value(.success)
                 let client = try RawClient(port: port, receiveBuffer: 32 << 10)
                 try await client.send(String(repeating: Self.get, count: count) + rest)
                 client.closeWriting()
-                #expect(try await answered(since: before, upTo: count) == count)
+                try await waitUntil { metrics.responses.value(.success) - before >= count }
                 for _ in 0..<count { #expect(try await client.answer().body.utf8.count == size) }
                 let (bytes, isReset) = try await client.readToEnd()
                 #expect(bytes.isEmpty && !isReset, "\(rest)")

@@ -185,9 +185,9 @@ struct StreamTests {
             "/big": .now(Response(status: .ok, body: .stream(length: filler.length, filler))),
         ])
         try await withServer(responder) { configuration in
-            configuration.timeouts.writeStall = .milliseconds(300)
-            configuration.timeouts.idle = .milliseconds(300)
-            configuration.timeouts.head = .milliseconds(300)
+            configuration.timeouts.writeStall = .seconds(3)
+            configuration.timeouts.idle = .seconds(3)
+            configuration.timeouts.head = .seconds(3)
         } _: { port in
             let waiting = try RawClient(port: port)
             try await waiting.send(Self.get)

@@ -108,6 +108,8 @@ struct UploadTests {
             try await client.send(Self.head("/a", "Content-Length: 30") + "abc")
             let answer = try await client.answer()
             #expect(answer.body == "the rest of the body did not come in time after 3\n")
+        }
+        try await withServer(Receiver()) { port in
             let other = try RawClient(port: port)
             try await other.send(Self.head("/a", "Content-Length: 30") + "abcd")
             other.closeWriting()

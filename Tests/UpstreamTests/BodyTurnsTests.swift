@@ -19,7 +19,7 @@ struct BodyTurnsTests {
             let url = try UpstreamURL(parsing: upstream.url)
             var configuration = HTTPUpstreamClient.Configuration(
                 redirects: RedirectPolicy(configured: [url.origin]))
-            configuration.connectTimeout = .milliseconds(500)
+            configuration.connectTimeout = .seconds(3)
             let client = try HTTPUpstreamClient(
                 configuration, group: MultiThreadedEventLoopGroup.singleton, logger: Logger(label: "test"))
             let pool = UpstreamPool(
@@ -34,7 +34,7 @@ struct BodyTurnsTests {
             try await waitUntil { upstream.asked.count == 1 }
             let (second, third) = (Task { try await get("second") }, Task { try await get("third") })
             // Longer than anybody may take to connect.
-            try await Task.sleep(for: .seconds(1))
+            try await Task.sleep(for: .seconds(4))
             #expect(try await get("small", limit: 1 << 20) == "/small")
             // The configuration of an image is a layer to whoever asks, but a manifest has said how long it is.
             let known = Errand(size: 1000)

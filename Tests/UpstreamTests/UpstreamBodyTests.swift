@@ -42,15 +42,15 @@ import Upstream
 
     @Test func aBodyThatWaitsForItsShareOfTheLineIsNotTakenForAStalledOne() async throws {
         let bytes = [UInt8](repeating: 7, count: 150_000)
-        let line = Line(LineRates(usual: 200_000))
+        let line = Line(LineRates(usual: 25_000))
         let (count, time) = try await FaultUpstream.serving { _ in
             [.send(.answer(200, bytes))]
         } _: { upstream in
             let url = try UpstreamURL(parsing: upstream.url)
             var configuration = HTTPUpstreamClient.Configuration(
                 redirects: RedirectPolicy(configured: [url.origin]))
-            configuration.stallTimeout = .milliseconds(100)
-            configuration.rate = { 200_000 }
+            configuration.stallTimeout = .milliseconds(800)
+            configuration.rate = { 25_000 }
             let logger = Logger(label: "test")
             let client = try HTTPUpstreamClient(
                 configuration, group: MultiThreadedEventLoopGroup.singleton, logger: logger)
@@ -64,7 +64,7 @@ import Upstream
             return (body.bytes.count, time)
         }
         #expect(count == bytes.count)
-        #expect(time > .milliseconds(200))
+        #expect(time > .milliseconds(1600))
         #expect(line.received.value(.upstream) == bytes.count)
     }
 

@@ -24,7 +24,7 @@ later() {
     says 1 0 "member .*$(address_of 9)" "doctor tries the ways to it"
     sleep 3
     for number in 1 2 3; do
-        meets "$number" 3 || report "later: node $number has lost a member: FAILED"
+        keeps "$number" 3 || report "later: node $number has lost a member: FAILED"
         whole "$number"
     done
     ip netns pids "$net-9" | xargs -r kill -TERM
@@ -53,7 +53,7 @@ later() {
     else
         report "later: edgenode peers does not say that it is refused: FAILED"
     fi
-    all_met || report "later: members lost each other, or took it for one: FAILED"
+    all_kept || report "later: members lost each other, or took it for one: FAILED"
 }
 
 holds_of() { [ "$(metric "$1" "edgenode_peer_objects{peer=\"$key\"}")" = "$2" ]; }

@@ -50,7 +50,7 @@ liars() {
         check "$lie: upstream away, node 2 gets what node 1 holds" right "$(pull_twice 2 "${wanted[$lie]}")"
     done
     run_upstream
-    for number in 1 2 3; do check "node $number keeps all members" 0 "$(meets "$number" 3; echo $?)"; done
+    for number in 1 2 3; do check "node $number keeps all members" 0 "$(keeps "$number" 3; echo $?)"; done
     tags "$first" "$second" "$third"
 }
 

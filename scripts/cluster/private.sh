@@ -60,7 +60,7 @@ gives() {
 # moved WHAT BYTES: has upstream sent so much since the last time ($before)?
 moved() {
     local all
-    sleep 0.2
+    until_true "upstream ends its bodies" bodies_ended
     all=$(sent)
     if [ $((all - before)) = "$2" ]; then report "private: $1"; else report "private: $1: FAILED (upstream sent $((all - before)))"; fi
     before=$all

@@ -30,7 +30,7 @@ skew() {
     says 3 1 "PROBLEM  clocks .*this node's is 31[0-9]* s ahead of most others'" "node 3 says that it is its own"
     says 4 1 "PROBLEM  clock .*before this version was made" "node 4 says that its own cannot be right"
     says 4 1 "PROBLEM  clocks .*this node's is 31[0-9]* s behind most others'" "node 4 says so of the others' words, too"
-    all_met || report "skew: members lost each other: FAILED"
+    all_kept || report "skew: members lost each other: FAILED"
     clocks=()
     rm "$work.clock.so"
 }

@@ -53,8 +53,12 @@ struct IngestSpeedTests {
             print("3200 puts of 1000 bytes by 32 tasks, sync \(sync): \(time)")
         }
         let name = try ReferenceName("true/3/50")
-        _ = try await store.reference(name)
-        let hits = clock.measure { for _ in 0..<1_000_000 { _ = store.hotReference(name) } }
+        _ = try #require(try await store.reference(name))
+        var found = 0
+        let hits = clock.measure {
+            for _ in 0..<1_000_000 where store.hotReference(name) != nil { found += 1 }
+        }
+        #expect(found == 1_000_000)
         print("10^6 hot references: \(hits)")
         await store.close()
     }

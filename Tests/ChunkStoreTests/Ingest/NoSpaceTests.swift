@@ -209,11 +209,13 @@ import Testing
     }
 
     /// A real file system of 6 MiB, where this user may mount one.
-    @Test(.enabled(if: geteuid() == 0)) func aFullFileSystemEndsAnIngestAndNothingElse() async throws {
+    @Test(.enabled(if: geteuid() == 0, "only root may mount"))
+    func aFullFileSystemEndsAnIngestAndNothingElse() async throws {
         let directory = TestDirectory()
         try PosixFileSystem().makeDirectory(directory.path)
-        // A container may be root and yet not allowed to mount.
-        guard mount("tmpfs", directory.path, "tmpfs", 0, "size=6m") == 0 else { return }
+        try #require(
+            mount("tmpfs", directory.path, "tmpfs", 0, "size=6m") == 0,
+            "cannot mount a tmpfs; a container needs CAP_SYS_ADMIN")
         defer { umount2(directory.path, Int32(MNT_DETACH)) }
         var store = try await directory.open()
         try await fillsUp(store)

@@ -240,19 +240,22 @@ struct InnerStreamTests {
     }
 }
 
-/// A Go release that this machine has: scripts/setup-tests.sh brings two.
+/// A Go release that scripts/setup-tests.sh installs.
 struct GoRelease: Sendable, CustomTestStringConvertible {
     private static let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
         .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent().path
 
     static let found = ["/usr/lib/go", root + "/.cache/go/1.26.6", root + "/.cache/go/1.27.3"]
-        .filter { FileManager.default.isExecutableFile(atPath: $0 + "/bin/go") }.map { GoRelease(root: $0) }
+        .map { GoRelease(root: $0) }
 
     let root: String
     var testDescription: String { root.split(separator: "/").last.map(String.init) ?? root }
 
     /// The smallest program.
     func build(in directory: String) async throws -> [UInt8] {
+        try #require(
+            FileManager.default.isExecutableFile(atPath: root + "/bin/go"),
+            "\(root) is missing: run scripts/setup-tests.sh")
         let (source, program) = (directory + "/main.go", directory + "/program")
         try "package main\n\nfunc main() { println(\"hello\") }\n"
             .write(toFile: source, atomically: true, encoding: .utf8)

@@ -84,7 +84,8 @@ extension ContainerTests {
 
         @Test("16 clients of one cold layer cost one upstream GET, and all get its bytes")
         func singleFlight() async throws {
-            try await withRegistrySite { site in
+            // Upstream stalls until all clients have begun, however long that takes on a busy machine.
+            try await withRegistrySite(.init(timeouts: ["upstream": ["stall_timeout = \"5m\""]])) { site in
                 let image = try TestImage.named("library/small:gzip")
                 let layer = try #require(image.platform("amd64").layers.max { $0.size < $1.size })
                 let expected = try TestImage.bytes(layer.digest)

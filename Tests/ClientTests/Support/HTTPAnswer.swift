@@ -141,20 +141,3 @@ private func waitReadable(_ connection: Int32, until deadline: Date) throws -> B
     var descriptor = pollfd(fd: connection, events: Int16(POLLIN), revents: 0)
     return poll(&descriptor, 1, Int32(max(0, deadline.timeIntervalSinceNow * 1000))) > 0
 }
-
-/// A loopback port that nobody listens on at the moment.
-func freePort() throws -> UInt16 {
-    let listener = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
-    defer { close(listener) }
-    var address = sockaddr_in()
-    address.sin_family = sa_family_t(AF_INET)
-    address.sin_addr.s_addr = UInt32(0x7f00_0001).bigEndian
-    var size = socklen_t(MemoryLayout<sockaddr_in>.size)
-    let status = withUnsafeMutablePointer(to: &address) {
-        $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-            bind(listener, $0, size) == 0 ? getsockname(listener, $0, &size) : -1
-        }
-    }
-    guard status == 0 else { throw TestFailure("no free port") }
-    return UInt16(bigEndian: address.sin_port)
-}

@@ -25,10 +25,16 @@ struct ServiceManagerTests {
 
     @Test("is not missed when there is none, or when it does not listen")
     func absent() throws {
-        ServiceManager(environment: [:]).ready()
         let folder = try TemporaryFolder()
-        ServiceManager(environment: ["NOTIFY_SOCKET": folder.path + "/none"]).ready()
-        ServiceManager(environment: ["NOTIFY_SOCKET": String(repeating: "x", count: 500)]).ready()
+        let path = folder.path + "/notify"
+        let manager = ServiceManager(environment: ["NOTIFY_SOCKET": path])
+        manager.ready()
+        #expect(try folder.contents == [])
+        let receiver = try Receiver(path)
+        ServiceManager(environment: [:]).ready()
+        ServiceManager(environment: ["NOTIFY_SOCKET": path + String(repeating: "x", count: 500)]).ready()
+        manager.stopping()
+        #expect(try receiver.next().hasPrefix("STOPPING=1\n"), "none of the earlier messages arrives")
     }
 
     /// A datagram socket that stands in for the service manager's.

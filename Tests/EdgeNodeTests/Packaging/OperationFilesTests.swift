@@ -37,7 +37,10 @@ struct OperationFilesTests {
 
     @Test(
         "the chart gives the plain manifest, and one with everything set",
-        .enabled(if: access(helm, X_OK) == 0, "there is no helm; scripts/setup-checkers.sh says why"))
+        .enabled(
+            if: access(helm, X_OK) == 0,
+            "helm is missing: install micromamba (https://mamba.readthedocs.io) and run scripts/setup-checkers.sh"
+        ))
     func chart() async throws {
         let lint = try await run(Self.helm, "lint", "--strict", file("kubernetes/chart"))
         #expect(lint.status == 0, "\(lint.output)\(lint.errors)")

@@ -8,8 +8,9 @@ struct BadDiskTests {
     private func onDisk(_ body: (NodeProcess) async throws -> Void) async throws {
         let node = try NodeProcess()
         try FileManager.default.createDirectory(atPath: node.data, withIntermediateDirectories: true)
-        // A container may be root and yet not allowed to mount.
-        guard mount("tmpfs", node.data, "tmpfs", 0, "size=4m,mode=700") == 0 else { return }
+        try #require(
+            mount("tmpfs", node.data, "tmpfs", 0, "size=4m,mode=700") == 0,
+            "cannot mount a tmpfs; a container needs CAP_SYS_ADMIN")
         defer { umount2(node.data, Int32(MNT_DETACH)) }
         let (process, _) = try await node.start()
         #expect(try await node.run("pin", "example.com/m").status == 0)

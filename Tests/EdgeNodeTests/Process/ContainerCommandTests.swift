@@ -34,7 +34,9 @@ struct ContainerCommandTests {
         _ = try await process.wait()
     }
 
-    @Test("gives the data folder to the node's user, with all that is in it", .enabled(if: geteuid() == 0))
+    @Test(
+        "gives the data folder to the node's user, with all that is in it",
+        .enabled(if: geteuid() == 0, "only root may change owners"))
     func folder() async throws {
         let node = try NodeProcess()
         func owners() throws -> [String] {

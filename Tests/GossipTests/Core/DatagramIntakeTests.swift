@@ -149,10 +149,8 @@ struct DatagramIntakeTests {
         #expect(bench.cores[2].cluster.trust.revocations?.number == 1)
     }
 
-    /// Run by hand: `EDGENODE_MEASURE=1`. The time that one bad datagram costs.
-    @Test(
-        "what a bad datagram costs",
-        .enabled(if: ProcessInfo.processInfo.environment["EDGENODE_MEASURE"] != nil))
+    /// With `EDGENODE_MEASURE=1` there are enough of them to measure the time that one costs.
+    @Test("a flood of bad datagrams is counted by reason, and none is answered")
     func cost() throws {
         var bench = try pair()
         let good = try lost(&bench)
@@ -163,16 +161,21 @@ struct DatagramIntakeTests {
         var laterBoot = forged
         laterBoot[11] ^= 0x40
         bench.give(.datagram(good, from: CoreBench.endpoint(1)), to: 0)
-        for (name, bytes) in [
-            ("stranger", unknown), ("replayed", good), ("forged, 1,232 bytes", forged),
-            ("forged, of a later start", laterBoot),
-        ] {
-            let count = 50_000
+        let count = ProcessInfo.processInfo.environment["EDGENODE_MEASURE"] == nil ? 20 : 50_000
+        let floods: [(String, [UInt8], WritableKeyPath<DatagramDrops, UInt64>)] = [
+            ("stranger", unknown, \.strange), ("replayed", good, \.replayed),
+            ("forged, 1,232 bytes", forged, \.forged), ("forged, of a later start", laterBoot, \.forged),
+        ]
+        bench.forgetTraffic()
+        for (name, bytes, reason) in floods {
+            var expected = bench.cores[0].drops
+            expected[keyPath: reason] += UInt64(count)
             let span = ContinuousClock().measure {
                 for _ in 0..<count { bench.give(.datagram(bytes, from: CoreBench.endpoint(1)), to: 0) }
             }
             print("\(name): \(span / .microseconds(count)) us")
+            #expect(bench.cores[0].drops == expected, "\(name)")
         }
-        print(bench.cores[0].drops)
+        #expect(bench.sent.isEmpty)
     }
 }

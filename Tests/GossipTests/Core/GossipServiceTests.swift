@@ -162,7 +162,7 @@ struct GossipServiceTests {
         let socket = try await DatagramBootstrap(group: group).bind(host: "127.0.0.1", port: 0).get()
         let target = try SocketAddress(ipAddress: "127.0.0.1", port: service.port)
         // What comes before it listens is lost.
-        for _ in 0..<200 where service.counters.datagramsIn < 4 {
+        for _ in 0..<3000 where min(service.counters.drops.strange, service.counters.drops.malformed) < 2 {
             for size in [0, 1, 100, 1232, 2000] {
                 try await socket.writeAndFlush(
                     AddressedEnvelope(remoteAddress: target, data: ByteBuffer(repeating: 1, count: size)))

@@ -152,6 +152,7 @@ import Testing
         patience.piece = .milliseconds(300)
         patience.answer = .milliseconds(300)
         (patience.growth, patience.feeding) = (.seconds(2), .seconds(2))
+        patience.orphaned = .seconds(1)
         patience.poll = .milliseconds(20)
         return patience
     }()

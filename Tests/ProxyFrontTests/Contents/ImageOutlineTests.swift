@@ -47,15 +47,22 @@ struct ImageOutlineTests {
     func cut() {
         for document in Self.documents {
             let bytes = Array(document.utf8)
+            let whole = ImageOutline(bytes)
             for end in bytes.indices {
-                _ = ImageOutline(Array(bytes[..<end]))
-                var garbled = bytes
-                garbled[end] = UInt8(ascii: "{")
-                _ = ImageOutline(garbled)
-                garbled[end] = UInt8(ascii: "\"")
-                _ = ImageOutline(garbled)
+                let cut = ImageOutline(Array(bytes[..<end]))
+                #expect(whole.layers.map(\.digest).starts(with: cut.layers.map(\.digest)))
+                #expect(whole.manifests.map(\.digest).starts(with: cut.manifests.map(\.digest)))
+                for byte in "{\"".utf8 {
+                    var garbled = bytes
+                    garbled[end] = byte
+                    let outline = ImageOutline(garbled)
+                    let digests = (outline.manifests + outline.layers).map(\.digest)
+                    #expect(
+                        digests.allSatisfy([Self.a, Self.b, Self.c].contains), "byte \(end) of \(document)")
+                }
             }
         }
-        _ = ImageOutline([UInt8](repeating: UInt8(ascii: "["), count: 1 << 20))
+        let nested = ImageOutline([UInt8](repeating: UInt8(ascii: "["), count: 1 << 20))
+        #expect(nested.manifests.isEmpty && nested.layers.isEmpty && nested.config == nil)
     }
 }

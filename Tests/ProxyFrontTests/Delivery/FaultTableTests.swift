@@ -129,6 +129,10 @@ import Testing
             var settings = TestNode.Settings(upstream.url)
             settings.authority = ScriptedAuthority(.sums(try module.sums))
             settings.client = { client in
+                // The other faults must not run into a timeout on a busy machine.
+                guard ["silence", "stall", "trickle"].contains(where: fault.testDescription.contains) else {
+                    return
+                }
                 client.firstByteTimeout = .seconds(1)
                 client.stallTimeout = .seconds(1)
             }

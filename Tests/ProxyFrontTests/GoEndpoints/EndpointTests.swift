@@ -58,7 +58,10 @@ import Testing
             let path = "/github.com/!burnt!sushi/toml/\(file)"
             let cold = await node.get(path)
             let asked = FaultUpstream.Asked(path: path, headers: [:], count: 1)
-            guard case .send(let wire) = Self.site(asked)[0] else { return }
+            guard case .send(let wire) = Self.site(asked)[0] else {
+                Issue.record("the upstream has no \(path)")
+                return
+            }
             #expect(cold.status == 200)
             #expect(cold.isComplete)
             #expect(wire.suffix(cold.body.count).elementsEqual(cold.body))

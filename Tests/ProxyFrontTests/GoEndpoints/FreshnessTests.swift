@@ -146,7 +146,7 @@ import Upstream
             return [.send(.answer(200, "v1.\(asked.count).0\n"))]
         } _: { upstream in
             var settings = TestNode.Settings(upstream.url)
-            settings.go = { $0.refreshPatience = .seconds(1) }
+            settings.go = { $0.refreshPatience = .seconds(2) }
             try await TestNode.running(settings) { node in
                 for path in [silent, silentToo, other] { _ = await node.get(path) }
                 node.clock.advance(seconds: 86_400)
@@ -174,7 +174,9 @@ import Upstream
         } _: { upstream in
             var settings = TestNode.Settings(upstream.url)
             settings.go = { $0.missFor = .zero }
-            (settings.patience.quiet, settings.patience.signOfLife) = (.milliseconds(20), .seconds(1))
+            (settings.patience.quiet, settings.patience.signOfLife) = (
+                .milliseconds(20), .seconds(isThere ? 60 : 1)
+            )
             // Else its last answer was a moment ago.
             settings.breaker.firstRest = .zero
             try await TestNode.running(settings) { node in

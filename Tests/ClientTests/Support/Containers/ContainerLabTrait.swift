@@ -1,3 +1,4 @@
+import Foundation
 import Testing
 
 /// Gives a suite a `ContainerLab`, started once.
@@ -19,5 +20,7 @@ extension Trait where Self == ContainerLabTrait {
 }
 
 /// All tests with container clients, one after the other: they share two daemons and the mirror's port.
-@Suite("Container clients", .serialized, .containerLab)
+@Suite(
+    "Container clients", .serialized, .enabled(if: geteuid() == 0, "network namespaces need root"),
+    .containerLab)
 enum ContainerTests {}

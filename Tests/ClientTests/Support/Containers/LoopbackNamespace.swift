@@ -19,7 +19,7 @@ final class LoopbackNamespace: Sendable {
     /// /etc/hosts holds `hosts` besides localhost.
     static func make(hosts: [String: String], in folder: String) async throws -> LoopbackNamespace {
         guard geteuid() == 0 else {
-            throw TestFailure("container clients need root: run the tests as root, or all but ClientTests")
+            throw TestFailure("network namespaces need root: run this test as root")
         }
         return try await blocking {
             let table = "127.0.0.1 localhost\n" + hosts.map { "\($0.value) \($0.key)\n" }.joined()

@@ -80,6 +80,7 @@ struct RegistrySitePlan: Sendable {
     var registry = ["fresh_for = \"0s\""]
     /// More lines for sections of the node's configuration.
     var settings: [String: [String]] = [:]
+    var timeouts = Node.Plan.quick
     var synthetic: [String: Int] = [:]
     /// The address of the object store behind the registry.
     var store = "127.0.0.2:0"
@@ -90,7 +91,7 @@ struct RegistrySitePlan: Sendable {
         let table = ["name = \"docker.io\"", "url = [\"http://\(RegistrySite.upstreamAddress)\"]"]
         return Node.Plan(
             upstreams: "off", databases: [],
-            settings: settings.merging(Node.Plan.quick) { $0 + $1 }, registries: [table + registry])
+            settings: settings.merging(timeouts) { $0 + $1 }, registries: [table + registry])
     }
 }
 

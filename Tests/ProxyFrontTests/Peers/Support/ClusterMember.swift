@@ -72,8 +72,11 @@ final class ClusterMember: Sendable {
         guard let endpoint = Endpoint(parsing: "127.0.0.1:\(port)") else {
             throw CocoaError(.featureUnsupported)
         }
+        var configuration = GossipConfiguration(endpoints: [endpoint], seeds: seeds)
+        // Tests count upstream requests, and a timeout on a busy machine would add one.
+        configuration.ownerTimeout = .seconds(5)
         let gossip = try await GossipService.bind(
-            GossipConfiguration(endpoints: [endpoint], seeds: seeds), credentials: credentials,
+            configuration, credentials: credentials,
             trust: Trust(anchor: credentials.anchor, cluster: credentials.cluster), host: "127.0.0.1",
             port: port, stateFile: folder + "/state", group: group, logger: logger)
         self.gossip = gossip

@@ -22,7 +22,7 @@ import Upstream
 
     /// - Parameter secret: opens the repository; nil = it is open to everybody.
     private func onHeldList(
-        _ secret: UpstreamCredential? = nil, headers: Headers = [:],
+        _ secret: UpstreamCredential? = nil, headers: Headers = [:], refreshTimeout: Duration = .seconds(60),
         _ body: (RegistryNode, StandInRegistry) async throws -> Void
     ) async throws {
         let registry = StandInRegistry(nodeCredential: Self.node)
@@ -32,7 +32,7 @@ import Upstream
         }
         let settings = try RegistryNode.Settings.with {
             $0.access = ScriptedAccess(insiders: ["insider"])
-            $0.front = { $0.refreshPatience = .milliseconds(200) }
+            $0.front = { $0.refreshPatience = refreshTimeout }
         }
         try await RegistryNode.running(registry, settings) { node in
             #expect(await node.ask(path, headers: headers).text == Self.listing("1"))
@@ -56,7 +56,7 @@ import Upstream
     @Test("are served as last seen when the registry does not answer soon")
     func silence() async throws {
         let gate = FaultUpstream.Gate()
-        try await onHeldList { node, registry in
+        try await onHeldList(refreshTimeout: .milliseconds(200)) { node, registry in
             registry.change(Self.repository) { $0.tags["2"] = image.digest }
             registry.fail { $0.silence = gate }
             for _ in 0..<2 {
