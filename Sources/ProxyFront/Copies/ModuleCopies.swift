@@ -109,6 +109,9 @@ final class ModuleCopies: Sendable {
         guard isChanged else { return }
         do {
             let own = try await PublishedVersion.held(hosted.map(\.modules), in: delivery.store)
+            for version in own.values where version.sum == nil {
+                try await delivery.store.dropDownloadedFiles(of: version.module)
+            }
             _ = try await delivery.tell(PublishedVersion.encode(own.values), as: name)
             state.withLock { $0.own = own }
         } catch {
@@ -128,7 +131,12 @@ final class ModuleCopies: Sendable {
                 if own.time < version.time { await take(version, of: peer) }
                 return
             }
-            if held != sum { conflict(version, sum, held: held, peer) }
+            if held != sum {
+                conflict(version, sum, held: held, peer)
+            } else if own.time < version.time {
+                try await delivery.store.markPublished(version.module, at: Date(milliseconds: version.time))
+                state.withLock { $0.own[version.module]?.time = version.time }
+            }
             return
         }
         await take(version, of: peer)
@@ -144,10 +152,7 @@ final class ModuleCopies: Sendable {
     // MARK: taking over
 
     private func remove(_ version: PublishedVersion) async throws {
-        for kind in ModuleFile.Kind.allCases {
-            try await delivery.store.removeReference(try ModuleFile(version.module, kind).name)
-        }
-        try await delivery.store.noteRemoved(version.module, at: Date(milliseconds: version.time))
+        try await delivery.store.removePublished(version.module, at: Date(milliseconds: version.time))
         state.withLock { $0.own[version.module] = version }
     }
 
@@ -207,31 +212,6 @@ final class ModuleCopies: Sendable {
             state.lacking = holders.count { module, count in
                 count < hosted.first { $0.modules.matches(module.path) }?.copies ?? 1
             }
-        }
-    }
-}
-
-extension ChunkStore {
-    /// Remembers that a published version was removed, for the nodes that have it too.
-    func noteRemoved(_ module: ModuleIdentity, at time: Date) async throws {
-        guard let name = PublishedVersion.deletedName(module) else { return }
-        let bytes = Array("removed\n".utf8)
-        let note = Reference(
-            name: name, digest: Digest(of: bytes), size: Int64(bytes.count), learned: time, checked: time,
-            origin: .imported, contentType: "text/plain", verified: .notApplicable, access: .private)
-        try await put(bytes, references: [note])
-    }
-}
-
-extension HostedModules {
-    /// Has the other nodes remove what was removed here, if it is published to several.
-    /// - Parameter versions: `corp.example/lib@v1.2.0`
-    package static func removed(_ versions: [String], of hosted: [HostedModules], in store: ChunkStore)
-        async throws
-    {
-        for module in versions.compactMap({ ModuleIdentity($0[...]) })
-        where hosted.contains(where: { $0.copies > 1 && $0.modules.matches(module.path) }) {
-            try await store.noteRemoved(module, at: StoreClock.system.now)
         }
     }
 }

@@ -17,7 +17,8 @@ struct PublishedVersion: Sendable, Equatable {
     static let deletedPrefix = "go-gone/"
 
     let module: ModuleIdentity
-    /// When it was published or removed, in milliseconds since 1970.
+    /// When it was published or removed, in milliseconds since 1970. It is 0 for a copy that only a download brought here:
+    /// the time of a download must not outrank a removal.
     var time: Int64
     /// Of its contents; nil = it was removed.
     var sum: String?
@@ -40,7 +41,8 @@ struct PublishedVersion: Sendable, Equatable {
                 var version = found[file.module] ?? Self(module: file.module, time: 0)
                 version.files[file.kind] = File(digest: reference.digest, size: reference.size)
                 if file.kind == .zip {
-                    (version.time, version.sum) = (reference.learned.milliseconds, reference.h1)
+                    version.time = reference.isPeersWord ? 0 : reference.learned.milliseconds
+                    version.sum = reference.h1
                 }
                 found[file.module] = version
             }

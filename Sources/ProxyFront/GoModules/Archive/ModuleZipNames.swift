@@ -2,9 +2,24 @@ import Content
 
 /// The rules for file names in a module zip (golang.org/x/mod/zip, `CheckZip`).
 struct ModuleZipNames {
+    /// A file or folder. Each stores only its own element: whole paths would take quadratic space for deep names.
+    private struct Node {
+        /// An index into `nodes`; -1 at the top.
+        let parent: Int
+        let element: String
+        let isFolder: Bool
+    }
+
+    private struct Key: Hashable {
+        let parent: Int
+        let caseFolded: String
+    }
+
     private let prefix: [UInt8]
     private let limits: ZipLimits
-    private var seen: [String: (path: String, isFolder: Bool)] = [:]
+    private var nodes: [Node] = []
+    private var seen: [Key: Int] = [:]
+    private var folderCount = 0
 
     init(module: ModuleIdentity, limits: ZipLimits) {
         self.init(prefix: Array("\(module.description)/".utf8), limits: limits)
@@ -28,14 +43,15 @@ struct ModuleZipNames {
             path = path.dropLast()
             if path.isEmpty { return }
         }
-        for element in path.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false) {
+        let elements = path.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
+        for element in elements {
             if let violation = PathElementRules.violation(in: element, kind: .fileName) {
                 return oddities.add(ZipOddity(.forbiddenName(reason: violation.description), entry: name))
             }
         }
         let text = String(decoding: path, as: UTF8.self)
-        if let other = collision(of: text, isFolder: isFolder) {
-            return oddities.add(ZipOddity(.collision(with: other), entry: name))
+        if let conflict = insert(elements, isFolder: isFolder) {
+            return oddities.add(ZipOddity(conflict, entry: name))
         }
         if isFolder { return }
         let base = path.suffix(6)
@@ -50,20 +66,39 @@ struct ModuleZipNames {
         }
     }
 
-    private mutating func collision(of path: String, isFolder: Bool) -> String? {
-        var path = path
-        var isFolder = isFolder
-        while true {
-            let folded = Self.fold(path)
-            if let other = seen[folded] {
-                // A folder that is known has known parents.
-                return other.path == path && other.isFolder && isFolder ? nil : other.path
+    /// Records a path.
+    /// - Returns: why the zip cannot have it besides the earlier ones; nil if it can.
+    private mutating func insert(_ elements: [ArraySlice<UInt8>], isFolder: Bool) -> ZipOddity.Kind? {
+        var parent = -1
+        var collides = false
+        for (index, bytes) in elements.enumerated() {
+            let node = Node(
+                parent: parent, element: String(decoding: bytes, as: UTF8.self),
+                isFolder: isFolder || index < elements.count - 1)
+            let key = Key(parent: parent, caseFolded: Self.fold(node.element))
+            if let known = seen[key] {
+                let other = nodes[known]
+                if other.element != node.element || !other.isFolder || !node.isFolder { collides = true }
+                parent = known
+                continue
             }
-            seen[folded] = (path, isFolder)
-            guard let slash = path.utf8.lastIndex(of: UInt8(ascii: "/")) else { return nil }
-            path = String(path[..<slash])
-            isFolder = true
+            if collides { break }
+            if node.isFolder {
+                guard folderCount < limits.folderCount else {
+                    return .forbiddenName(reason: "the zip has more than \(limits.folderCount) folders")
+                }
+                folderCount += 1
+            }
+            parent = nodes.count
+            seen[key] = parent
+            nodes.append(node)
         }
+        return collides ? .collision(with: path(of: parent)) : nil
+    }
+
+    private func path(of index: Int) -> String {
+        sequence(first: nodes[index]) { $0.parent < 0 ? nil : nodes[$0.parent] }
+            .map(\.element).reversed().joined(separator: "/")
     }
 
     /// One text for all that differ by letter case only.

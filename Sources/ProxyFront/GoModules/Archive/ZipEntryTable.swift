@@ -19,6 +19,8 @@ struct ZipEntryTable: Sendable {
 
     var count: Int { entries.count }
     var nameByteCount: Int { names.count }
+    /// The memory that the table takes, in bytes.
+    var memorySize: Int64 { Int64(count * MemoryLayout<Entry>.stride + names.count + digests.count) }
 
     func name(_ index: Int) -> ArraySlice<UInt8> { names[entries[index].nameRange] }
     func digest(_ index: Int) -> ArraySlice<UInt8> { digests[(index * 32)..<(index * 32 + 32)] }

@@ -10,6 +10,8 @@ public struct ZipLimits: Sendable {
     /// The largest go.mod and LICENSE in the module's root, in bytes.
     public var rootFileByteCount: Int64 = 16 << 20
     public var entryCount = 1 << 18
+    /// The most folders that the names may imply.
+    public var folderCount = 1 << 18
     /// The longest name of one entry, in bytes.
     public var nameByteCount = 4096
     /// The most bytes that all names together may have.

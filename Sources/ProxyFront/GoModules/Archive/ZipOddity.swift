@@ -77,6 +77,8 @@ struct ZipOddities: Sendable {
     private(set) var isHostile = false
 
     mutating func add(_ oddity: ZipOddity) {
+        // The first hostile oddity is the reason for a refusal, so it is always kept.
+        if oddity.isHostile, !isHostile, kept.count == Self.limit { kept.removeLast() }
         isHostile = isHostile || oddity.isHostile
         if kept.count < Self.limit { kept.append(oddity) }
     }

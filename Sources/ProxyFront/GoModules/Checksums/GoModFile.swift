@@ -1,4 +1,5 @@
 import Content
+import PullThrough
 
 /// What a go.mod file asks for (golang.org/ref/mod, "go.mod files"): as much of it as choosing what to fetch
 /// needs. Directives that are not known are skipped, as the go command does in a dependency's go.mod.
@@ -62,9 +63,7 @@ public struct GoModFile: Sendable {
         }
         self.isDependency = isDependency
         var block: (verb: String, line: Int)?
-        // A carriage return and a line feed are one character.
-        let lines = text.split(omittingEmptySubsequences: false) { $0 == "\n" || $0 == "\r\n" }
-        for (index, line) in lines.enumerated() {
+        for (index, line) in Lines(text.utf8).enumerated() where !line.isEmpty {
             let number = index + 1
             do throws(GoSumSyntaxError) {
                 var words = try GoModWords(line)
@@ -99,6 +98,14 @@ public struct GoModFile: Sendable {
             case .directory, nil: break
             }
         }
+    }
+
+    /// The retractions in a dependency's go.mod; none if it cannot be parsed.
+    static func retractions(in file: [UInt8]) async -> [Retraction] {
+        let found = try? await FileBytes.onThread {
+            try GoModFile(parsing: String(decoding: file, as: UTF8.self), isDependency: true).retractions
+        }
+        return found ?? []
     }
 
     /// The modules that building this module needs first of all: its requirements with replacements applied;
@@ -211,20 +218,28 @@ extension [GoModFile.Replacement] {
 
 /// The words of one line of a go.mod file, comments taken off and quotes undone.
 private struct GoModWords: Sendable {
+    /// No directive comes close; the limit bounds the memory that one line takes.
+    private static let limit = 1024
+
     var words: [String] = []
     var isIndirect = false
 
-    init(_ line: Substring) throws(GoSumSyntaxError) {
-        var rest = line.utf8[...]
+    init(_ line: Substring.UTF8View) throws(GoSumSyntaxError) {
+        var rest = line
         while let byte = rest.first {
+            guard words.count <= Self.limit else {
+                throw GoSumSyntaxError("the line has more than \(Self.limit) words")
+            }
             switch byte {
             case 0x20, 0x09, 0x0d: rest.removeFirst()
             case UInt8(ascii: "/") where rest.dropFirst().first == UInt8(ascii: "/"):
                 // As the go command judges it: that word alone, or with more behind a semicolon.
-                let comment = rest.dropFirst(2).split { $0 == 0x20 || $0 == 0x09 || $0 == 0x0d }
+                func isBlank(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 || byte == 0x0d }
+                let comment = rest.dropFirst(2).drop(while: isBlank)
+                let word = comment.prefix { !isBlank($0) }
                 isIndirect =
-                    comment.first?.elementsEqual("indirect;".utf8) == true
-                    || comment.count == 1 && comment[0].elementsEqual("indirect".utf8)
+                    word.elementsEqual("indirect;".utf8)
+                    || word.elementsEqual("indirect".utf8) && comment[word.endIndex...].allSatisfy(isBlank)
                 return
             case UInt8(ascii: "("), UInt8(ascii: ")"), UInt8(ascii: "["), UInt8(ascii: "]"),
                 UInt8(ascii: ","):

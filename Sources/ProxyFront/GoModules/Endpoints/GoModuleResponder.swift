@@ -283,8 +283,7 @@ public final class GoModuleResponder: Responder {
         }
         if publisher != nil, sources.upstreams.isHosted(resource.module) {
             if let content = await hosted(resource, admission) { return .content(content, stale: nil) }
-            // Nobody else can have it.
-            if held == nil, delivery.peers == nil {
+            if held == nil, await !mayFetchFromPeers(resource) {
                 return .response(failed(.notHeld, resource, admission))
             }
         }
@@ -295,10 +294,21 @@ public final class GoModuleResponder: Responder {
         switch await names.answer(
             file, held: held, mayAsk: !request.forbidsFetching, isRenewal: request.wantsRenewal)
         {
-        case .found(let content, let stale): return .content(content, stale: stale)
+        case .found(let content, let stale): return .content(await stored(content), stale: stale)
         case .failed(let failure, let isKept):
             return .response(failed(failure, resource, admission, isKept: isKept))
         }
+    }
+
+    /// Replaces a large download by its stored copy, so that a slow client does not keep it in memory.
+    private func stored(_ content: NamedContent) async -> NamedContent {
+        guard content.object.size > MemoryBudget.smallInputSize,
+            let held = await delivery.content(content.reference.name),
+            held.reference.digest == content.reference.digest
+        else { return content }
+        var stored = NamedContent(content.reference, held.object)
+        stored.source = content.source
+        return stored
     }
 
     /// A list, or the newest version, with those alone that the policy lets through.
@@ -307,11 +317,13 @@ public final class GoModuleResponder: Responder {
     ) async -> Response {
         let versions = PermittedVersions(policy: policy, module: resource.module)
         let found = await find(resource, request, admission)
-        guard case .content(let content, let stale) = found,
-            let bytes = try? await content.object.wholeBytes(atMost: resource.limit)
-        else { return response(found, resource, request, admission) }
+        guard case .content(let content, let stale) = found else {
+            return response(found, resource, request, admission)
+        }
         guard resource.kind == .list else {
-            guard let newest = BodySanity.version(in: bytes),
+            guard
+                let newest = try? await content.object.parsed(
+                    atMost: resource.limit, { BodySanity.version(in: $0) }),
                 let reason = await versions.denial(of: newest)
             else { return response(found, resource, request, admission) }
             guard let other = await permitted(versions, request, admission) else {
@@ -319,7 +331,7 @@ public final class GoModuleResponder: Responder {
             }
             return response(other, resource, request, admission)
         }
-        guard let list = await versions.among(bytes) else {
+        guard let list = try? await content.object.parsed(atMost: resource.limit, versions.among) else {
             return response(found, resource, request, admission)
         }
         var reference = content.reference
@@ -334,8 +346,8 @@ public final class GoModuleResponder: Responder {
     ) async -> Found? {
         guard let all = try? GoResource(.list(versions.module)),
             case .content(let list, _) = await find(all, request, admission),
-            let bytes = try? await list.object.wholeBytes(atMost: all.limit),
-            let newest = VersionList.newest(in: await versions.among(bytes) ?? bytes),
+            let newest = try? await list.object.parsed(
+                atMost: all.limit, { VersionList.newest(in: await versions.among($0) ?? $0) }),
             await versions.denial(of: newest) == nil,
             let info = try? ModuleFile(ModuleIdentity(path: versions.module, version: newest), .info)
         else { return nil }

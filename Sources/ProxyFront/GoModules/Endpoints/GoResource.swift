@@ -79,7 +79,7 @@ struct GoResource: Sendable, Hashable {
         case .zip: ZipLimits.module.packedByteCount
         case .mod: ZipLimits.module.rootFileByteCount
         case .info, .latest: 1 << 20
-        case .list: 64 << 20
+        case .list: 16 << 20
         }
     }
 

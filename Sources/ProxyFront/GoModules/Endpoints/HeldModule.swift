@@ -71,11 +71,9 @@ struct HeldModule: Sendable {
 
     private func retractions(by version: ModuleVersion) async -> [GoModFile.Retraction]? {
         guard let file = try? ModuleFile(ModuleIdentity(path: path, version: version), .mod),
-            let held = await delivery.content(file.name),
-            let bytes = try? await held.object.wholeBytes(atMost: file.limit),
-            let text = try? SavedText.decode(bytes)
+            let held = await delivery.content(file.name)
         else { return nil }
-        return try? GoModFile(parsing: text, isDependency: true).retractions
+        return try? await held.object.parsed(atMost: file.limit) { await GoModFile.retractions(in: $0) }
     }
 
     // MARK: single versions
@@ -120,34 +118,13 @@ struct HeldModule: Sendable {
         if version == nil { version = await latest() }
         guard let version, zips.contains(version) else { return false }
         let module = ModuleIdentity(path: path, version: version)
-        guard let file = try? ModuleFile(module, .zip), let held = await delivery.content(file.name),
-            let table = try? await ZipDirectory.read(held.object).table
-        else { return false }
-        let start = Array("\(module)/\(folder)/".utf8)
-        return (0..<table.count).contains { table.name($0).starts(with: start) }
-    }
-}
-
-extension ZipDirectory {
-    private struct Beyond: Error {}
-
-    /// Reads the directory of a zip in the store, however it is kept: from the end, as much as it takes.
-    static func read(_ object: StoredObject) async throws -> ZipDirectory {
-        let size = object.size
-        var length = min(size, 128 << 10)
-        while true {
-            let start = size - length
-            let tail = try await object.read(start..<size)
-            do {
-                return try ZipDirectory(byteCount: size) { offset, buffer in
-                    guard offset >= start else { throw Beyond() }
-                    tail[Int(offset - start)...].withUnsafeBytes { bytes in
-                        buffer.copyMemory(from: UnsafeRawBufferPointer(rebasing: bytes.prefix(buffer.count)))
-                    }
-                }
-            } catch is Beyond where length < size {
-                length = min(size, length * 16)
-            }
+        guard let file = try? ModuleFile(module, .zip), let held = await delivery.content(file.name) else {
+            return false
         }
+        let start = Array("\(module)/\(folder)/".utf8)
+        let found = try? await ZipDirectory.reading(held.object) { directory in
+            (0..<directory.table.count).contains { directory.table.name($0).starts(with: start) }
+        }
+        return found ?? false
     }
 }

@@ -16,7 +16,7 @@ final class ModuleZipProof: BodyProof {
         self.resource = resource
         self.module = module
         pending = check.begin(module)
-        reading = ModuleZipReading(module)
+        reading = ModuleZipReading(module, budget: .zipTables)
     }
 
     func front(advanced bytes: UnsafeRawBufferPointer, at offset: Int64) throws {

@@ -40,11 +40,13 @@ struct PermittedVersions: Sendable {
             denied.formUnion(await newestDenied(of: versions))
         }
         guard !denied.isEmpty else { return nil }
-        let lines = list.split(separator: UInt8(ascii: "\n")).filter { line in
-            guard let version = VersionList.versions(in: Array(line)).first else { return true }
-            return !denied.contains(version)
+        var permitted: [UInt8] = []
+        for line in Lines(list) where !line.isEmpty {
+            if let version = VersionList.version(in: line), denied.contains(version) { continue }
+            permitted += line
+            permitted.append(UInt8(ascii: "\n"))
         }
-        return lines.flatMap { $0 + [UInt8(ascii: "\n")] }
+        return permitted
     }
 
     /// Those denied of the newest versions, as far as one is let through. If none is, whoever is asked may be out of order, and

@@ -76,12 +76,14 @@ struct RequestedFile: NamedResource {
             var request = UpstreamRequest(upstream.base.appending(resource.path), limit: resource.limit)
             request.keptFrom = asked.keptFrom
             (request.patience, request.restDeadline) = (sources.answerPatience, deadline)
-            let answer = try await sources.pool.whole(request, from: upstream)
+            let answer = try await BufferedAnswer(
+                reading: try await sources.pool.get(request, from: upstream), limit: resource.limit)
             if let objection = BodySanity.objection(to: answer.bytes, as: resource) {
                 throw .unusable(upstream: upstream.name, reason: "\(resource.path): \(objection)")
             }
             return answer
         }
+        defer { answer.reservation?.release() }
         let origin = Origin.upstream(places[index].member.name)
         let (verified, sum) = try await prove(answer.bytes, from: origin, lookup)
         var content = content(
@@ -171,6 +173,9 @@ struct RequestedFile: NamedResource {
         // Where what is said of it is private, its zips are too.
         let isPrivate = [held, list].contains { $0?.reference.access == .private }
         guard !isPrivate || peers.mayHavePrivate else { return [] }
+        let size = list?.object.size ?? 0
+        let reservation = await MemoryBudget.parsing.reserve(forInputOf: size)
+        defer { reservation?.release() }
         var named: Set<ModuleVersion> = []
         if let list, admission.includes(list.reference.access),
             let bytes = try? await list.object.wholeBytes(atMost: listing.limit)
@@ -196,12 +201,15 @@ struct RequestedFile: NamedResource {
         case .list where isAway:
             let listed = await module.listed()
             // In upstream's own words, where they hold.
-            let last = try? await held?.object.wholeBytes(atMost: resource.limit)
-            if let last, Set(VersionList.versions(in: last)) == Set(listed) { return nil }
-            return VersionList.bytes(listed)
+            let isSame = try? await held?.object.parsed(atMost: resource.limit) {
+                Set(VersionList.versions(in: $0)) == Set(listed)
+            }
+            return isSame == true ? nil : VersionList.bytes(listed)
         case .list:
-            let last = try? await held?.object.wholeBytes(atMost: resource.limit)
-            return VersionList.joined(last: last, held: module.zips) ?? VersionList.bytes([])
+            let joined = try? await held?.object.parsed(atMost: resource.limit) {
+                VersionList.joined(last: $0, held: module.zips)
+            }
+            return joined ?? VersionList.joined(last: nil, held: module.zips) ?? []
         case .latest where isAway || held == nil:
             let last = try? await held?.object.wholeBytes(atMost: resource.limit)
             if let last, let named = BodySanity.version(in: last), module.offers(named) { return nil }

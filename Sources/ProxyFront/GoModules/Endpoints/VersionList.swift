@@ -6,20 +6,17 @@ package enum VersionList {
     /// - Returns: `last` word for word when nothing is to be added, else one version a line in order of
     ///   precedence; nil when nothing is known.
     package static func joined(last: [UInt8]?, held: [ModuleVersion]) -> [UInt8]? {
-        let listed = Set(words(in: last ?? []))
-        let added = Set(held.filter { !$0.isPseudo && !listed.contains($0.text) })
+        let listed = Set(versions(in: last ?? []))
+        let added = Set(held.filter { !$0.isPseudo && !listed.contains($0) })
         if added.isEmpty { return last }
-        let known = listed.compactMap { try? ModuleVersion($0) }
-        let all = (known + Array(added)).sorted()
-        return bytes(all)
+        return bytes(listed.union(added).sorted())
     }
 
-    /// What the lines begin with; some proxies put times behind it.
-    static func words(in list: [UInt8]) -> [String] {
-        list.split(separator: UInt8(ascii: "\n")).map { line in
-            String(
-                decoding: line.prefix { $0 != UInt8(ascii: " ") && $0 != UInt8(ascii: "\r") }, as: UTF8.self)
-        }
+    /// The version that a line begins with; some proxies put a time after it.
+    static func version(in line: ArraySlice<UInt8>) -> ModuleVersion? {
+        guard line.first == UInt8(ascii: "v") else { return nil }
+        let word = line.prefix { $0 != UInt8(ascii: " ") && $0 != UInt8(ascii: "\r") }
+        return try? ModuleVersion(String(decoding: word, as: UTF8.self))
     }
 
     /// The one that the go command takes for the newest.
@@ -29,7 +26,7 @@ package enum VersionList {
     }
 
     static func versions(in list: [UInt8]) -> [ModuleVersion] {
-        words(in: list).compactMap { try? ModuleVersion($0) }
+        Lines(list).compactMap { version(in: $0) }
     }
 
     /// One version a line.

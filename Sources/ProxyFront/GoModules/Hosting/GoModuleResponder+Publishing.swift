@@ -37,7 +37,8 @@ extension GoModuleResponder {
             return .text(.badRequest, "the body must be the module's zip")
         }
         do {
-            let file = try await receive(upload)
+            let announced = request.headers["Content-Length"].flatMap { DecimalNumber.parse($0.utf8) }
+            let file = try await receive(upload, announcedSize: announced)
             let outcome = try await publisher.publish(module, file)
             if outcome == .published {
                 audit.record(
@@ -65,14 +66,15 @@ extension GoModuleResponder {
     }
 
     /// Writes a body to a file without a name, which goes with its last user.
-    private func receive(_ upload: RequestUpload) async throws -> FileSlice {
+    private func receive(_ upload: RequestUpload, announcedSize: Int64?) async throws -> FileSlice {
         let limit = ZipLimits.module.packedByteCount
+        let tooLarge = ModuleZipWriter.Failure.tooLarge("a module's zip has at most \(limit >> 20) MiB")
+        // Before the first read, which sends "100 Continue".
+        guard announcedSize ?? 0 <= limit else { throw tooLarge }
         let file = try ModuleZipWriter.unnamedFile(in: configuration.workFolder)
         var count: Int64 = 0
         while let part = try await upload.next() {
-            guard count + Int64(part.readableBytes) <= limit else {
-                throw ModuleZipWriter.Failure.tooLarge("a module's zip has at most \(limit >> 20) MiB")
-            }
+            guard count + Int64(part.readableBytes) <= limit else { throw tooLarge }
             let start = count
             try await FileBytes.onThread {
                 try part.withUnsafeReadableBytes { bytes in
@@ -94,6 +96,15 @@ extension GoModuleResponder {
     }
 
     // MARK: reading
+
+    /// Whether other nodes may be asked for a file of a hosted module. They still have a version for some seconds after
+    /// it was removed here.
+    func mayFetchFromPeers(_ resource: GoResource) async -> Bool {
+        guard delivery.peers != nil else { return false }
+        guard let version = resource.version else { return true }
+        let module = ModuleIdentity(path: resource.module, version: version)
+        do { return try await delivery.store.removalTime(of: module) == nil } catch { return false }
+    }
 
     /// What the store has of a hosted module; nil where other nodes may have it.
     func hosted(_ resource: GoResource, _ admission: Admission) async -> NamedContent? {

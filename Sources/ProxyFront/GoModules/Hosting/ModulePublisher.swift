@@ -40,34 +40,35 @@ final class ModulePublisher: Sendable {
     /// - Throws: `Refusal`; what reading the file and writing the store throw. What is thrown after the first byte was stored
     ///   can be mended by publishing the same zip again.
     func publish(_ module: ModuleIdentity, _ zip: FileSlice) async throws -> Outcome {
-        let goMod = try await FileBytes.onThread { try Self.goMod(of: module, in: zip) }
+        // One at a time, so that waiting publications hold no parsed data.
+        try await turn.locked { try await store(module, zip) }
+    }
+
+    private func store(_ module: ModuleIdentity, _ zip: FileSlice) async throws -> Outcome {
+        let goMod = try await Self.goMod(of: module, in: zip)
         var now = clock.now
         // Later than it was removed, whatever the clocks of other nodes say.
-        if let name = PublishedVersion.deletedName(module), let gone = try await intake.store.reference(name)
-        {
-            now = max(now, gone.learned.addingTimeInterval(0.001))
+        if let removed = try await intake.store.removalTime(of: module) {
+            now = max(now, Date(milliseconds: removed.milliseconds + 1))
         }
         let info = Array(
             #"{"Version":"\#(module.version)","Time":"\#(CommitTime(Int64(now.timeIntervalSince1970)).text)"}"#
                 .utf8)
         let claim = ModuleClaim(from: .imported, at: now, access: .private)
-        let result: Result<Outcome, any Error> = await turn.locked {
-            do {
-                // Whoever comes with another zip is told so before anything is stored. With the zip the version is there.
-                let outcome = try await intake.take(
-                    try ModuleFile(module, .zip), from: zip, claim: claim, progress: { _ in },
-                    beforehand: {
-                        _ = try await intake.take(try ModuleFile(module, .mod), goMod, claim: claim)
-                        _ = try await intake.take(try ModuleFile(module, .info), info, claim: claim)
-                    })
-                return .success(outcome == .held ? .held : .published)
-            } catch let refusal as ModuleRefusal {
-                return .failure(Refusal.taken("\(refusal)"))
-            } catch {
-                return .failure(error)
-            }
+        do {
+            // Whoever comes with another zip is told so before anything is stored. With the zip the version is there.
+            let outcome = try await intake.take(
+                try ModuleFile(module, .zip), from: zip, claim: claim, progress: { _ in },
+                beforehand: {
+                    _ = try await intake.take(try ModuleFile(module, .mod), goMod, claim: claim)
+                    _ = try await intake.take(try ModuleFile(module, .info), info, claim: claim)
+                })
+            // Also if it was here before: this publication outranks a removal that has not arrived yet.
+            try await intake.store.markPublished(module, at: now)
+            return outcome == .held ? .held : .published
+        } catch let refusal as ModuleRefusal {
+            throw Refusal.taken("\(refusal)")
         }
-        return try result.get()
     }
 
     /// Takes over what was published at another node, the zip being held already. It comes last: then the version is there.
@@ -81,33 +82,33 @@ final class ModulePublisher: Sendable {
             _ = try await intake.take(try ModuleFile(module, .mod), mod, claim: small)
             _ = try await intake.take(try ModuleFile(module, .info), info, claim: small)
             _ = try await intake.adopt(try ModuleFile(module, .zip), zip, claim: claim)
+            try await intake.store.markPublished(module, at: time)
         }
     }
 
-    /// Checks a zip by the rules of the go command, and gives its go.mod; blocks.
-    private static func goMod(of module: ModuleIdentity, in zip: FileSlice) throws -> [UInt8] {
+    /// Checks a zip by the rules of the go command, and gives its go.mod.
+    private static func goMod(of module: ModuleIdentity, in zip: FileSlice) async throws -> [UInt8] {
         guard module.path.admits(module.version), !module.version.isIncompatible, !module.version.isPseudo
         else {
             throw Refusal.unfit(
                 "\(module): the version must be vX.Y.Z of the major version that the path names")
         }
-        let read: ZipDirectory.Read = { offset, buffer in
-            try FileBytes.readNow(zip.file, at: zip.range.lowerBound + offset, into: buffer)
-        }
         do {
-            let directory = try ZipDirectory(byteCount: zip.count, read: read)
-            let report = try directory.verify(as: module, because: "it is published", read: read)
-            if let oddity = report.oddities.first(where: \.isHostile) {
-                throw Refusal.unfit("\(module): \(oddity)")
+            return try await ZipDirectory.reading(zip) { directory, read in
+                let report = try directory.verify(as: module, because: "it is published", read: read)
+                if let oddity = report.oddities.first(where: \.isHostile) {
+                    throw Refusal.unfit("\(module): \(oddity)")
+                }
+                guard let bytes = try directory.contents(of: Array("\(module)/go.mod".utf8), read: read)
+                else {
+                    throw Refusal.unfit("\(module): the zip has no \(module)/go.mod")
+                }
+                let declared = RepositoryModule.declared(in: bytes)
+                guard declared == module.path.text else {
+                    throw Refusal.unfit("\(module): its go.mod is that of \(QuotedText(declared))")
+                }
+                return bytes
             }
-            guard let bytes = try directory.contents(of: Array("\(module)/go.mod".utf8), read: read) else {
-                throw Refusal.unfit("\(module): the zip has no \(module)/go.mod")
-            }
-            let declared = RepositoryModule.declared(in: bytes)
-            guard declared == module.path.text else {
-                throw Refusal.unfit("\(module): its go.mod is that of \(QuotedText(declared))")
-            }
-            return bytes
         } catch let refusal as ZipRefusal {
             throw Refusal.unfit("\(module): \(refusal)")
         }
@@ -121,24 +122,26 @@ extension ZipDirectory {
             return nil
         }
         let entry = table.entries[index]
-        func bytes(at offset: Int64, _ count: Int) throws -> [UInt8] {
-            var bytes = [UInt8](repeating: 0, count: count)
-            try bytes.withUnsafeMutableBytes { try read(offset, $0) }
-            return bytes
-        }
-        let header = ZipLocalHeader(try bytes(at: entry.offset, ZipLocalHeader.byteCount))
+        let header = ZipLocalHeader(
+            try FileWindow.bytes(at: entry.offset, count: ZipLocalHeader.byteCount, read: read))
         let start = entry.offset + Int64(ZipLocalHeader.byteCount + header.followingByteCount)
-        let packed = try bytes(at: start, Int(entry.packed))
-        guard entry.method != ZipMethod.stored else { return packed }
+        guard entry.method != ZipMethod.stored else {
+            return try FileWindow.bytes(at: start, count: Int(entry.packed), read: read)
+        }
         var inflater = Inflater()
         inflater.restart()
         var contents: [UInt8] = []
-        packed.withUnsafeBytes { input in
-            inflater.feed(input)
-            while true {
-                let (output, status) = inflater.next()
-                contents += output
-                guard case .goesOn = status else { break }
+        // In blocks: padding can make the compressed form of a small file as large as the zip.
+        let (end, block) = (start + entry.packed, 256 << 10)
+        for offset in stride(from: start, to: end, by: block) {
+            let packed = try FileWindow.bytes(at: offset, count: min(block, Int(end - offset)), read: read)
+            packed.withUnsafeBytes { input in
+                inflater.feed(input)
+                while true {
+                    let (output, status) = inflater.next()
+                    contents += output
+                    guard case .goesOn = status else { break }
+                }
             }
         }
         return contents

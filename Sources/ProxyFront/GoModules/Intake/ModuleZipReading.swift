@@ -6,23 +6,47 @@ import Synchronization
 /// Reads a module zip as it comes in: entry by entry while it passes by, from the whole file where that does not
 /// decide it.
 package final class ModuleZipReading: FrontObserver {
-    private let module: ModuleIdentity
-    private let verifier: Mutex<ZipVerifier>
+    private struct State: ~Copyable {
+        var verifier: ZipVerifier
+        /// The size up to which the verifier's table may grow.
+        var allowance = MemoryBudget.smallInputSize
+        var reservations: [MemoryBudget.Reservation] = []
+    }
 
-    package init(_ module: ModuleIdentity) {
-        self.module = module
-        verifier = Mutex(ZipVerifier(module: module))
+    private static let reservationStep: Int64 = 1 << 20
+
+    private let module: ModuleIdentity
+    private let budget: MemoryBudget?
+    private let state: Mutex<State>
+
+    /// - Parameter budget: shared by the zips that arrive at the same time. When it is exhausted, this zip is verified
+    ///   from its file at the end. Nil for callers that read one zip at a time.
+    init(_ module: ModuleIdentity, budget: MemoryBudget? = nil) {
+        (self.module, self.budget) = (module, budget)
+        state = Mutex(State(verifier: ZipVerifier(module: module)))
     }
 
     package func front(advanced bytes: UnsafeRawBufferPointer, at offset: Int64) throws {
-        verifier.withLock { $0.receive(bytes) }
+        state.withLock { state in
+            state.verifier.receive(bytes)
+            guard let budget else { return }
+            while state.verifier.tableSize > state.allowance {
+                guard let more = budget.reserveIfAvailable(Self.reservationStep) else {
+                    state.verifier.discardTable()
+                    break
+                }
+                state.reservations.append(more)
+                state.allowance += Self.reservationStep
+            }
+            if state.verifier.tableSize == 0 { state.reservations = [] }
+        }
     }
 
     /// What was found, once every byte has passed.
     /// - Parameter file: the whole zip; nil when it could not be stored.
     /// - Throws: `ZipRefusal`; `NeedsFile` when there is no file and one is needed; what reading the file throws.
     package func report(_ file: FileSlice?) async throws -> ModuleZipReport {
-        switch verifier.withLock({ $0.finish() }) {
+        switch try await verdict() {
         case .read(let found): return found
         case .refused(let refusal): throw refusal
         case .needsWholeFile(let reason):
@@ -36,14 +60,24 @@ package final class ModuleZipReading: FrontObserver {
         let reason: String
     }
 
+    private func verdict() async throws -> ZipVerdict {
+        let size = state.withLock { $0.verifier.tableSize }
+        let finish: @Sendable () -> ZipVerdict = { [self] in
+            state.withLock { state in
+                let verdict = state.verifier.finish()
+                state.verifier.discardTable()
+                state.reservations = []
+                return verdict
+            }
+        }
+        guard size > MemoryBudget.smallInputSize else { return finish() }
+        return try await MemoryBudget.parsing.run(inputSize: size) { try await FileBytes.onThread(finish) }
+    }
+
     private func readWhole(_ file: FileSlice, because reason: String) async throws -> ModuleZipReport {
         let module = module
-        return try await FileBytes.onThread {
-            let read: ZipDirectory.Read = { offset, buffer in
-                try FileBytes.readNow(file.file, at: file.range.lowerBound + offset, into: buffer)
-            }
-            let directory = try ZipDirectory(byteCount: file.count, read: read)
-            return try directory.verify(as: module, because: reason, read: read)
+        return try await ZipDirectory.reading(file) { directory, read in
+            try directory.verify(as: module, because: reason, read: read)
         }
     }
 }

@@ -1,0 +1,115 @@
+import ChunkStore
+import PullThrough
+import Synchronization
+
+/// Limits the memory that concurrent requests use for large inputs. Reservations are granted in the order of arrival; one
+/// that exceeds the capacity is granted when no other is left.
+///
+/// A task must not wait for a budget while it holds a reservation of the same budget.
+final class MemoryBudget: Sendable {
+    /// For parsing zip directories, go.mod files, version lists and git trees.
+    static let parsing = MemoryBudget(capacity: 128 << 20)
+    /// For go.mod files and version lists while they arrive from an upstream.
+    static let downloads = MemoryBudget(capacity: 64 << 20)
+    /// For the entry tables of zips that are verified while they arrive.
+    static let zipTables = MemoryBudget(capacity: 64 << 20)
+
+    /// Inputs up to this size need no reservation, so ordinary modules never wait for large ones.
+    static let smallInputSize: Int64 = 256 << 10
+    /// Bytes of parsed data for each byte of input, at most.
+    private static let expansion: Int64 = 16
+
+    /// Reserved memory. It is returned by `release`, or else when the reservation is deallocated.
+    final class Reservation: Sendable {
+        private let budget: MemoryBudget
+        private let size: Atomic<Int64>
+
+        fileprivate init(_ size: Int64, of budget: MemoryBudget) {
+            self.budget = budget
+            self.size = Atomic(size)
+        }
+
+        deinit { release() }
+
+        func release() { budget.release(size.exchange(0, ordering: .relaxed)) }
+    }
+
+    private struct State {
+        var available: Int64
+        var waiting: [(size: Int64, continuation: CheckedContinuation<Void, Never>)] = []
+
+        mutating func take(_ size: Int64) -> Bool {
+            guard waiting.isEmpty, size <= available else { return false }
+            available -= size
+            return true
+        }
+    }
+
+    private let capacity: Int64
+    private let state: Mutex<State>
+
+    /// - Parameter capacity: in bytes.
+    init(capacity: Int64) {
+        self.capacity = capacity
+        state = Mutex(State(available: capacity))
+    }
+
+    /// How many tasks wait for a reservation.
+    var waitingCount: Int { state.withLock { $0.waiting.count } }
+
+    /// Waits until `size` bytes are available.
+    func reserve(_ size: Int64) async -> Reservation {
+        let size = min(size, capacity)
+        await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
+            let isGranted = state.withLock { state in
+                if state.take(size) { return true }
+                state.waiting.append((size, continuation))
+                return false
+            }
+            if isGranted { continuation.resume() }
+        }
+        return Reservation(size, of: self)
+    }
+
+    /// - Returns: nil if `size` bytes are not available now.
+    func reserveIfAvailable(_ size: Int64) -> Reservation? {
+        state.withLock { $0.take(size) } ? Reservation(size, of: self) : nil
+    }
+
+    /// Reserves the memory for parsing `size` bytes; nil for a small input.
+    func reserve(forInputOf size: Int64) async -> Reservation? {
+        size > Self.smallInputSize ? await reserve(size * Self.expansion) : nil
+    }
+
+    /// Runs `parse` with a reservation for an input of `inputSize` bytes. Load the input inside `parse` where possible.
+    func run<Value, Failure: Error>(
+        inputSize: Int64, _ parse: () async throws(Failure) -> Value
+    ) async throws(Failure) -> Value {
+        let reservation = await reserve(forInputOf: inputSize)
+        defer { reservation?.release() }
+        return try await parse()
+    }
+
+    private func release(_ size: Int64) {
+        let granted = state.withLock { state in
+            state.available += size
+            var granted: [CheckedContinuation<Void, Never>] = []
+            while let next = state.waiting.first, next.size <= state.available {
+                state.available -= next.size
+                granted.append(state.waiting.removeFirst().continuation)
+            }
+            return granted
+        }
+        for continuation in granted { continuation.resume() }
+    }
+}
+
+extension StoredObject {
+    /// Loads the object and parses it within `MemoryBudget.parsing`.
+    /// - Throws: as `wholeBytes(atMost:)`.
+    func parsed<Value>(atMost limit: Int64, _ parse: ([UInt8]) async -> Value) async throws -> Value {
+        let reservation = await MemoryBudget.parsing.reserve(forInputOf: size)
+        defer { reservation?.release() }
+        return await parse(try await wholeBytes(atMost: limit))
+    }
+}
