@@ -25,6 +25,7 @@ struct PublishingTests {
 
         let first = try await node.command(["publish", folder, "corp.test/lib@v1.0.0"])
         #expect(first.code == 0 && first.text.contains("is published"), "\(first.text)")
+        #expect(first.text.contains("without git:\n  go.mod\n  lib.go\n"), "\(first.text)")
         let again = try await node.command(["publish", folder, "corp.test/lib@v1.0.0"])
         #expect(again.code == 0 && again.text.contains("was here before"), "\(again.text)")
         try write("lib.go", "package lib\n\nconst Name = \"second\"\n")

@@ -2,23 +2,27 @@ import ArgumentParser
 import Content
 import Foundation
 import ProxyFront
-import PullThrough
 import Upstream
 
 package struct PublishCommand: AsyncParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "publish",
-        abstract: "Publish a Go module from a folder, without git.",
+        abstract: "Publish a Go module from a folder.",
         discussion: """
             The module must be one of a [[go.hosted]] of the node. A version never changes: the same contents may be \
             published again, others are refused.
+
+            In a git checkout, the committed files are packed as the go command packs them: from the version's tag if \
+            it exists, else from HEAD. Ignored and untracked files are left out, and uncommitted changes are refused. \
+            Outside a checkout, all files of the folder are packed and listed.
 
             Without --url the module goes to the node on this machine. With it, the login is taken from ~/.netrc, where \
             the go command looks too.
 
             EXAMPLES
               edgenode publish . corp.example/lib@v1.2.0
-              edgenode publish --url https://edge.example:4890 build/api corp.example/api/v2@v2.0.1
+              edgenode publish --include gen . corp.example/lib@v1.2.0
+              edgenode publish --url https://edge.example:4890 --no-git build/api corp.example/api/v2@v2.0.1
             """)
 
     @Argument(help: "The folder with the module's go.mod.", completion: .directory)
@@ -27,20 +31,32 @@ package struct PublishCommand: AsyncParsableCommand {
     package var module: String
     @Option(help: "The node to publish to.")
     package var url: String?
+    @Option(
+        help: ArgumentHelp(
+            "Also pack this uncommitted file or folder, such as generated code; relative to the module's folder.",
+            valueName: "path"))
+    package var include: [String] = []
+    @Flag(help: "Pack the folder as it is, including the files that git ignores.")
+    package var noGit = false
+    @Flag(help: "List the files that would be packed, and publish nothing.")
+    package var dryRun = false
     @OptionGroup package var options: ConfigurationOptions
     package init() {}
 
     package func run() async throws {
         let identity = try Self.identity(module)
-        let folder = ModuleFolder(folder, as: identity)
+        let folder = ModuleFolder(folder, as: identity, usesGit: !noGit, including: include)
         let work = FileManager.default.temporaryDirectory.path
-        let zip: FileSlice
+        let packed: ModuleFolder.Package
         do {
-            zip = try await FileBytes.onThread { try folder.zip(in: work) }
+            packed = try await folder.pack(in: work)
         } catch let failure as ModuleFolder.Failure {
             if case .unreadable = failure { throw CommandFailure(.noInput, "\(failure)") }
             throw CommandFailure(.badData, "\(identity) cannot be published: \(failure)")
         }
+        report(packed)
+        if dryRun { return }
+        let zip = packed.zip
         let path = "/" + GoRequest.zip(identity.path, identity.version).requestPath
         let answer: NodeClient.Answer
         if let url {
@@ -61,6 +77,26 @@ package struct PublishCommand: AsyncParsableCommand {
         case 405: throw CommandFailure(.unavailable, "the node has no [[go.hosted]], and takes no modules")
         default: throw CommandFailure(.unavailable, text)
         }
+    }
+
+    /// Names the source of the files, and every file that no commit accounts for.
+    private func report(_ packed: ModuleFolder.Package) {
+        let count = packed.files.count == 1 ? "1 file" : "\(packed.files.count) files"
+        if let revision = packed.revision {
+            let isMixed = !packed.localFiles.isEmpty
+            Terminal.complain(
+                "Packed \(count) from \(revision)" + (isMixed ? " and from the working tree:" : "."))
+        } else {
+            Terminal.complain("Packed \(count) from \(folder), without git:")
+        }
+        if dryRun {
+            for name in packed.files { Terminal.show(name) }
+        } else {
+            for name in packed.localFiles { Terminal.complain("  " + name) }
+        }
+        guard !packed.untrackedFiles.isEmpty else { return }
+        Terminal.complain("warning: untracked files were not packed; commit them, or use --include PATH:")
+        for name in packed.untrackedFiles { Terminal.complain("  \(QuotedText(name))") }
     }
 
     private static func identity(_ text: String) throws(CommandFailure) -> ModuleIdentity {

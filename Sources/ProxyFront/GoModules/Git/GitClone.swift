@@ -24,12 +24,11 @@ final class GitClone: Sendable {
         static let listing = Duration.seconds(60)
         static let fetch = Duration.seconds(12 * 3600)
         static let silence = Duration.seconds(180)
-        static let reading = Duration.seconds(120)
-        static let archive = Duration.seconds(1800)
     }
 
     let remote: GitRemote
     let folder: String
+    let repository: GitRepository
     let contents: GitContents
     private let program: GitProgram
     private let logger: Logger
@@ -44,7 +43,9 @@ final class GitClone: Sendable {
 
     init(_ remote: GitRemote, folder: String, program: GitProgram, logger: Logger) {
         (self.remote, self.folder, self.program, self.logger) = (remote, folder, program, logger)
-        contents = GitContents(of: remote, in: folder, program: program)
+        let repository = GitRepository(folder: folder, program: program)
+        self.repository = repository
+        contents = GitContents(of: remote, in: repository)
     }
 
     private var refsFile: String { folder + "/edgenode-refs" }
@@ -125,8 +126,7 @@ final class GitClone: Sendable {
 
     private func update(_ pace: GitPace?) throws(GitFailure) -> Listing {
         let asked = ContinuousClock.now
-        let (output, ending) = try program.run(
-            ["ls-remote", "-q", remote.text], in: nil, within: Patience.listing)
+        let (output, ending) = try program.run(.listRefs(of: remote), in: nil, within: Patience.listing)
         guard ending.status == 0 else { throw GitFailure.ofRemote(ending.errors, remote) }
         let refs = GitRefs(parsing: output)
         if refs != written() { try fetch(refs, pace) }
@@ -139,24 +139,27 @@ final class GitClone: Sendable {
     private func fetch(_ refs: GitRefs, _ pace: GitPace?) throws(GitFailure) {
         try prepare(isSHA256: refs.isSHA256)
         // One that has all files stays as it is.
-        let filter = written() == nil || contents.isPartial ? contents.filter : nil
+        let commitsOnly = (written() == nil || contents.isPartial) && contents.allowsPartialClone
         let start = ContinuousClock.now
-        var wanted = ["+refs/heads/*:refs/heads/*", "+refs/tags/*:refs/tags/*"]
+        var wanted: [GitCommand.Refspec] = [.branchesAndTags]
         if let head = refs.head, !refs.commits.contains(where: { $0.value == head && $0.key != "HEAD" }) {
-            wanted.append("+HEAD:refs/edgenode/HEAD")
+            wanted.append(.head)
         }
-        for step in refs.commits.isEmpty ? [] : steps(refs) + [["--prune", remote.text] + wanted] {
+        for step in refs.commits.isEmpty ? [] : steps(refs) + [wanted] {
             let (_, ending) = try program.run(
-                [
-                    "-c", "gc.autoDetach=false", "-c", "protocol.version=2", "fetch", "--force", "--no-tags",
-                    "--progress",
-                ] + (filter.map { [$0] } ?? []) + step, in: folder, within: Patience.fetch,
+                .fetch(step, from: remote, commitsOnly: commitsOnly), in: folder, within: Patience.fetch,
                 silence: Patience.silence, pace: pace)
-            guard ending.status == 0 else {
-                removeRemains()
-                breaks.add(1, ordering: .relaxed)
-                throw GitFailure.ofRemote(ending.errors, remote)
+            if ending.status == 0 { continue }
+            // The filter also drops a tree that a tag points at, and then git rejects the whole fetch.
+            if commitsOnly, GitFailure.reportsOmittedObjects(ending.errors) {
+                logger.info("\(remote) cannot be cloned partially; fetching all of it")
+                contents.disablePartialClone()
+                forget()
+                return try fetch(refs, pace)
             }
+            removeRemains()
+            breaks.add(1, ordering: .relaxed)
+            throw GitFailure.ofRemote(ending.errors, remote)
         }
         breaks.store(0, ordering: .relaxed)
         try WholeFile.write(refs.text, to: refsFile)
@@ -166,15 +169,15 @@ final class GitClone: Sendable {
 
     /// On a line that broke off a fetch, the next one takes old releases first, in smaller steps each time: git keeps what a
     /// step brought, and nothing of half a step.
-    private func steps(_ refs: GitRefs) -> [[String]] {
+    private func steps(_ refs: GitRefs) -> [[GitCommand.Refspec]] {
         let count = 4 << min(breaks.load(ordering: .relaxed), 6)
         guard count > 4 else { return [] }
         let releases = refs.tags().compactMap { tag in
             (try? ModuleVersion(tag.name.drop { $0 != "v" })).map { (version: $0, name: tag.name) }
-        }.sorted { $0.version < $1.version }.map { "+refs/tags/\($0.name):refs/tags/\($0.name)" }
+        }.sorted { $0.version < $1.version }.map { GitCommand.Refspec.tag($0.name) }
         let size = releases.count / count + 1
         return stride(from: 0, to: releases.count, by: size).map { start in
-            [remote.text] + releases[start..<min(start + size, releases.count)]
+            Array(releases[start..<min(start + size, releases.count)])
         }
     }
 
@@ -182,17 +185,10 @@ final class GitClone: Sendable {
     private func prepare(isSHA256: Bool) throws(GitFailure) {
         if access(folder + "/HEAD", F_OK) != 0 || access(folder + "/objects", F_OK) != 0 {
             forget()
-            let (_, ending) = try program.run(
-                ["init", "--quiet", "--bare", "--template="] + (isSHA256 ? ["--object-format=sha256"] : [])
-                    + [folder],
-                in: nil, within: Patience.reading)
-            guard ending.status == 0 else { throw GitFailure.ofClone(ending.errors) }
-        } else if listing.withLock({ $0 == nil }) {
-            removeRemains()
+            return try repository.create(isSHA256: isSHA256)
         }
-        // As the go command does: an archive is the same whoever makes it, and from whichever clone.
-        mkdir(folder + "/info", 0o700)
-        try WholeFile.write(Array("* -export-subst -export-ignore\n".utf8), to: folder + "/info/attributes")
+        if listing.withLock({ $0 == nil }) { removeRemains() }
+        try repository.disableExportAttributes()
     }
 
     /// Locks and half packs of a git that was killed. Nobody else changes branches and tags now.
@@ -228,27 +224,14 @@ final class GitClone: Sendable {
     /// Runs a command that reads the clone.
     /// - Parameter mayLack: it may ask for what the repository never had: that is no damage.
     /// - Returns: its output; nil when it ended with a status other than 0 for a reason that is no damage.
-    func read(
-        _ arguments: [String], input: [UInt8] = [], limit: Int = 64 << 20, mayLack: Bool = false
-    ) async throws(GitFailure) -> [UInt8]? {
+    func read(_ command: GitCommand, mayLack: Bool = false) async throws(GitFailure) -> [UInt8]? {
         try await program.onThread(.clone) { [self] () throws(GitFailure) in
-            let (output, ending) = try program.run(
-                arguments, in: folder, input: input, limit: limit, within: Patience.reading)
+            let (output, ending) = try program.run(command, in: folder, within: GitRepository.readTimeout)
             if ending.status == 0 { return output }
             let failure = GitFailure.ofClone(ending.errors)
             if case .damaged = failure, !mayLack { throw failure }
             return nil
         }
-    }
-
-    /// Gives the files of a commit as git would check them out, one tar stream, to `take`; blocks.
-    func archive(
-        _ commit: String, folder path: String, taking take: (UnsafeRawBufferPointer) -> Bool
-    ) throws(GitFailure) {
-        let ending = try program.run(
-            ["-c", "core.autocrlf=input", "-c", "core.eol=lf", "archive", "--format=tar", commit]
-                + (path.isEmpty ? [] : [path]), in: folder, within: Patience.archive, taking: take)
-        guard ending.status == 0 else { throw GitFailure.ofClone(ending.errors) }
     }
 
     func onThread<Result: Sendable>(

@@ -15,7 +15,7 @@ final class GitContents: Sendable {
     }
 
     private struct Need: Hashable {
-        let commits: [String]
+        let commits: [GitObjectID]
         let part: Part
     }
 
@@ -23,21 +23,21 @@ final class GitContents: Sendable {
     private static let (filesInStep, filesInStepOfAll) = (4000, 30_000)
     private static let patience = Duration.seconds(12 * 3600)
     private static let silence = Duration.seconds(180)
-    private static let reading = Duration.seconds(120)
-    private static let listLimit = 512 << 20
 
     let remote: GitRemote
-    private let folder: String
-    private let program: GitProgram
+    private let repository: GitRepository
     private let flights = SingleFlight<Need, Result<Void, GitFailure>>()
     /// What clients wait for is fetched one after the other: the next commit has most of its files from the one before.
     private let turns = Gate()
     private let provided = Mutex<Set<Need>>([])
     private let isWithheld = Atomic(false)
 
-    init(of remote: GitRemote, in folder: String, program: GitProgram) {
-        (self.remote, self.folder, self.program) = (remote, folder, program)
+    init(of remote: GitRemote, in repository: GitRepository) {
+        (self.remote, self.repository) = (remote, repository)
     }
+
+    private var folder: String { repository.folder }
+    private var program: GitProgram { repository.program }
 
     /// Whether the clone was made without its files.
     var isPartial: Bool {
@@ -45,8 +45,10 @@ final class GitContents: Sendable {
         return String(decoding: config, as: UTF8.self).contains("promisor = true")
     }
 
-    /// What a new clone is to be made without.
-    var filter: String? { isWithheld.load(ordering: .relaxed) ? nil : "--filter=tree:0" }
+    /// False once a partial clone of the repository has turned out not to work.
+    var allowsPartialClone: Bool { !isWithheld.load(ordering: .relaxed) }
+
+    func disablePartialClone() { isWithheld.store(true, ordering: .relaxed) }
 
     /// Whether nothing is being fetched.
     var isIdle: Bool { flights.count == 0 }
@@ -58,7 +60,8 @@ final class GitContents: Sendable {
     ///   - pace: what the fetch goes by.
     ///   - isUrgent: somebody waits for it.
     func provide(
-        _ part: Part, of commits: [String], pace: GitPace?, isUrgent: Bool = true, within patience: Duration
+        _ part: Part, of commits: [GitObjectID], pace: GitPace?, isUrgent: Bool = true,
+        within patience: Duration
     ) async throws(GitFailure) {
         let need = Need(commits: commits, part: part)
         if provided.withLock({ $0.contains(need) }) { return }
@@ -91,9 +94,8 @@ final class GitContents: Sendable {
         return .success(())
     }
 
-    private func fetchFolders(of commits: [String], _ pace: GitPace?) throws(GitFailure) {
-        // Each with a line before it that names the commit.
-        let tops = lines(try read(["rev-list", "--no-walk=unsorted", "--format=%T"] + commits))
+    private func fetchFolders(of commits: [GitObjectID], _ pace: GitPace?) throws(GitFailure) {
+        let tops = try lines(.listRootTrees(of: commits)).compactMap { GitObjectID($0) }
         let lacking = try lacking(commits).intersection(tops)
         if !lacking.isEmpty { try fetch(lacking.sorted(), pace) }
     }
@@ -102,14 +104,10 @@ final class GitContents: Sendable {
         var lacking = try lacking(need.commits)
         if lacking.isEmpty { return }
         if case .files(let paths) = need.part {
-            var wanted: Set<String> = []
+            var wanted: Set<GitObjectID> = []
             for commit in need.commits {
-                let list = try read(["ls-tree", "-r", "-z", "--full-tree", commit, "--"] + paths)
-                for entry in list.split(separator: 0) {
-                    // <mode> <type> <hash>\t<path>
-                    let words = entry.prefix { $0 != 0x09 }.split(separator: 0x20)
-                    if let hash = words.last { wanted.insert(String(decoding: hash, as: UTF8.self)) }
-                }
+                let entries = try repository.entries(.listTree(commit, paths: paths, isRecursive: false))
+                wanted.formUnion(entries.map(\.blob))
             }
             lacking.formIntersection(wanted)
         }
@@ -121,37 +119,23 @@ final class GitContents: Sendable {
     }
 
     /// What is not here of all that commits hold; below a folder that is not here, nothing is known.
-    private func lacking(_ commits: [String]) throws(GitFailure) -> Set<String> {
-        let output = try read(["rev-list", "--quiet", "--objects", "--no-walk", "--missing=print"] + commits)
-        return Set(lines(output).map { String($0.dropFirst()) })
+    private func lacking(_ commits: [GitObjectID]) throws(GitFailure) -> Set<GitObjectID> {
+        Set(try lines(.listMissingObjects(of: commits)).compactMap { GitObjectID($0.dropFirst()) })
     }
 
-    private func lines(_ output: [UInt8]) -> [String] {
-        output.split(separator: UInt8(ascii: "\n")).map { String(decoding: $0, as: UTF8.self) }
-    }
-
-    private func read(_ arguments: [String]) throws(GitFailure) -> [UInt8] {
-        let (output, ending) = try program.run(
-            arguments, in: folder, limit: Self.listLimit, within: Self.reading)
-        guard ending.status == 0 else { throw GitFailure.ofClone(ending.errors) }
-        return output
+    private func lines(_ command: GitCommand) throws(GitFailure) -> [ArraySlice<UInt8>] {
+        try repository.output(of: command).split(separator: UInt8(ascii: "\n"))
     }
 
     /// Fetches objects by their names: folders with all folders below, and files.
-    private func fetch(_ hashes: [String], _ pace: GitPace?) throws(GitFailure) {
+    private func fetch(_ objects: [GitObjectID], _ pace: GitPace?) throws(GitFailure) {
         let (_, ending) = try program.run(
-            [
-                "-c", "fetch.negotiationAlgorithm=noop", "-c", "gc.autoDetach=false", "-c",
-                "protocol.version=2",
-                "fetch", "--no-tags", "--no-write-fetch-head", "--recurse-submodules=no",
-                "--filter=blob:none",
-                "--progress", remote.text,
-            ] + hashes, in: folder, within: Self.patience, silence: Self.silence, pace: pace)
+            .fetch(objects: objects, from: remote), in: folder, within: Self.patience, silence: Self.silence,
+            pace: pace)
         guard ending.status != 0 else { return }
-        let text = String(decoding: ending.errors, as: UTF8.self)
         // It leaves things out, but gives them to nobody later.
-        if text.contains("unadvertised object") || text.contains("not our ref") {
-            isWithheld.store(true, ordering: .relaxed)
+        if GitFailure.reportsOmittedObjects(ending.errors) {
+            disablePartialClone()
             throw .damaged("its server gives no single files")
         }
         throw GitFailure.ofRemote(ending.errors, remote)

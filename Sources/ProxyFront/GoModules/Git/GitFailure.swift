@@ -22,41 +22,77 @@ enum GitFailure: Error, Sendable, Equatable, CustomStringConvertible {
         }
     }
 
+    static let notInstalled = GitFailure.unable("git is not installed on the node (apt install git)")
+
     // MARK: what git says
 
+    // Git and servers echo the names of repositories, branches and tags. Each phrase therefore contains a space or a
+    // parenthesis, so that no such name can spell it.
     private static let damages = [
-        "bad object", "unable to read", "corrupt", "not a git repository", "object file", "inflate:",
-        "bad revision", "missing blob", "missing tree", "pack has bad", "invalid object", "could not parse",
+        "bad object", "unable to read", "is corrupt", "corrupt loose", "corrupt tree", "not a git repository",
+        "object file", "error: inflate:", "bad revision", "missing blob", "missing tree", "pack has bad",
+        "invalid object", "could not parse", ": bad file", "not a tree object", "Could not read",
+        "unable to unpack",
+    ]
+    private static let omissions = [
+        "unadvertised object", "not our ref", "did not send all necessary objects", "from promisor remote",
     ]
     private static let lacks = ["No space left", "Disk quota", "Read-only file system", "out of memory"]
     private static let absences = [
         "Could not resolve", "Couldn't connect", "Failed to connect", "Connection refused", "timed out",
-        "Connection reset", "Connection closed", "unreachable", "No route to host", "early EOF", "RPC failed",
+        "Connection reset", "Connection closed", "Network is unreachable", "Host is unreachable",
+        "Network unreachable", "No route to host", "early EOF", "RPC failed",
         "Temporary failure", "returned error: 5", "returned error: 429", "Operation too slow",
-        "SSL certificate", "SSL_", "TLS connection", "gnutls_handshake",
+        "SSL certificate", "SSL SSL_", "TLS connection", "gnutls_handshake()",
         "transfer closed",
     ]
     private static let refusals = [
         "not found", "returned error: 4", "Authentication failed", "could not read Username",
         "could not read Password", "Permission denied (", "does not appear to be a git repository",
         "could not be found",
-        "access denied", "Access denied", "does not exist", "unauthorized", "HTTP Basic",
+        "access denied", "Access denied", "does not exist", ": unauthorized", "HTTP Basic",
     ]
 
     /// What git's words mean about a repository elsewhere. They are English: the node asks for that.
     static func ofRemote(_ errors: [UInt8], _ remote: GitRemote) -> GitFailure {
-        let text = String(decoding: errors, as: UTF8.self)
-        let reason = "\(remote): \(words(text))"
-        func says(_ phrases: [String]) -> Bool { phrases.contains { text.contains($0) } }
-        if says(lacks) { return .unable(reason) }
-        if says(absences) { return .away(reason) }
-        return says(refusals) ? .refused(reason) : .unable(reason)
+        let reason = "\(remote): \(words(String(decoding: errors, as: UTF8.self)))"
+        if says(lacks, in: errors) { return .unable(reason) }
+        if says(absences, in: errors) { return .away(reason) }
+        return says(refusals, in: errors) ? .refused(reason) : .unable(reason)
     }
 
     /// What they mean about the node's own clone.
     static func ofClone(_ errors: [UInt8]) -> GitFailure {
-        let text = String(decoding: errors, as: UTF8.self)
-        return damages.contains { text.contains($0) } ? .damaged(words(text)) : .unable(words(text))
+        let reason = words(String(decoding: errors, as: UTF8.self))
+        return says(damages, in: errors) ? .damaged(reason) : .unable(reason)
+    }
+
+    /// Whether a fetch into a partial clone failed because the server did not send an object that was requested.
+    static func reportsOmittedObjects(_ errors: [UInt8]) -> Bool {
+        says(omissions, in: errors) && !says(absences, in: errors)
+    }
+
+    /// Whether git's own words contain one of the phrases. Quoted text, addresses and paths do not count.
+    private static func says(_ phrases: [String], in errors: [UInt8]) -> Bool {
+        errors.split { $0 == 0x0a || $0 == 0x0d }.contains { line in
+            let text = withoutNames(line)
+            return phrases.contains { text.firstRange(of: Array($0.utf8)) != nil }
+        }
+    }
+
+    private static func withoutNames(_ line: ArraySlice<UInt8>) -> [UInt8] {
+        var text: [UInt8] = []
+        var openQuote: UInt8?
+        for word in line.split(separator: 0x20) {
+            var rest = word
+            if openQuote == nil, let first = word.first, "'\"".utf8.contains(first) {
+                (openQuote, rest) = (first, word.dropFirst())
+            }
+            if openQuote == nil, !word.contains(UInt8(ascii: "/")) { text += word }
+            text.append(0x20)
+            if rest.last(where: { !":,.;".utf8.contains($0) }) == openQuote { openQuote = nil }
+        }
+        return text
     }
 
     /// The line that says why, without passwords that addresses in git's configuration may hold.

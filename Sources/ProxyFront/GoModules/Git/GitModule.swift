@@ -2,14 +2,14 @@ import Content
 
 /// A commit as versions are made of it.
 struct GitCommit: Sendable, Equatable {
-    let hash: String
+    let hash: GitObjectID
     /// Of the commit, not of the change, in seconds since 1970.
     let time: Int64
     /// Every tag on it, in their order.
     let tags: [String]
 
     /// What pseudo-versions call it.
-    var short: Substring { hash.prefix(12) }
+    var short: Substring { hash.text.prefix(12) }
 }
 
 /// A version that was found, and what it stands for.
@@ -63,8 +63,11 @@ struct GitModule: Sendable {
     }
 
     private func hasGoMod(_ version: ModuleVersion) async throws(GitFailure) -> Bool {
-        guard let commit = refs.commits["refs/tags/\(version)"] else { return false }
-        return try await files(["go.mod"], at: commit)[0] != nil
+        // A tag may point at a tree or a blob.
+        guard let target = refs.commits["refs/tags/\(version)"], let commit = try await commit(target) else {
+            return false
+        }
+        return try await files(["go.mod"], at: commit.hash)[0] != nil
     }
 
     /// The version that a tag of this module is, where the tag is nothing but that.
@@ -120,31 +123,26 @@ struct GitModule: Sendable {
     }
 
     /// - Returns: also the branch or tag, where it is called so.
-    private func find(_ name: String) throws(GitFailure) -> (hash: String, ref: String?) {
+    private func find(_ name: String) throws(GitFailure) -> (hash: GitObjectID, ref: String?) {
         for ref in ["refs/tags/\(name)", "refs/heads/\(name)"] + (name == "HEAD" ? ["HEAD"] : []) {
             if let hash = refs.commits[ref] { return (hash, ref) }
         }
-        guard (7...64).contains(name.utf8.count),
-            name.utf8.allSatisfy({ ASCII.hexValue($0) != nil && !ASCII.isUpper($0) })
+        guard let digits = GitObjectID(name.utf8)
         else { throw .notFound("\(module.path): unknown revision \(QuotedText(name))") }
-        let named = refs.commits.filter { $0.value.hasPrefix(name) }
+        let named = refs.commits.filter { $0.value.text.hasPrefix(name) }
         guard Set(named.values).count < 2 else {
             throw .notFound("\(module.path): ambiguous revision \(name)")
         }
-        return (named.values.first ?? name, nil)
+        return (named.values.first ?? digits, nil)
     }
 
     /// A commit by its name or its first digits; nil when there is none.
-    func commit(_ hash: String) async throws(GitFailure) -> GitCommit? {
-        let line = try await clone.read(
-            [
-                "-c", "log.showSignature=false", "log", "--no-decorate", "--no-mailmap", "-n1",
-                "--format=format:%H %ct",
-                hash, "--",
-            ], mayLack: !refs.commits.values.contains(hash))
+    func commit(_ hash: GitObjectID) async throws(GitFailure) -> GitCommit? {
+        let line = try await clone.read(.describe(hash), mayLack: !refs.commits.values.contains(hash))
         let words = String(decoding: line ?? [], as: UTF8.self).split { $0 == " " || $0 == "\n" }
-        guard words.count == 2, let time = Int64(words[1]) else { return nil }
-        let hash = String(words[0])
+        guard words.count == 2, let hash = GitObjectID(words[0].utf8), let time = Int64(words[1]) else {
+            return nil
+        }
         return GitCommit(hash: hash, time: time, tags: refs.tags(at: hash))
     }
 
@@ -202,8 +200,7 @@ struct GitModule: Sendable {
 
     /// The versions that a commit descends from.
     private func tagged(before commit: GitCommit) async throws(GitFailure) -> [ModuleVersion] {
-        let lines = try await clone.read(
-            ["for-each-ref", "--format=%(refname)", "--merged=\(commit.hash)", "refs/tags/"])
+        let lines = try await clone.read(.listTags(reachableFrom: commit.hash))
         return (lines ?? []).split(separator: UInt8(ascii: "\n")).compactMap { line in
             equivalent(String(decoding: line.dropFirst(10), as: UTF8.self))?.version
         }
@@ -296,36 +293,22 @@ struct GitModule: Sendable {
             let commit = try await commit(hash),
             let file = try? await home(at: commit).goMod
         else { return [] }
-        let text = String(decoding: file, as: UTF8.self)
-        return (try? GoModFile(parsing: text, isDependency: true).retractions) ?? []
+        return await MemoryBudget.parsing.run(inputSize: Int64(file.count)) {
+            await GoModFile.retractions(in: file)
+        }
     }
 
     /// Waits until a part of a commit can be read.
-    func provide(_ part: GitContents.Part, of commit: String) async throws(GitFailure) {
+    func provide(_ part: GitContents.Part, of commit: GitObjectID) async throws(GitFailure) {
         try await clone.contents.provide(part, of: [commit], pace: pace, within: patience)
     }
 
     /// Files of a commit, as they are in it; nil for those that are not there.
-    func files(_ paths: [String], at commit: String) async throws(GitFailure) -> [[UInt8]?] {
+    func files(_ paths: [String], at commit: GitObjectID) async throws(GitFailure) -> [[UInt8]?] {
         try await provide(.files(paths), of: commit)
-        let input = paths.map { "\(commit):\($0)\n" }.joined()
-        guard let output = try await clone.read(["cat-file", "--batch"], input: Array(input.utf8)) else {
-            throw .damaged("\(clone.folder): git cat-file failed")
+        return try await clone.onThread { [clone] () throws(GitFailure) in
+            try clone.repository.files(paths, at: commit)
         }
-        var rest = output[...]
-        var files: [[UInt8]?] = []
-        for _ in paths {
-            let line = rest.prefix { $0 != UInt8(ascii: "\n") }
-            rest = rest.dropFirst(line.count + 1)
-            let words = String(decoding: line, as: UTF8.self).split(separator: " ")
-            guard words.count == 3, words[1] != "missing", let size = Int(words[2]) else {
-                files.append(nil)
-                continue
-            }
-            files.append(words[1] == "blob" ? Array(rest.prefix(size)) : nil)
-            rest = rest.dropFirst(size + 1)
-        }
-        return files
     }
 
     // MARK: pseudo-versions
@@ -361,8 +344,7 @@ struct GitModule: Sendable {
         }
         guard !before.isEmpty else { throw refused("there is no tag \(module.tagPrefix + core)") }
         for tag in before {
-            let arguments = ["merge-base", "--is-ancestor", tag.commit, commit.hash]
-            if try await clone.read(arguments) != nil { return }
+            if try await clone.read(.isAncestor(tag.commit, of: commit.hash)) != nil { return }
         }
         throw refused("the commit does not descend from \(module.tagPrefix + core)")
     }

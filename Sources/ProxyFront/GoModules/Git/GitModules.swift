@@ -192,8 +192,9 @@ package final class GitModules: UpstreamTransport {
             let text = version.isIncompatible ? String(version.text.dropLast(13)) : version.text
             return refs.commits["refs/tags/\(home.tagPrefix)\(text)"] != nil
         }
+        guard let digits = GitObjectID(pseudo.revision.utf8) else { return false }
         let module = GitModule(module: home, clone: clone, refs: refs, patience: configuration.patience)
-        return (try? await module.commit(pseudo.revision)) != nil
+        return (try? await module.commit(digits)) != nil
     }
 }
 

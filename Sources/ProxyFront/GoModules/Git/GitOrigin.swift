@@ -44,7 +44,7 @@ struct GitOrigin: Encodable {
     private init(_ revision: GitRevision, _ module: GitModule) {
         url = module.clone.remote.text
         folder = module.module.folder.isEmpty ? nil : module.module.folder
-        hash = revision.commit.hash
+        hash = revision.commit.hash.text
         ref = revision.ref
     }
 }

@@ -3,21 +3,21 @@ import Content
 /// The branches and tags of a repository, as its server lists them.
 struct GitRefs: Sendable, Equatable {
     /// By full name: `HEAD`, `refs/heads/main`, `refs/tags/v1.0.0`. Of a tag that is an object of its own, the commit.
-    private(set) var commits: [String: String] = [:]
+    private(set) var commits: [String: GitObjectID] = [:]
 
     init() {}
 
-    /// Reads the lines of `git ls-remote`; what is no branch or tag is left out.
+    /// Reads the lines of `git ls-remote` or `git show-ref`; what is no branch or tag is left out.
     init(parsing text: [UInt8]) {
-        var peeled: [String: String] = [:]
+        var peeled: [String: GitObjectID] = [:]
         for line in text.split(separator: UInt8(ascii: "\n")) {
             let words = line.split { $0 == 0x09 || $0 == 0x20 }
-            guard words.count == 2, Self.isHash(words[0]),
+            guard words.count == 2, words[0].count == 40 || words[0].count == 64,
+                let hash = GitObjectID(words[0]),
                 let name = String(validating: words[1], as: UTF8.self)
             else {
                 continue
             }
-            let hash = String(decoding: words[0], as: UTF8.self)
             guard name == "HEAD" || name.hasPrefix("refs/heads/") || name.hasPrefix("refs/tags/") else {
                 continue
             }
@@ -26,27 +26,23 @@ struct GitRefs: Sendable, Equatable {
         commits.merge(peeled) { $1 }
     }
 
-    private static func isHash(_ word: ArraySlice<UInt8>) -> Bool {
-        (word.count == 40 || word.count == 64) && word.allSatisfy { ASCII.hexValue($0) != nil }
-    }
-
     /// The lines that `init(parsing:)` reads.
     var text: [UInt8] {
         Array(commits.sorted { $0.key < $1.key }.map { "\($0.value)\t\($0.key)\n" }.joined().utf8)
     }
 
-    var head: String? { commits["HEAD"] }
+    var head: GitObjectID? { commits["HEAD"] }
 
     /// Tags by their names without `refs/tags/`, in their order, that begin with `prefix`.
-    func tags(_ prefix: String = "") -> [(name: String, commit: String)] {
+    func tags(_ prefix: String = "") -> [(name: String, commit: GitObjectID)] {
         let start = "refs/tags/" + prefix
         return commits.filter { $0.key.hasPrefix(start) }
             .map { (name: String($0.key.dropFirst(10)), commit: $0.value) }
             .sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
     }
 
-    func tags(at commit: String) -> [String] { tags().filter { $0.commit == commit }.map(\.name) }
+    func tags(at commit: GitObjectID) -> [String] { tags().filter { $0.commit == commit }.map(\.name) }
 
     /// Whether the repository names its objects by SHA-256.
-    var isSHA256: Bool { commits.values.first?.utf8.count == 64 }
+    var isSHA256: Bool { commits.values.first?.text.utf8.count == 64 }
 }

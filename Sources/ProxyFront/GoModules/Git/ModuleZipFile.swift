@@ -17,83 +17,46 @@ struct ModuleZipFile: Sendable {
     ) async throws(GitFailure) -> ModuleZipFile {
         let commit = revision.commit.hash
         try await module.provide(.all, of: commit)
-        let start = revision.folder.isEmpty ? [] : Array(revision.folder.utf8) + [UInt8(ascii: "/")]
-        guard
-            let listing = try await module.clone.read(
-                ["ls-tree", "-r", "-z", "--full-tree", commit]
-                    + (revision.folder.isEmpty ? [] : [revision.folder + "/"]),
-                limit: 256 << 20)
-        else { throw .damaged("\(module.clone.folder): git ls-tree failed") }
-        var files = files(in: listing, below: start)
-        // A module in a folder has the licence of the whole.
-        var license: [UInt8]?
-        let name = Array("LICENSE".utf8)
-        if !start.isEmpty, !files.contains(where: { $0.name == name }) {
-            license = try await module.files(["LICENSE"], at: commit)[0]
-            if license != nil { files.append(.init(name: name, kind: .file)) }
+        let clone = module.clone
+        let listingSize = try await clone.onThread { () throws(GitFailure) -> Int64 in
+            var size: Int64 = 0
+            try clone.repository.stream(GitModuleTree.listing(of: revision.folder, at: commit)) { bytes in
+                size += Int64(bytes.count)
+                return true
+            }
+            return size
         }
-        var members: [[UInt8]]
+        let inputSize = listingSize + Int64(revision.goMod?.count ?? 0)
+        return try await MemoryBudget.parsing.run(inputSize: inputSize) { () async throws(GitFailure) in
+            try await clone.onThread { () throws(GitFailure) in
+                try ModuleZipFile(identity, of: revision, clone.repository, in: folder)
+            }
+        }
+    }
+
+    /// Blocks.
+    private init(
+        _ identity: ModuleIdentity, of revision: GitRevision, _ repository: GitRepository, in folder: String
+    ) throws(GitFailure) {
+        let tree = try GitModuleTree(revision.folder, at: revision.commit.hash, in: repository)
+        let members: [[UInt8]]
         do throws(ModuleFileRules.Refusal) {
-            members = try ModuleFileRules.members(of: files, goMod: revision.goMod)
+            members = try ModuleFileRules.members(of: tree.files, goMod: revision.goMod)
         } catch {
             throw .notFound("\(identity) cannot be a module: \(error)")
         }
-        if license != nil { members.removeAll { $0 == name } }
-        return try await module.clone.onThread { [license, members] () throws(GitFailure) -> ModuleZipFile in
-            let file: OpenFile
-            do throws(ModuleZipWriter.Failure) { file = try ModuleZipWriter.unnamedFile(in: folder) } catch {
-                throw failure(error, identity)
-            }
-            var writer = ModuleZipWriter(identity, to: file.descriptor)
-            try write(members, below: start, of: commit, revision.folder, module.clone, identity, to: &writer)
-            do throws(ModuleZipWriter.Failure) {
-                if let license { try writer.add(license, as: name) }
-                try writer.finish()
-            } catch {
-                throw failure(error, identity)
-            }
-            return ModuleZipFile(file: file, size: writer.byteCount, name: "git (\(identity.path))")
+        let file: OpenFile
+        do throws(ModuleZipWriter.Failure) { file = try ModuleZipWriter.unnamedFile(in: folder) } catch {
+            throw GitFailure(error, writing: identity)
         }
-    }
-
-    private static func write(
-        _ members: [[UInt8]], below start: [UInt8], of commit: String, _ folder: String, _ clone: GitClone,
-        _ identity: ModuleIdentity, to writer: inout ModuleZipWriter
-    ) throws(GitFailure) {
-        var missing = Set(members)
-        var archive = GitArchive()
-        var isWanted = false
-        var refusal: ModuleZipWriter.Failure?
-        do throws(GitFailure) {
-            try clone.archive(commit, folder: folder) { bytes in
-                do throws(ModuleZipWriter.Failure) {
-                    return try archive.receive(bytes) { part throws(ModuleZipWriter.Failure) in
-                        switch part {
-                        case .file(let path, let size):
-                            let name = Array(path.dropFirst(start.count))
-                            isWanted = path.starts(with: start) && missing.remove(name) != nil
-                            if isWanted { try writer.begin(name, size: size) }
-                        case .bytes(let bytes, let isLast):
-                            if isWanted { try writer.add(bytes, isLast: isLast) }
-                        }
-                    }
-                } catch {
-                    refusal = error
-                    return false
-                }
-            }
-        } catch {
-            throw refusal.map { failure($0, identity) } ?? error
+        var writer = ModuleZipWriter(identity, to: file.descriptor)
+        try tree.write(members, of: identity, to: &writer)
+        do throws(ModuleZipWriter.Failure) { try writer.finish() } catch {
+            throw GitFailure(error, writing: identity)
         }
-        guard missing.isEmpty else {
-            throw .unable("\(identity): git archive left out \(missing.count) files")
-        }
-    }
-
-    private static func failure(_ failure: ModuleZipWriter.Failure, _ identity: ModuleIdentity) -> GitFailure
-    {
-        if case .tooLarge = failure { return .notFound("\(identity) cannot be a module: \(failure)") }
-        return .unable("\(identity): \(failure)")
+        self.file = file
+        size = writer.byteCount
+        name = "git (\(identity.path))"
     }
 
     /// The part that was asked for.
@@ -103,19 +66,5 @@ struct ModuleZipFile: Sendable {
         var facts = UpstreamFacts()
         (facts.offset, facts.length, facts.total) = (start, end - start, size)
         return UpstreamAnswer(facts: facts, body: OpenFileBody(file, start..<end, name: name))
-    }
-
-    /// The files of `git ls-tree -z`, by their names below a folder.
-    private static func files(in listing: [UInt8], below start: [UInt8]) -> [ModuleFileRules.File] {
-        listing.split(separator: 0).compactMap { line in
-            guard let tab = line.firstIndex(of: 0x09) else { return nil }
-            let name = line[(tab + 1)...]
-            guard name.starts(with: start) else { return nil }
-            let kind: ModuleFileRules.Kind =
-                line.starts(with: "100".utf8) ? .file : line.starts(with: "120".utf8) ? .link : .other
-            // The folder of a submodule, which archives have as an empty one.
-            guard kind != .other else { return nil }
-            return ModuleFileRules.File(name: Array(name.dropFirst(start.count)), kind: kind)
-        }
     }
 }

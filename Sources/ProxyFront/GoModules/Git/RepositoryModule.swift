@@ -59,7 +59,7 @@ struct RepositoryModule: Hashable, Sendable {
 
     /// The module that a go.mod declares; empty when it declares none.
     static func declared(in file: [UInt8]) -> String {
-        for line in file.split(separator: UInt8(ascii: "\n")) {
+        for line in Lines(file) where !line.isEmpty {
             var text = String(decoding: line, as: UTF8.self)
             if let comment = text.firstRange(of: "//") { text = String(text[..<comment.lowerBound]) }
             let words = text.trimmed

@@ -1,4 +1,5 @@
 import Content
+import PullThrough
 
 import class FoundationEssentials.FileManager
 
@@ -18,61 +19,194 @@ package struct ModuleFolder: Sendable {
             case .unfit(let reason), .unreadable(let reason): reason
             }
         }
+
+        init(_ failure: GitFailure) {
+            if case .notFound(let reason) = failure {
+                self = .unfit(reason)
+                return
+            }
+            let reason = failure == .notInstalled ? "git is not installed" : "\(failure)"
+            let remedy =
+                reason.contains("dubious ownership")
+                ? "If you trust it, name it in: git config --global --add safe.directory PATH"
+                : "To pack the folder as it is, including ignored files, use --no-git"
+            self = .unreadable("cannot read the git checkout: \(reason). \(remedy)")
+        }
+    }
+
+    /// A module zip and what went into it. File names are relative to the module's folder.
+    package struct Package: Sendable {
+        /// A file without a name.
+        package let zip: FileSlice
+        /// The tag or commit that was packed; nil if git was not used.
+        package let revision: String?
+        package let files: [String]
+        /// Those of `files` that were read from the folder and not from git.
+        package let localFiles: [String]
+        /// Files that were left out although git does not ignore them.
+        package let untrackedFiles: [String]
     }
 
     private static let versionControl: Set = [".git", ".hg", ".svn", ".bzr"]
 
     private let path: String
     private let module: ModuleIdentity
+    private let usesGit: Bool
+    private let included: [String]
 
-    package init(_ path: String, as module: ModuleIdentity) { (self.path, self.module) = (path, module) }
+    /// - Parameters:
+    ///   - usesGit: false = the folder is packed as it is, also inside a git checkout.
+    ///   - included: files and folders, relative to `path`, whose uncommitted contents are packed too.
+    package init(
+        _ path: String, as module: ModuleIdentity, usesGit: Bool = true, including included: [String] = []
+    ) {
+        (self.path, self.module, self.usesGit, self.included) = (path, module, usesGit, included)
+    }
 
-    /// Makes the module's zip in a file without a name; blocks.
+    /// Makes the module's zip: from the commit inside a git checkout, else from the files in the folder.
     /// - Parameter workFolder: where there is room for it.
-    package func zip(in workFolder: String) throws(Failure) -> FileSlice {
-        guard let names = try? FileManager.default.subpathsOfDirectory(atPath: path) else {
-            throw .unreadable("\(path) is no folder that can be read")
+    /// - Throws: `Failure`
+    package func pack(in workFolder: String) async throws -> Package {
+        guard let resolved = realpath(path, nil) else {
+            throw Failure.unreadable("\(path) is no folder that can be read")
         }
-        let files = names.sorted().compactMap { file($0) }
-        let goMod = FileManager.default.contents(atPath: path + "/go.mod").map { Array($0) }
-        let members: [[UInt8]]
+        let root = String(cString: resolved)
+        free(resolved)
+        guard usesGit, let top = GitCheckout.top(above: root) else {
+            return try await FileBytes.onThread { try packFolder(root, in: workFolder) }
+        }
+        let program = GitProgram()
+        let result: Result<Package, any Error>
+        do {
+            result = .success(
+                try await FileBytes.onThread {
+                    let checkout = try GitCheckout(root, top: top, as: module, program, in: workFolder)
+                    return try packCheckout(checkout, root, in: workFolder)
+                })
+        } catch let failure as GitFailure {
+            result = .failure(Failure(failure))
+        } catch {
+            result = .failure(error)
+        }
+        await program.close()
+        return try result.get()
+    }
+
+    private func packFolder(_ root: String, in workFolder: String) throws -> Package {
+        let members = try members(of: try files(at: "", in: root), goMod: localGoMod(root))
+        let zip = try zip(adding: members, from: root, in: workFolder) { _ in }
+        let names = Self.texts(members)
+        return Package(zip: zip, revision: nil, files: names, localFiles: names, untrackedFiles: [])
+    }
+
+    private func packCheckout(_ checkout: GitCheckout, _ root: String, in workFolder: String) throws
+        -> Package
+    {
+        let paths = try included.map { try normalized($0) }
+        func isIncluded(_ name: [UInt8]) -> Bool {
+            paths.contains { $0.isEmpty || name.elementsEqual($0.utf8) || name.starts(with: "\($0)/".utf8) }
+        }
+        let changed = try checkout.changedFiles()
+        let uncommitted = changed.filter { !isIncluded($0) }
+        guard uncommitted.isEmpty else {
+            let names = uncommitted.prefix(5).map { "\(QuotedText($0))" }.joined(separator: ", ")
+            let more = uncommitted.count > 5 ? " and \(uncommitted.count - 5) more" : ""
+            let remedy =
+                checkout.isTagged
+                ? "Check out that tag without changes, or publish another version" : "Commit the changes"
+            throw Failure.unfit(
+                "tracked files differ from \(checkout.revision): \(names)\(more). \(remedy). "
+                    + "To pack a changed file as it is, use --include PATH")
+        }
+        // An unchanged file comes from git even in an included folder: its checked-out form depends on the machine.
+        let replaced = Set(changed)
+        let committed = checkout.tree.files.filter { !replaced.contains($0.name) }
+        var taken = Set(checkout.tree.entries.map(checkout.tree.name)).subtracting(replaced)
+        var local: [ModuleFileRules.File] = []
+        for path in paths { local += try files(at: path, in: root).filter { taken.insert($0.name).inserted } }
+        let localNames = Set(local.map(\.name))
+        let members = try members(
+            of: committed.filter { !localNames.contains($0.name) } + local,
+            goMod: localNames.contains(Array("go.mod".utf8)) ? localGoMod(root) : checkout.goMod)
+        let localMembers = members.filter(localNames.contains)
+        let zip = try zip(adding: localMembers, from: root, in: workFolder) { writer in
+            try checkout.tree.write(members.filter { !localNames.contains($0) }, of: module, to: &writer)
+        }
+        return Package(
+            zip: zip, revision: checkout.revision, files: Self.texts(members),
+            localFiles: Self.texts(localMembers),
+            untrackedFiles: Self.texts(try checkout.untrackedFiles().filter { !isIncluded($0) }))
+    }
+
+    private static func texts(_ names: [[UInt8]]) -> [String] {
+        names.map { String(decoding: $0, as: UTF8.self) }.sorted()
+    }
+
+    /// An included path without `.` and empty elements; empty for the module's folder itself.
+    private func normalized(_ path: String) throws(Failure) -> String {
+        let parts = path.utf8.split(separator: UInt8(ascii: "/")).map { String(decoding: $0, as: UTF8.self) }
+        guard !parts.isEmpty, path.utf8.first != UInt8(ascii: "/"), !parts.contains("..") else {
+            throw .unfit(
+                "--include \(QuotedText(path)): name a file or folder relative to the module's folder")
+        }
+        return parts.filter { $0 != "." }.joined(separator: "/")
+    }
+
+    private func members(of files: [ModuleFileRules.File], goMod: [UInt8]?) throws(Failure) -> [[UInt8]] {
         do throws(ModuleFileRules.Refusal) {
-            members = try ModuleFileRules.members(of: files, goMod: goMod)
+            return try ModuleFileRules.members(of: files, goMod: goMod)
         } catch {
             throw .unfit("\(error)")
         }
-        do throws(ModuleZipWriter.Failure) {
+    }
+
+    private func localGoMod(_ root: String) -> [UInt8]? {
+        FileManager.default.contents(atPath: root + "/go.mod").map { Array($0) }
+    }
+
+    /// Writes a zip of what `begin` adds, followed by files of the folder.
+    private func zip(
+        adding names: [[UInt8]], from root: String, in workFolder: String,
+        begin: (inout ModuleZipWriter) throws -> Void
+    ) throws -> FileSlice {
+        do {
             let zip = try ModuleZipWriter.unnamedFile(in: workFolder)
             var writer = ModuleZipWriter(module, to: zip.descriptor)
-            for name in members {
-                let file = path + "/" + String(decoding: name, as: UTF8.self)
+            try begin(&writer)
+            for name in names {
+                let file = root + "/" + String(decoding: name, as: UTF8.self)
                 guard let bytes = FileManager.default.contents(atPath: file) else {
-                    throw ModuleZipWriter.Failure.unwritable(EACCES)
+                    throw Failure.unreadable("\(file) cannot be read")
                 }
                 try writer.add(Array(bytes), as: name)
             }
             try writer.finish()
             return FileSlice(file: zip, range: 0..<writer.byteCount)
-        } catch {
-            if case .tooLarge(let reason) = error { throw .unfit(reason) }
-            throw .unreadable("\(path) or \(workFolder): \(error)")
+        } catch let failure as ModuleZipWriter.Failure {
+            if case .tooLarge(let reason) = failure { throw Failure.unfit(reason) }
+            throw Failure.unreadable("\(workFolder): \(failure)")
         }
     }
 
-    /// Nil for folders, and for what version control keeps there.
-    private func file(_ name: String) -> ModuleFileRules.File? {
-        guard !name.split(separator: "/").contains(where: { Self.versionControl.contains(String($0)) }) else {
-            return nil
-        }
+    /// The file `name`, or all files below that folder, without the metadata of version control.
+    private func files(at name: String, in root: String) throws(Failure) -> [ModuleFileRules.File] {
+        let full = name.isEmpty ? root : root + "/" + name
         var status = stat()
-        guard lstat("\(path)/\(name)", &status) == 0 else { return nil }
-        let kind: ModuleFileRules.Kind
-        switch status.st_mode & S_IFMT {
-        case S_IFREG: kind = .file
-        case S_IFLNK: kind = .link
-        case S_IFDIR: return nil
-        default: kind = .other
+        guard lstat(full, &status) == 0 else {
+            throw .unreadable("\(full) cannot be read: \(String(cString: strerror(errno)))")
         }
-        return ModuleFileRules.File(name: Array(name.utf8), kind: kind)
+        let type = status.st_mode & S_IFMT
+        guard type == S_IFDIR || name.isEmpty else {
+            let kind: ModuleFileRules.Kind = type == S_IFREG ? .file : type == S_IFLNK ? .link : .other
+            return [ModuleFileRules.File(name: Array(name.utf8), kind: kind)]
+        }
+        guard let children = try? FileManager.default.contentsOfDirectory(atPath: full) else {
+            throw .unreadable("\(full) is no folder that can be read")
+        }
+        var found: [ModuleFileRules.File] = []
+        for child in children.sorted() where !Self.versionControl.contains(child) {
+            found += try files(at: name.isEmpty ? child : name + "/" + child, in: root)
+        }
+        return found
     }
 }
