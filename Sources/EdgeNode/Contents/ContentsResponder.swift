@@ -4,16 +4,16 @@ import ProxyFront
 
 /// `/api/v1/contents`: what is held, why something is not served, and what is to be taken out (docs/http.md, "Contents").
 ///
-/// What the list shows is what the status shows: names of private content to users and tokens only. Who may have what, and
-/// why, is for users; to take something out takes the role `operator`.
+/// Callers are told only about content that they may pull. Who may have what, and why, is for users; to take something out
+/// takes the role `operator`.
 package struct ContentsResponder: Responder {
     package static let path = "/api/v1/contents"
     package static let accountPath = path + "/why"
 
     private let contents: HeldContents
-    private let access: any AccessControl
+    private let access: AccessRules
 
-    package static func routes(_ contents: HeldContents, access: any AccessControl) -> [Router.Route] {
+    package static func routes(_ contents: HeldContents, access: AccessRules) -> [Router.Route] {
         let responder = ContentsResponder(contents: contents, access: access)
         return [
             Router.Route(.exact(path), about: "what is held; DELETE takes it out", responder),
@@ -27,17 +27,12 @@ package struct ContentsResponder: Responder {
             let allowed = request.target == Self.path ? "GET, HEAD, DELETE" : "GET, HEAD"
             return .now(.text(.methodNotAllowed, "Only \(allowed).", headers: ["Allow": allowed]))
         }
-        let verdict = access.admit(request, to: .node)
         return .later {
-            let admission: Admission
-            switch await verdict.verdict() {
-            case .success(let admitted): admission = admitted
-            case .failure(let refusal): return Self.refused(refusal)
-            }
             do {
-                if isRemoval { return try await removal(request, admission) }
-                if request.target == Self.accountPath { return try await account(request, admission) }
-                return try await list(request, admission)
+                let viewer = try await StatusViewer(request, access)
+                if isRemoval { return try await removal(request, viewer.admission) }
+                if request.target == Self.accountPath { return try await account(request, viewer) }
+                return try await list(request, viewer)
             } catch let refusal as AccessRefusal {
                 return Self.refused(refusal)
             } catch let failure as CommandFailure {
@@ -60,18 +55,18 @@ package struct ContentsResponder: Responder {
 
     // MARK: the three answers
 
-    private func list(_ request: Request, _ admission: Admission) async throws -> Response {
-        var query = try HeldItemQuery(QueryFields(request.query))
-        query.includesPrivate = admission.includesPrivate
+    private func list(_ request: Request, _ viewer: StatusViewer) async throws -> Response {
+        let query = try HeldItemQuery(QueryFields(request.query))
         let form: HeldListForm = request.headers["Accept"] == HeldListForm.lines.contentType ? .lines : .json
         return Response(
             status: .ok, headers: ["Content-Type": form.contentType, "Cache-Control": "no-store"],
-            body: .stream(length: nil, try await contents.list(query, form)))
+            body: .stream(length: nil, try await contents.list(query, form, for: viewer)))
     }
 
-    private func account(_ request: Request, _ admission: Admission) async throws -> Response {
-        try admission.demand(.viewer, "to see who may have what", request)
-        return try Self.json(try await contents.account(of: try QueryFields(request.query).name()))
+    private func account(_ request: Request, _ viewer: StatusViewer) async throws -> Response {
+        try viewer.admission.demand(.viewer, "to see who may have what", request)
+        return try Self.json(
+            try await contents.account(of: try QueryFields(request.query).name(), for: viewer))
     }
 
     private func removal(_ request: Request, _ admission: Admission) async throws -> Response {

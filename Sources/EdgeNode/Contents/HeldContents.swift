@@ -35,7 +35,13 @@ package struct HeldContents: ContentsAccess {
     }
 
     package func list(_ query: HeldItemQuery, _ form: HeldListForm) async throws -> any BodyProducer {
-        HeldListBody(try await HeldItems(query, in: store), query, form)
+        try await list(query, form, for: nil)
+    }
+
+    func list(_ query: HeldItemQuery, _ form: HeldListForm, for viewer: StatusViewer?) async throws
+        -> any BodyProducer
+    {
+        HeldListBody(try await HeldItems(query, in: store, for: viewer), query, form)
     }
 
     package func remove(_ name: String, isTrial: Bool) async throws -> RemovalReport? {
@@ -66,9 +72,33 @@ package struct HeldContents: ContentsAccess {
     }
 
     package func account(of name: String) async throws -> ContentAccount {
+        try await account(of: name, for: nil)
+    }
+
+    /// - Throws: `CommandFailure.noPermission` for content that the viewer may not pull.
+    func account(of name: String, for viewer: StatusViewer?) async throws -> ContentAccount {
         let subject = try await names.held(name, in: store)
         var account = try await ContentAccount(subject, in: store)
+        let resource: AccessResource =
+            switch subject {
+            case .repository(let repository), .manifest(let repository, _): .repository(repository)
+            case .module(let path): .module(path)
+            case .version(let module): .module(module.path)
+            }
+        if let viewer, await !viewer.sees(resource, isPrivate: account.namesPrivateContent) {
+            throw CommandFailure(
+                .noPermission,
+                "no access rule gives \(name) to \(viewer.admission.user ?? "you"); run `edgenode why` on the node"
+            )
+        }
         await knowledge?.complete(&account, subject)
+        if viewer?.seesMessages == false {
+            // An upstream's last error can be about other content.
+            for index in account.sources.indices
+            where account.sources[index].state.utf8.starts(with: "down".utf8) {
+                account.sources[index].state = "down"
+            }
+        }
         return account
     }
 }

@@ -24,6 +24,23 @@ package struct AccessScope: Sendable {
         gives(.public) { $0 == .everything ? .whole : .part }
     }
 
+    /// Whether the client may have all content, private content included.
+    var givesEverything: Bool {
+        var (modules, repositories) = (false, false)
+        for rule in rules {
+            for pattern in rule.content {
+                switch (pattern.form, rule.grant == .private) {
+                case (.everything, let isGiven): return isGiven || modules && repositories
+                case (.modules(let some), true): modules = modules || some == nil
+                case (.repositories(let some), true): repositories = repositories || some == nil
+                case (.modules, false): if !modules { return false }
+                case (.repositories, false): if !repositories { return false }
+                }
+            }
+        }
+        return modules && repositories
+    }
+
     /// The first rule that speaks of all of it decides, but for parts of it that rules before gave.
     private func gives(_ wanted: AccessRule.Grant, _ coverage: (ContentPattern) -> PatternCoverage) -> Bool {
         for rule in rules {

@@ -52,6 +52,9 @@ package struct ContentAccount: Codable, Sendable, Equatable {
     /// Names by which clients ask for it and for its parts, for `failures`.
     package var askedNames: [String] = []
 
+    /// Whether it, or anything in `held`, is private.
+    package var namesPrivateContent = false
+
     private enum CodingKeys: String, CodingKey {
         case name, complete, held, digest, bytes, platforms, origin, fetched, checked, proof, pins, audience
         case denial, sources, holders, failures
@@ -74,12 +77,16 @@ package struct ContentAccount: Codable, Sendable, Equatable {
         case .repository(let repository):
             let tags = "\(Repository.prefix)\(repository):"
             askedNames = [name]
-            try list(view.all(prefix: tags).map(\.name), pins)
+            let tagged = try view.all(prefix: tags)
+            namesPrivateContent = tagged.contains { $0.access == .private }
+            try list(tagged.map(\.name), pins)
             guard heldCount == 0 else { return }
             let digests = try view.all(prefix: "\(Repository.prefix)\(repository)@")
+            namesPrivateContent = digests.contains { $0.access == .private }
             try list(digests.filter { $0.contentType != MediaType.octets }.map(\.name), pins)
         case .module(let path):
             let rows = try view.all(prefix: "go/\(path.text)@")
+            namesPrivateContent = rows.contains { $0.access == .private }
             askedNames = ["list", "latest"].map { "\(path.text)@\($0)" }
             try list(rows.map(\.name).filter { $0.hasSuffix(".zip") }.map { String($0.dropLast(4)) }, pins)
         case .version(let module):
@@ -90,6 +97,7 @@ package struct ContentAccount: Codable, Sendable, Equatable {
                 guard let reference = try view.reference(ReferenceName("go/" + name)) else { continue }
                 if name.hasSuffix(".zip") { complete = true }
                 if digest == nil { try take(reference, view, pins) }
+                if reference.access == .private { namesPrivateContent = true }
                 size += reference.size
             }
             if digest != nil { bytes = size }
@@ -97,6 +105,7 @@ package struct ContentAccount: Codable, Sendable, Equatable {
             askedNames = [name]
             guard let reference = try view.reference(repository.referenceName(of: wanted)) else { return }
             try take(reference, view, pins)
+            namesPrivateContent = reference.access == .private
             var reader = HeldImageReader(view)
             let image = try reader.image(reference.digest)
             (complete, bytes) = (image.isWhole, image.bytes)

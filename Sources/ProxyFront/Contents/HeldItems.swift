@@ -10,11 +10,15 @@ package struct HeldItems: Sendable {
 
     private let store: ChunkStore
     private let wanted: HeldItemFilter
+    private let viewer: StatusViewer?
     /// What is left to be walked over, each with the last name that was read.
     private var places: [(kind: HeldItem.Kind, last: String)]
 
-    package init(_ query: HeldItemQuery, in store: ChunkStore) async throws {
-        self.store = store
+    /// - Parameter viewer: the caller of an HTTP route; nil for a command that has opened the store itself.
+    package init(_ query: HeldItemQuery, in store: ChunkStore, for viewer: StatusViewer?) async throws {
+        (self.store, self.viewer) = (store, viewer)
+        var query = query
+        if viewer?.isLoggedIn == false { query.includesPrivate = false }
         // Uses that are counted in memory so far.
         await store.flushTouches()
         wanted = HeldItemFilter(query, pins: try await store.pins().map { TextPattern($0) })
@@ -35,7 +39,7 @@ package struct HeldItems: Sendable {
             }
         }
         if let end { places[0].last = end } else { places.removeFirst() }
-        return items
+        return await viewer?.visible(items) ?? items
     }
 
     // MARK: images

@@ -8,7 +8,8 @@ public import PullThrough
     import Foundation
 #endif
 
-/// What a node says about itself: the status API's answer, and what the status page shows.
+/// What a node says about itself: the status API's answer, and what the status page shows. Anonymous callers get
+/// only the fields that `publicView` lists.
 public struct NodeStatus: Sendable, Codable, Equatable {
     /// What people call the node.
     public var name: String?
@@ -130,6 +131,10 @@ public struct NodeStatus: Sendable, Codable, Equatable {
             public var oldestSeconds = 0
             /// Why they wait, for people.
             public var detail: String?
+            /// The repository that `detail` is about, if the registry refused a push. It is not encoded.
+            var refusedRepository: Repository?
+
+            private enum CodingKeys: String, CodingKey { case waiting, refused, oldestSeconds, detail }
 
             public init(detail: String? = nil) { self.detail = detail }
         }
@@ -209,21 +214,6 @@ public struct NodeStatus: Sendable, Codable, Equatable {
             store.notKeptBecause.map { "new content is passed on and not kept: \($0)" },
             aloneBecause.map { "the node serves alone: \($0); restart it when that is mended" },
         ].compactMap(\.self)
-    }
-
-    /// The status as everybody may see it: names of private content are left out.
-    var withoutPrivateNames: NodeStatus {
-        var status = self
-        for index in status.inFlight.indices where status.inFlight[index].isPrivate {
-            status.inFlight[index].name = "(private)"
-        }
-        // Whether what is missing is private, nobody knows.
-        status.warming = warming?.map { list in
-            var list = list
-            if list.lastFailure != nil { list.lastFailure = "see the node's log" }
-            return list
-        }
-        return status
     }
 
     public init(

@@ -1,7 +1,7 @@
 import HTTPFront
 import Upstream
 
-/// Who answers what about the node itself. Names of private content are left out for those who may not have it. Health and
+/// Who answers what about the node itself. `StatusViewer` decides which names and messages a caller sees. Health and
 /// readiness are told to everybody: whoever watches a node has no credentials.
 public enum StatusResponders {
     /// The routes under which the node tells about itself.
@@ -10,7 +10,7 @@ public enum StatusResponders {
     ///   - held: what the page shows of images and modules.
     ///   - node: how its public key begins.
     package static func routes(
-        source: any StatusSource, metrics: Metrics, access: any AccessControl = AccessRules.open,
+        source: any StatusSource, metrics: Metrics, access: AccessRules = .open,
         history: TrafficHistory? = nil, held: HeldOverviews? = nil, node: String? = nil
     ) -> [Router.Route] {
         [
@@ -42,25 +42,20 @@ public enum StatusResponders {
 
     /// What the status API and the page show to a client.
     static func report(
-        of source: any StatusSource, _ metrics: Metrics, for admission: Admission
+        of source: any StatusSource, _ metrics: Metrics, for viewer: StatusViewer
     ) async -> StatusReport {
-        let status = await source.status()
-        return StatusReport(
-            node: admission.includesPrivate ? status : status.withoutPrivateNames, metrics: metrics)
+        StatusReport(node: await source.status().view(for: viewer), metrics: metrics)
     }
 
     /// `make` for those who are let in to what the node tells about itself.
     static func answer(
-        _ request: Request, _ access: any AccessControl,
-        _ make: @escaping @Sendable (Admission) async -> Response
+        _ request: Request, _ access: AccessRules,
+        _ make: @escaping @Sendable (StatusViewer) async -> Response
     ) -> Answer {
         if let refusal = refusal(of: request) { return refusal }
-        let answer = access.admit(request, to: .node)
         return .later {
-            switch await answer.verdict() {
-            case .success(let admission): await make(admission)
-            case .failure(let refusal):
-                .text(refusal.status, "\(refusal.reason)", headers: refusal.headers)
+            do throws(AccessRefusal) { return await make(try await StatusViewer(request, access)) } catch {
+                return .text(error.status, error.reason, headers: error.headers)
             }
         }
     }
@@ -94,7 +89,7 @@ struct ReadinessResponder: Responder {
         if let refusal = StatusResponders.refusal(of: request) { return refusal }
         return .later {
             let headers: Headers = ["Cache-Control": "no-store"]
-            let status = await source.status()
+            let status = await source.status().publicView
             guard let reason = status.notReadyBecause else {
                 // As far as a load balancer is concerned; people read on.
                 return .text(.ok, (["ready"] + status.problems).joined(separator: "\n"), headers: headers)
@@ -108,11 +103,11 @@ struct ReadinessResponder: Responder {
 struct MetricsResponder: Responder {
     let source: any StatusSource
     let metrics: Metrics
-    let access: any AccessControl
+    let access: AccessRules
 
     func respond(to request: Request) -> Answer {
         StatusResponders.answer(request, access) { _ in
-            metrics.take(await source.status())
+            metrics.take(await source.status().publicView)
             return Response(
                 status: .ok,
                 headers: [
@@ -127,11 +122,11 @@ struct MetricsResponder: Responder {
 struct StatusAPIResponder: Responder {
     let source: any StatusSource
     let metrics: Metrics
-    let access: any AccessControl
+    let access: AccessRules
 
     func respond(to request: Request) -> Answer {
-        StatusResponders.answer(request, access) { admission in
-            let report = await StatusResponders.report(of: source, metrics, for: admission)
+        StatusResponders.answer(request, access) { viewer in
+            let report = await StatusResponders.report(of: source, metrics, for: viewer)
             do {
                 return Response(
                     status: .ok, headers: ["Content-Type": "application/json", "Cache-Control": "no-store"],

@@ -41,7 +41,8 @@ struct AlarmsProcessTests {
         #expect(try await node.run("verify").status == 1)
         let listed = try await node.run("alarms")
         #expect(listed.output.contains("site.test/a is damaged"), "\(listed)")
-        #expect(try await NodeProcess.get(url + "/api/v1/status").body.contains("is damaged"))
+        let anonymous = try await NodeProcess.get(url + "/api/v1/status").body
+        #expect(anonymous.contains("Z alarm: ") && !anonymous.contains("site.test/a"), "\(anonymous)")
         #expect(try await node.run("alarms", "--seen").output == listed.output)
         #expect(try await node.run("alarms").output == "")
 

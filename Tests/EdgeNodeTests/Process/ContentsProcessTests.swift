@@ -54,6 +54,10 @@ struct ContentsProcessTests {
             [[access.token]]
             name = "ci"
             sha256 = "\(Digest(of: Self.viewerToken.utf8).hex)"
+            [[access.rule]]
+            content = "oci/two.test"
+            who = "token:ci"
+            give = "private"
             """, to: "c.toml")
         let (first, second) = (try TestImage(seed: 1), try TestImage(seed: 2))
         for (image, folder) in [(first, "one"), (second, "two")] {
@@ -159,7 +163,9 @@ struct ContentsProcessTests {
 
     private static let (operatorToken, viewerToken) = ("edgenode_ops", "edgenode_ci")
 
-    @Test("is told over HTTP to whom the status is told, private names to users, and removed by operators")
+    @Test(
+        "is told over HTTP to whom the status is told, private names to those who may pull them, and removed by operators"
+    )
     func overHTTP() async throws {
         let node = try await node()
         let (process, url) = try await node.start()
@@ -174,7 +180,26 @@ struct ContentsProcessTests {
         }
         #expect(try names(await ask(api).body) == ["one.test/team/app:1", "one.test/team/app:2"])
         let viewer = ["-u", "any:\(Self.viewerToken)"]
-        #expect(try names(await ask(api, viewer[0], viewer[1]).body).count == 5)
+        #expect(
+            try names(await ask(api, viewer[0], viewer[1]).body).suffix(2) == [
+                "one.test/team/app:2", "two.test/copy:1",
+            ])
+        // The page caches its lists, but not across callers.
+        for page in ["/", "/?find="] {
+            let own = try await ask(url + page, viewer[0], viewer[1]).body
+            #expect(own.contains("two.test/copy") && !own.contains("example.com/m"))
+            #expect(
+                try await !ask(url + page, "-u", "any:\(Self.operatorToken)").body.contains("two.test/copy"))
+            #expect(try await !ask(url + page).body.contains("two.test/copy"))
+        }
+        #expect(try await ask(url + "/?login").status == "401")
+        #expect(try await ask(url + "/?login", viewer[0], viewer[1]).status == "200")
+        for (name, status) in [
+            ("two.test/copy:1", "200"), ("example.com/m", "403"), ("example.com/m@v1.0.0", "403"),
+        ] {
+            #expect(
+                try await ask(api + "/why?name=" + name, viewer[0], viewer[1]).status == status, "\(name)")
+        }
         #expect(try names(await ask(api + "?kind=image&order=size&limit=1").body).count == 1)
         #expect(try await ask(api + "?order=best").status == "400")
 

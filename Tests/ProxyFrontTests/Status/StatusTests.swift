@@ -24,15 +24,16 @@ struct StatusTests {
 
     func answer(
         _ path: String, _ status: NodeStatus = healthy, metrics: Metrics = Metrics(),
-        method: HTTPMethod = .get
+        method: HTTPMethod = .get, as who: String? = nil
     )
         async throws -> (response: Response, text: String)
     {
-        let router = Router(StatusResponders.routes(source: Fixed(value: status), metrics: metrics))
-        let response: Response
-        switch router.respond(to: Request(method: method, target: path)) {
-        case .now(let now): response = now
-        case .later(let work): response = await work()
+        let response = try await withRules([]) { access in
+            var request = Request.asking(who.map(Credentials.header), for: path)
+            request.method = method
+            let routes = StatusResponders.routes(
+                source: Fixed(value: status), metrics: metrics, access: access)
+            return await Router(routes).respond(to: request).response()
         }
         guard case .array(let bytes) = response.body else { throw Unexpected() }
         return (response, String(decoding: bytes, as: UTF8.self))
@@ -130,7 +131,7 @@ struct StatusTests {
         metrics.received.add(.upstream, 40)
         metrics.received.add(.otherZone, 60)
         metrics.received.add(.neighbour, 500)
-        let (response, text) = try await answer("/api/v1/status", metrics: metrics)
+        let (response, text) = try await answer("/api/v1/status", metrics: metrics, as: "root")
         #expect(response.headers["Content-Type"] == "application/json")
         let decoder = JSONDecoder()
         decoder.keyDecodingStrategy = .convertFromSnakeCase
@@ -147,7 +148,7 @@ struct StatusTests {
 
     @Test("show it to people, with nothing that could become markup or load from elsewhere")
     func page() async throws {
-        let (response, text) = try await answer("/")
+        let (response, text) = try await answer("/", as: "root")
         #expect(response.headers["Content-Type"] == "text/html; charset=utf-8")
         #expect(response.headers["Content-Security-Policy"]?.contains("default-src 'none'") == true)
         for part in [

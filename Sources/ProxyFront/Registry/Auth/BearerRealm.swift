@@ -36,6 +36,14 @@ struct BearerRealm: Sendable, Hashable {
             url: url, service: service, scopes: scope.split(separator: " ").map { String($0) }.sorted())
     }
 
+    /// Names the service in metrics, which anonymous callers read. Some registries put a repository's name into the path,
+    /// so only a path of common words is kept.
+    var publicBase: UpstreamURL {
+        let common: Set<Substring> = ["auth", "jwt", "oauth2", "service", "token", "v2"]
+        let isCommon = url.path.split(separator: "/").allSatisfy(common.contains)
+        return UpstreamURL(origin: url.origin, path: isCommon ? url.path : "/token")
+    }
+
     /// The address to GET.
     var question: UpstreamURL {
         let fields = (service.map { [("service", $0)] } ?? []) + scopes.map { ("scope", $0) }

@@ -87,7 +87,7 @@ final class TokenService: Sendable {
     ) async -> Result<String, UpstreamFailure> {
         let realm = key.realm
         precondition(registry == nil || login == nil, "a login goes to trusted realms only")
-        let service = Upstream(base: UpstreamURL(origin: realm.url.origin, path: realm.url.path), tls: tls)
+        let service = Upstream(base: realm.publicBase, tls: tls)
         var request = UpstreamRequest(
             realm.question, limit: TokenAnswer.limit, accept: ["application/json"], authorization: .none)
         switch login {

@@ -74,6 +74,7 @@ struct PushSlots: Sendable {
             if let refusal = slot.refusal {
                 pushes.refused += 1
                 pushes.detail = "\(slot.push.description): \(refusal)"
+                pushes.refusedRepository = slot.push.repository
             }
             states[host.text] = pushes
         }

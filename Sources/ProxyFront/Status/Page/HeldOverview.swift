@@ -12,8 +12,10 @@ package struct HeldOverview: Sendable {
     package init() {}
 
     /// Walks over everything that a query takes.
-    package init(_ query: HeldItemQuery, limit: Int, in store: ChunkStore) async throws {
-        var items = try await HeldItems(query, in: store)
+    package init(_ query: HeldItemQuery, limit: Int, in store: ChunkStore, for viewer: StatusViewer)
+        async throws
+    {
+        var items = try await HeldItems(query, in: store, for: viewer)
         while let next = try await items.next() {
             count += next.count
             largest = Array((largest + next).sorted { $0.bytes > $1.bytes }.prefix(limit))
@@ -26,7 +28,9 @@ package struct HeldOverview: Sendable {
 package final class HeldOverviews: Sendable {
     private struct Question: Hashable, Sendable {
         var words: String
-        var includesPrivate: Bool
+        var limit: Int
+        /// Nil for anonymous callers.
+        var user: String?
     }
 
     private static let lifetime = Duration.seconds(30)
@@ -39,14 +43,22 @@ package final class HeldOverviews: Sendable {
 
     /// - Parameter words: what a name must contain, or a pattern with `*`; empty for everything.
     /// - Returns: nil when the store cannot be read.
-    package func overview(of words: String, limit: Int, includesPrivate: Bool) async -> HeldOverview? {
-        let question = Question(words: words, includesPrivate: includesPrivate)
+    package func overview(of words: String, limit: Int, for viewer: StatusViewer) async -> HeldOverview? {
+        guard var overview = await cachedOverview(of: words, limit: limit, for: viewer) else { return nil }
+        // The access rules may have been reloaded since it was made.
+        overview.largest = await viewer.visible(overview.largest)
+        overview.latest = await viewer.visible(overview.latest)
+        return overview
+    }
+
+    private func cachedOverview(of words: String, limit: Int, for viewer: StatusViewer) async -> HeldOverview?
+    {
+        let question = Question(words: words, limit: limit, user: viewer.admission.user)
         if let overview = known.withLock({ $0.value(for: question, now: .now) }) { return overview }
         let found = try? await walks.run(question) { [store] () -> HeldOverview? in
             var query = HeldItemQuery()
             query.names = words.isEmpty ? [] : [words]
-            query.includesPrivate = includesPrivate
-            return try? await HeldOverview(query, limit: limit, in: store)
+            return try? await HeldOverview(query, limit: limit, in: store, for: viewer)
         }
         guard let overview = found?.0 else { return nil }
         known.withLock { $0.set(overview, for: question, until: .now + Self.lifetime) }

@@ -46,7 +46,7 @@ struct StatusPage {
         \(refresh ? "<meta http-equiv=\"refresh\" content=\"30\">\n" : "")<style>\(style)</style></head><body>
         \(body)
         <p class="foot"><a href="/">status</a><a href="/?find=">all content</a><a href="/client-config">client settings</a>\
-        <a href="/api/v1/status">JSON</a><a href="/metrics">metrics</a></p>
+        <a href="/api/v1/status">JSON</a><a href="/metrics">metrics</a><a href="/?login">log in</a></p>
         </body></html>
 
         """

@@ -2,27 +2,35 @@ import Content
 import Glibc
 import HTTPFront
 
-/// The page for people at `/`; with `?find=...`, what is held of that name.
+/// The page for people at `/`; with `?find=...`, what is held of that name. `?login` makes a browser ask for credentials.
 struct StatusPageResponder: Responder {
     /// How many images and modules the status shows of each kind.
     private static let few = 8
 
     let source: any StatusSource
     let metrics: Metrics
-    let access: any AccessControl
+    let access: AccessRules
     let history: TrafficHistory?
     let held: HeldOverviews?
 
     func respond(to request: Request) -> Answer {
-        StatusResponders.answer(request, access) { admission in
+        StatusResponders.answer(request, access) { viewer in
+            let fields = QueryFields(request.query, isForm: true)
+            do throws(AccessRefusal) {
+                if !fields.values("login").isEmpty {
+                    try viewer.admission.demand(.viewer, "to log in", request)
+                }
+            } catch {
+                return .text(error.status, error.reason, headers: error.headers)
+            }
             let now = Int64(time(nil))
             let html: String
-            if let held, let words = QueryFields(request.query, isForm: true).values("find").last {
+            if let held, let words = fields.values("find").last {
                 let found = await held.overview(
-                    of: words, limit: ContentsPage.limit, includesPrivate: admission.includesPrivate)
+                    of: words, limit: ContentsPage.limit, for: viewer)
                 html = ContentsPage(words: words, held: found, now: now).html
             } else {
-                let report = await StatusResponders.report(of: source, metrics, for: admission)
+                let report = await StatusResponders.report(of: source, metrics, for: viewer)
                 // Whoever looks wants to see what has just been served.
                 if report.node.notReadyBecause == nil {
                     history?.note(TrafficSample(report.node.store, metrics), now: now)
@@ -30,7 +38,7 @@ struct StatusPageResponder: Responder {
                 let extras = StatusPage.Extras(
                     history: history,
                     held: await held?.overview(
-                        of: "", limit: Self.few, includesPrivate: admission.includesPrivate),
+                        of: "", limit: Self.few, for: viewer),
                     now: now, address: request.ownAddress)
                 html = StatusPage(report, extras).html
             }

@@ -1,0 +1,126 @@
+// The allow list of the status. The public view is built field by field, never copied and then cleaned, so a new field is
+// private until it is added here. Numbers and configured names are public; text that can name content is not.
+
+extension NodeStatus {
+    /// Stands for a message that the caller may not read.
+    static let hiddenMessage = "details are shown to operators, and in the node's log"
+    /// Stands for the name of a transfer that the caller may not pull.
+    static let hiddenName = "(private)"
+
+    /// The status without any name of content.
+    var publicView: NodeStatus {
+        var view = NodeStatus(
+            version: version, uptimeSeconds: uptimeSeconds,
+            // An error's text follows the colon.
+            notReadyBecause: notReadyBecause.map {
+                String(decoding: $0.utf8.prefix { $0 != UInt8(ascii: ":") }, as: UTF8.self)
+            },
+            store: store.publicView, upstreams: upstreams.map(\.publicView),
+            registries: registries.map(\.publicView), inFlight: inFlight.map(Self.publicView),
+            alarms: alarms.map(Self.publicView))
+        view.name = name
+        // About the node's own files and its cluster; `/readyz` tells it to everybody.
+        view.aloneBecause = aloneBecause
+        view.modules = modules.map {
+            Modules(versions: $0.versions, copies: $0.copies, lackingCopies: $0.lackingCopies)
+        }
+        view.peers = peers?.map(\.publicView)
+        view.warming = warming?.map(\.publicView)
+        view.certificates = certificates?.map { Certificate(name: $0.name, expires: $0.expires) }
+        return view
+    }
+
+    /// The status as a caller may see it.
+    func view(for viewer: StatusViewer) async -> NodeStatus {
+        var view = viewer.seesMessages ? self : publicView
+        for (index, transfer) in inFlight.enumerated() {
+            let isVisible = await viewer.sees(name: transfer.name, isPrivate: transfer.isPrivate)
+            view.inFlight[index].name = isVisible ? transfer.name : Self.hiddenName
+        }
+        for (index, registry) in registries.enumerated() {
+            guard let repository = registry.pushes?.refusedRepository,
+                await viewer.sees(.repository(repository), isPrivate: true)
+            else { continue }
+            view.registries[index].pushes?.detail = registry.pushes?.detail
+        }
+        return view
+    }
+
+    private static func publicView(of transfer: InFlight) -> InFlight {
+        InFlight(
+            name: hiddenName, receivedBytes: transfer.receivedBytes, totalBytes: transfer.totalBytes,
+            readers: transfer.readers, isPrivate: transfer.isPrivate)
+    }
+
+    private static let timeLength = "2030-01-31T12:00:00.000Z ".utf8.count
+
+    /// Keeps the time that an alarm begins with.
+    private static func publicView(of alarm: String) -> String {
+        let time = alarm.utf8.prefix { "0123456789-T:.Z ".utf8.contains($0) }.prefix(timeLength)
+        return (time.count == timeLength ? String(decoding: time, as: UTF8.self) : "")
+            + "alarm: \(hiddenMessage)"
+    }
+}
+
+extension NodeStatus.Store {
+    fileprivate var publicView: Self {
+        var view = Self(
+            bytes: bytes, capacity: capacity, objects: objects, references: references,
+            evictedObjects: evictedObjects, evictedBytes: evictedBytes)
+        (view.diskBytes, view.diskFreeBytes) = (diskBytes, diskFreeBytes)
+        // One of the store's fixed sentences.
+        view.notKeptBecause = notKeptBecause
+        return view
+    }
+}
+
+extension NodeStatus.Upstream {
+    /// While it is healthy the detail says when it was asked; else it is an error, which can have the URL of a repository.
+    fileprivate var publicView: Self {
+        Self(name: name, url: url, isHealthy: isHealthy, detail: isHealthy ? detail : "", isParent: isParent)
+    }
+}
+
+extension NodeStatus.Registry {
+    fileprivate var publicView: Self {
+        var view = Self(
+            name: name, isAsked: isAsked, rateLimit: rateLimit, rateLimitRemaining: rateLimitRemaining,
+            resumesInSeconds: resumesInSeconds,
+            held: HeldImages(repositories: held.repositories, tags: held.tags, bytes: held.bytes))
+        view.hosting = hosting.map {
+            Hosting(quota: $0.quota, copies: $0.copies, lackingCopies: $0.lackingCopies)
+        }
+        view.pushes = pushes.map { pushes in
+            var view = Pushes(detail: pushes.detail.map { _ in NodeStatus.hiddenMessage })
+            (view.waiting, view.refused, view.oldestSeconds) = (
+                pushes.waiting, pushes.refused, pushes.oldestSeconds
+            )
+            return view
+        }
+        return view
+    }
+}
+
+extension NodeStatus.Peer {
+    fileprivate var publicView: Self {
+        Self(
+            node: node, zone: zone, state: state, address: address,
+            roundTripMilliseconds: roundTripMilliseconds,
+            objects: objects, receivedBytes: receivedBytes, sentBytes: sentBytes, lies: lies,
+            lastLie: lastLie.map { _ in NodeStatus.hiddenMessage }, software: software, name: name)
+    }
+}
+
+extension NodeStatus.Warming {
+    fileprivate var publicView: Self {
+        var view = Self(name: name, failedFiles: failedFiles)
+        view.progress = progress.map {
+            Progress(
+                files: $0.files, totalFiles: $0.totalFiles, failedFiles: $0.failedFiles, bytes: $0.bytes,
+                totalBytes: $0.totalBytes, secondsLeft: $0.secondsLeft)
+        }
+        (view.startsInSeconds, view.endedSecondsAgo) = (startsInSeconds, endedSecondsAgo)
+        view.lastFailure = lastFailure.map { _ in NodeStatus.hiddenMessage }
+        return view
+    }
+}
