@@ -1,14 +1,20 @@
 /// The pieces of the Prometheus text format 0.0.4 that every kind of metric is written with.
 package enum MetricText {
     package static func head(_ name: String, _ help: String, kind: String, into text: inout String) {
-        let line = help.replacing("\\", with: "\\\\").replacing("\n", with: "\\n")
-        text += "# HELP \(name) \(line)\n# TYPE \(name) \(kind)\n"
+        text += "# HELP \(name) \(escaped(help, quotes: false))\n# TYPE \(name) \(kind)\n"
     }
 
     /// A label's value with the three characters escaped that the format reserves.
-    package static func escaped(_ value: String) -> String {
-        guard value.utf8.contains(where: { $0 == 0x22 || $0 == 0x5C || $0 == 0x0A }) else { return value }
-        return value.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"").replacing("\n", with: "\\n")
+    package static func escaped(_ value: String) -> String { escaped(value, quotes: true) }
+
+    private static func escaped(_ text: String, quotes: Bool) -> String {
+        guard text.utf8.contains(where: { $0 == 0x22 || $0 == 0x5C || $0 == 0x0A }) else { return text }
+        var bytes: [UInt8] = []
+        for byte in text.utf8 {
+            if byte == 0x5C || byte == 0x0A || byte == 0x22 && quotes { bytes.append(0x5C) }
+            bytes.append(byte == 0x0A ? UInt8(ascii: "n") : byte)
+        }
+        return String(decoding: bytes, as: UTF8.self)
     }
 
     static func snakeCase(_ name: String) -> String {

@@ -1,50 +1,43 @@
 /// Client settings as a script for POSIX shells, for machines without this program and for `--into`.
 ///
 /// It can be run again and again. A file that others wrote is added to where its format permits, else replaced only when the
-/// person at the terminal says so. Its first argument is the folder below which files are written, `/` by default.
+/// person at the terminal says so. Settings in other files that a new file would disable are copied into it; where that is
+/// not possible, the script says why and exits with status 73. Its first argument is the folder below which files are written, `/` by default.
 package struct ClientScript: Sendable, Equatable {
     package let text: String
 
     /// What is to be done for one client.
     private struct Part {
-        var client: ContainerClient
         var lines: String
-        var merges: Set<ClientFile.Merge>
 
         init(_ client: ContainerClient, _ settings: MirrorSettings) throws(CommandFailure) {
-            self.client = client
-            let files = try settings.files(for: client)
-            merges = Set(files.map(\.merge))
-            lines = files.map { file in
-                "\(file.merge.rawValue) \(ShellText.word(file.path)) <<'\(ClientScript.end)'\n\(file.text)\(ClientScript.end)\n"
-            }.joined()
-            for place in settings.authorityPlaces(for: client) {
-                lines += "authority \(ShellText.word(place.source)) \(ShellText.word(place.path))\n"
+            var lines = try settings.files(for: client).map { settings.command(installing: $0, for: client) }
+            lines += settings.authorityPlaces(for: client).map {
+                "authority \(ShellText.word($0.source)) \(ShellText.word($0.path))"
             }
-            let notes = settings.notes(for: client, isWritten: true).map { "note: \($0)\n" }.joined()
-            lines += "cat >&2 <<'\(ClientScript.end)'\n\(notes)\(ClientScript.end)\n"
+            lines += settings.notes(for: client, isWritten: true).map {
+                ShellText.print("note: \($0)") + " >&2"
+            }
+            if let check = settings.check(for: client) { lines = ["if \(check); then"] + lines + ["fi"] }
+            self.lines = lines.joined(separator: "\n") + "\n"
         }
     }
 
     /// The settings of one client.
     package init(_ client: ContainerClient, _ settings: MirrorSettings) throws(CommandFailure) {
-        let part = try Part(client, settings)
-        self.init(client.rawValue, settings, merges: part.merges, part.lines)
+        self.init(client.rawValue, settings, clients: [client], try Part(client, settings).lines)
     }
 
     /// Those of every client that is found where the script runs.
     /// - Parameter goCommand: what a user of go types.
     package init(everyClientOf settings: MirrorSettings, goCommand: String) {
         var lines = ""
-        var merges: Set<ClientFile.Merge> = []
         for client in ContainerClient.allCases {
             lines += "\nif \(client.isInstalled); then\nfound=yes\necho \(client.rawValue):\n"
             do throws(CommandFailure) {
-                let part = try Part(client, settings)
-                merges.formUnion(part.merges)
-                lines += part.lines
+                lines += try Part(client, settings).lines
             } catch {
-                lines += "echo \(ShellText.quoted(error.message)) >&2\nstatus=73\n"
+                lines += "\(ShellText.print(error.message)) >&2\nstatus=73\n"
             }
             lines += "fi\n"
         }
@@ -54,7 +47,7 @@ package struct ClientScript: Sendable, Equatable {
             if has go; then
             found=yes
             echo "go: each user runs this, or puts it into ~/.profile:"
-            echo \(ShellText.quoted("  " + goCommand))
+            \(ShellText.print("  " + goCommand))
             fi
             [ "$found" ] || { echo "there is none of these here: go, \(names)" >&2; status=1; }
 
@@ -65,21 +58,23 @@ package struct ClientScript: Sendable, Equatable {
             found=
 
             """
-        self.init("every client on this machine", settings, merges: merges, has + lines)
+        self.init("every client on this machine", settings, clients: ContainerClient.allCases, has + lines)
     }
 
-    private init(
-        _ subject: String, _ settings: MirrorSettings, merges: Set<ClientFile.Merge>, _ lines: String
-    ) {
-        let nodes = settings.nodes.map(\.description).joined(separator: ", ")
+    private init(_ subject: String, _ settings: MirrorSettings, clients: [ContainerClient], _ lines: String) {
+        let nodes = settings.nodes.map(\.description)
+        var functions = [Self.files]
+        for text in clients.flatMap(\.functions) where !functions.contains(text) { functions.append(text) }
         // In braces: read to its end before anything of it is done.
         text = """
-            # Settings for \(subject): images come from \(nodes) first.
-            {
-            root=${1%/} status=0
+            \(ShellText.comment("Settings for \(subject): images come from \(nodes.joined(separator: ", ")) first.")){
+            root=${1%/} status=0 said='' nodes=\(ShellText.quoted(nodes.joined(separator: " "))) nl='
+            '
+            # Clients sort file names by their bytes.
+            export LC_ALL=C
             # Clients that run without root read these files too.
             umask 022
-            \(Self.files)\(merges.contains(.json) ? Self.jsonFiles : "")\(merges.contains(.yaml) ? Self.yamlFiles : "")
+            \(functions.joined())
             \(lines)
             exit $status
             }
@@ -87,23 +82,50 @@ package struct ClientScript: Sendable, Equatable {
             """
     }
 
-    /// Sets the environment of the shell that evaluates it, or of the user's go command for good.
-    package init(_ settings: ClientSettings, form: ClientSettings.Form) {
-        // Patterns that a note quotes may have several lines.
-        let notes = settings.notes.map { "# \($0.replacing("\n", with: "\n# "))\n" }.joined()
-        text = settings.text(form) + "\n" + notes
-    }
-
     /// What a shell is given instead, which would take a plain sentence for a command.
     package init(refusal: String) {
-        text = "echo \(ShellText.quoted("edgenode: " + refusal)) >&2; false\n"
+        text = "\(ShellText.print("edgenode: " + refusal)) >&2; false\n"
+    }
+}
+
+extension MirrorSettings {
+    /// The call of the shell function that installs a file.
+    fileprivate func command(installing file: ClientFile, for client: ContainerClient) -> String {
+        let text = String(decoding: file.text.utf8.dropLast(), as: UTF8.self)
+        let arguments = "\(ShellText.word(file.path)) \(ShellText.quoted(text))"
+        return switch client {
+        case .docker: "\(file == dockerDaemon ? "merge_json" : "put_docker_hosts") \(arguments)"
+        // nerdctl, and Kubernetes with containerd 2, fall back on docker's folder.
+        case .containerd:
+            "put_hosts \(arguments)\(hostsFolder == Self.standardHostsFolder ? " /etc/docker/certs.d" : "")"
+        case .podman, .criO: "put_registries \(arguments)"
+        case .buildkit: "put \(arguments)"
+        case .k3s: "merge_yaml \(arguments)"
+        }
     }
 
-    /// No line of a file or note is this one.
-    private static let end = "END OF TEXT"
+    /// The command that has to succeed before any file of a client is touched.
+    fileprivate func check(for client: ContainerClient) -> String? {
+        switch client {
+        case .docker: "check_docker"
+        case .k3s: (["check_k3s"] + registries.map { ShellText.word($0.name.text) }).joined(separator: " ")
+        case .containerd, .podman, .criO, .buildkit: nil
+        }
+    }
 }
 
 extension ContainerClient {
+    /// The shell functions that install its files.
+    fileprivate var functions: [String] {
+        switch self {
+        case .docker: [ClientScript.hostsFiles, ClientScript.dockerFiles]
+        case .containerd: [ClientScript.hostsFiles]
+        case .podman, .criO: [ClientScript.containersFiles]
+        case .buildkit: []
+        case .k3s: [ClientScript.k3sFiles]
+        }
+    }
+
     /// A shell's question.
     fileprivate var isInstalled: String {
         switch self {

@@ -15,16 +15,6 @@ package struct ClientFile: Sendable, Equatable {
     /// Ends with a line feed.
     package var text: String
 
-    /// What is done where the file is there already.
-    enum Merge: String {
-        /// It is asked for.
-        case none = "put"
-        case json = "merge_json"
-        case yaml = "merge_yaml"
-    }
-
-    var merge: Merge { path.hasSuffix(".json") ? .json : path.hasSuffix(".yaml") ? .yaml : .none }
-
     package init(path: String, text: String) {
         self.path = path
         self.text = text

@@ -8,7 +8,7 @@ extension MirrorSettings {
     /// too where they speak plain http beyond this machine, so that other registries' images can be pulled by the longer
     /// name.
     var dockerDaemon: ClientFile {
-        func list(_ texts: [String]) -> String { texts.map { "\"\($0)\"" }.joined(separator: ", ") }
+        func list(_ texts: [String]) -> String { texts.map(Self.quoted).joined(separator: ", ") }
         var lines = ["  \"registry-mirrors\": [\(list(nodes.map(\.description)))]"]
         let insecure = nodes.filter { $0.scheme == .http && !$0.isLoopback }
         if !insecure.isEmpty {
@@ -22,10 +22,11 @@ extension MirrorSettings {
     /// layers without the `?ns=` that names it else. A node that is switched off costs each request `dial_timeout`.
     func hosts(of registry: Registry, below folder: String) -> ClientFile {
         let path = "\(folder)/\(registry.name)/hosts.toml"
-        var lines = ["# \(path)", "server = \"\(registry.server)\""]
+        var lines = ["# \(TerminalText.line(path))", "server = \(Self.quoted(registry.server.description))"]
         for node in nodes {
             lines += [
-                "", "[host.\"\(node)/v2/\(registry.name)\"]", "  capabilities = [\"pull\", \"resolve\"]",
+                "", "[host.\(Self.quoted("\(node)/v2/\(registry.name)"))]",
+                "  capabilities = [\"pull\", \"resolve\"]",
                 "  override_path = true", "  dial_timeout = \"2s\"",
             ]
             if let authorityFile { lines.append("  ca = \(Self.quoted(authorityFile))") }
@@ -40,12 +41,14 @@ extension MirrorSettings {
         var lines = ["# \(path)"]
         for registry in registries where !registry.name.text.hasPrefix("[") {
             lines += [
-                "", "[[registry]]", "prefix = \"\(registry.name)\"", "location = \"\(registry.name)\"",
+                "", "[[registry]]", "prefix = \(Self.quoted(registry.name.text))",
+                "location = \(Self.quoted(registry.name.text))",
             ]
             if registry.server.scheme == .http { lines.append("insecure = true") }
             for node in nodes {
                 lines += [
-                    "", "[[registry.mirror]]", "location = \"\(node.authority)/\(registry.name.segment)\"",
+                    "", "[[registry.mirror]]",
+                    "location = \(Self.quoted("\(node.authority)/\(registry.name.segment)"))",
                 ]
                 if node.scheme == .http { lines.append("insecure = true") }
             }
@@ -56,14 +59,14 @@ extension MirrorSettings {
     /// BuildKit resolves names as containerd does, and takes the way to a mirror from the mirror's own table.
     var buildkitDaemon: ClientFile {
         let path = "/etc/buildkit/buildkitd.toml"
-        let mirrors = nodes.map { "\"\($0.authority)\"" }.joined(separator: ", ")
+        let mirrors = nodes.map { Self.quoted($0.authority) }.joined(separator: ", ")
         var lines = ["# \(path)"]
         for registry in registries {
-            lines += ["", "[registry.\"\(registry.name)\"]", "  mirrors = [\(mirrors)]"]
+            lines += ["", "[registry.\(Self.quoted(registry.name.text))]", "  mirrors = [\(mirrors)]"]
             if registry.server.scheme == .http { lines.append("  http = true") }
         }
         for node in nodes where node.scheme == .http || authorityFile != nil {
-            lines += ["", "[registry.\"\(node.authority)\"]"]
+            lines += ["", "[registry.\(Self.quoted(node.authority))]"]
             if node.scheme == .http { lines.append("  http = true") }
             if let authorityFile { lines.append("  ca = [\(Self.quoted(authorityFile))]") }
         }
@@ -75,14 +78,19 @@ extension MirrorSettings {
         let path = "/etc/rancher/k3s/registries.yaml"
         var lines = ["# \(path)", "mirrors:"]
         for registry in registries {
-            lines += ["  \"\(registry.name)\":", "    endpoint:"] + nodes.map { "      - \"\($0)\"" }
-            if registry.server.scheme == .http { lines.append("      - \"\(registry.server)\"") }
+            lines +=
+                ["  \(Self.quoted(registry.name.text)):", "    endpoint:"]
+                + nodes.map { "      - \(Self.quoted($0.description))" }
+            if registry.server.scheme == .http {
+                lines.append("      - \(Self.quoted(registry.server.description))")
+            }
         }
         if let authorityFile {
             lines.append("configs:")
             for node in nodes {
                 lines += [
-                    "  \"\(node.authority)\":", "    tls:", "      ca_file: \(Self.quoted(authorityFile))",
+                    "  \(Self.quoted(node.authority)):", "    tls:",
+                    "      ca_file: \(Self.quoted(authorityFile))",
                 ]
             }
         }
@@ -93,10 +101,7 @@ extension MirrorSettings {
         ClientFile(path: path, text: lines.joined(separator: "\n") + "\n")
     }
 
-    /// A string that TOML and YAML read alike; the text holds no control characters.
-    private static func quoted(_ text: String) -> String {
-        "\"" + text.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"") + "\""
-    }
+    private static func quoted(_ text: String) -> String { StringLiteral.quoted(text) }
 }
 
 extension MirrorSettings {
@@ -110,8 +115,11 @@ extension MirrorSettings {
         }
         if !isWritten {
             notes += authorityPlaces(for: client).map { source, path in
-                "the client reads authorities by their place: install -D -m 644 \(ShellText.word(source)) \(path)"
+                "the client reads authorities by their place: install -D -m 644 \(ShellText.word(source)) \(ShellText.word(path))"
             }
+            notes.append(
+                "these files can disable the client's existing certificates, mirrors and blocks; --into / keeps them"
+            )
         }
         switch client {
         case .docker:
@@ -140,9 +148,14 @@ extension MirrorSettings {
                   [plugins."io.containerd.grpc.v1.cri".registry]
                     config_path = "/etc/containerd/certs.d"
                 """)
+            notes.append(
+                "containerd rejects config_path together with registry.mirrors or registry.configs.*.tls: move those into"
+                    + " hosts.toml files first")
             notes.append("ctr reads these files with --hosts-dir /etc/containerd/certs.d")
         case .podman:
-            notes.append("without root it belongs into ~/.config/containers/registries.conf.d/")
+            if !isWritten {
+                notes.append("without root it belongs into ~/.config/containers/registries.conf.d/")
+            }
             notes.append(
                 "podman waits 30 s for each connection to a node that is switched off; 7 s on a machine with"
                     + " sysctl -w net.ipv4.tcp_syn_retries=2")

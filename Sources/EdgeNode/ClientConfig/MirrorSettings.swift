@@ -88,7 +88,9 @@ package struct MirrorSettings: Sendable, Equatable {
             throw CommandFailure(
                 .usage, "--hosts-dir: give the folder's absolute path on the client's machine")
         }
-        hostsFolder = folder.count > 1 && folder.hasSuffix("/") ? String(folder.dropLast()) : folder
+        hostsFolder =
+            folder.utf8.count > 1 && folder.utf8.last == UInt8(ascii: "/")
+            ? String(decoding: folder.utf8.dropLast(), as: UTF8.self) : folder
     }
 
     /// A node's URL as a person gave it.

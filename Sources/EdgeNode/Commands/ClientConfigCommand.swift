@@ -35,6 +35,7 @@ package struct ClientConfigCommand: AsyncParsableCommand {
             let (facts, urls) = try await nodes.facts()
             var settings = ClientSettings(facts, nodes: urls)
             settings.check(ProcessInfo.processInfo.environment)
+            settings.keep(ProcessInfo.processInfo.environment)
             for note in settings.notes { Terminal.complain("note: \(note)") }
             Terminal.show(settings.text(form))
         }

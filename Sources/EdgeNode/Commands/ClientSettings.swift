@@ -1,3 +1,4 @@
+import Foundation
 import ProxyFront
 import Upstream
 
@@ -58,6 +59,45 @@ package struct ClientSettings: Sendable, Equatable {
         let proxies = SystemProxies(environment, exceptions: []).proxies
         for node in own where proxies.contains(where: { $0.serves(node) }) {
             notes.append("go asks \(node) through the proxy of the environment: add \(node.host) to NO_PROXY")
+        }
+    }
+
+    /// go's own values of the variables that the node's settings replace.
+    static let defaults = [("GOPROXY", "https://proxy.golang.org,direct"), ("GOSUMDB", "sum.golang.org")]
+    static let directNote = "go still fetches your own private modules without the node: GONOPROXY="
+
+    func value(of name: String) -> String { variables.first { $0.name == name }?.value ?? "" }
+
+    /// Keeps the settings of the user's private modules that the node does not have. Without them, go would send their names
+    /// to the node's upstreams and to the checksum database.
+    /// - Parameter environment: has the user's variables, and locates the file of `go env -w`.
+    package mutating func keep(_ environment: [String: String]) {
+        let present = environment.filter { !$0.value.isEmpty }
+        let folder = present["XDG_CONFIG_HOME"] ?? present["HOME"].map { $0 + "/.config" }
+        let path = present["GOENV"] ?? folder.map { $0 + "/go/env" }
+        let file = path.flatMap { $0 == "off" ? nil : FileManager.default.contents(atPath: $0) } ?? Data()
+        var saved: [String: String] = [:]
+        for line in file.split(separator: UInt8(ascii: "\n")) {
+            let parts = line.split(separator: UInt8(ascii: "="), maxSplits: 1).map {
+                String(decoding: $0, as: UTF8.self)
+            }
+            if parts.count == 2 { saved[parts[0]] = parts[1] }
+        }
+        let user = present.merging(saved) { variable, _ in variable }
+        for (name, standard) in Self.defaults
+        where ![standard, value(of: name)].contains(user[name] ?? standard) {
+            notes.append("this replaces your own \(name)")
+        }
+        let served = value(of: "GONOSUMDB").split(separator: ",")
+        for index in variables.indices
+        where ["GOPRIVATE", "GONOPROXY", "GONOSUMDB"].contains(variables[index].name) {
+            let name = variables[index].name
+            let kept = (user[name] ?? user["GOPRIVATE"] ?? "").split(separator: ",").filter { pattern in
+                pattern != "none" && !served.contains { "\(pattern)/".utf8.starts(with: "\($0)/".utf8) }
+            }
+            guard !kept.isEmpty else { continue }
+            variables[index].value = ((name == "GONOSUMDB" ? served : []) + kept).joined(separator: ",")
+            if name == "GONOPROXY" { notes.append(Self.directNote + variables[index].value) }
         }
     }
 

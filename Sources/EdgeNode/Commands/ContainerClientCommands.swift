@@ -91,7 +91,7 @@ extension ClientConfigCommand {
             commandName: "docker", abstract: "Show the docker daemon's daemon.json.",
             discussion: """
                 EXAMPLE
-                  edgenode client-config docker --url http://edge.example:4890 > /etc/docker/daemon.json
+                  sudo edgenode client-config docker --url http://edge.example:4890 --into /
                 """)
         @OptionGroup package var choice: ContainerClientOptions
         package init() {}

@@ -1,14 +1,15 @@
 import Foundation
 import Synchronization
 
-/// What the commands write: results to standard output, everything else to standard error.
+/// What the commands write: results to standard output, everything else to standard error. Control characters are
+/// escaped, because much of the text comes from nodes, registries and archives.
 enum Terminal {
-    static func show(_ line: String) { write(line + "\n", to: STDOUT_FILENO) }
+    static func show(_ line: String) { write(TerminalText.lines(line) + "\n", to: STDOUT_FILENO) }
     /// Asks for something; what follows stands on the same line.
     static func prompt(_ text: String) { write(text, to: STDERR_FILENO) }
-    static func complain(_ line: String) { write(line + "\n", to: STDERR_FILENO) }
+    static func complain(_ line: String) { write(TerminalText.lines(line) + "\n", to: STDERR_FILENO) }
 
-    /// Whole lines.
+    /// Whole lines, which the caller has escaped.
     /// - Returns: false when nobody reads any more, as behind `| head`.
     static func show(bytes: [UInt8]) -> Bool { write(bytes, to: STDOUT_FILENO) }
 
@@ -34,7 +35,7 @@ final class ProgressLine: Sendable {
     private let state = Mutex((shown: "", at: ContinuousClock.Instant?.none))
 
     func show(_ text: String) {
-        let now = ContinuousClock.now
+        let (text, now) = (TerminalText.line(text), ContinuousClock.now)
         state.withLock { state in
             let pause: Duration = isTerminal ? .milliseconds(100) : .seconds(5)
             if let last = state.at, now - last < pause { return }

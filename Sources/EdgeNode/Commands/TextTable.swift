@@ -3,6 +3,7 @@ import Foundation
 /// Rows of cells, their columns one below the other.
 enum TextTable {
     static func lines(_ rows: [[String]]) -> [String] {
+        let rows = rows.map { $0.map(TerminalText.line) }
         let columns = rows.map(\.count).max() ?? 0
         let widths = (0..<columns).map { column in
             rows.map { $0.indices.contains(column) ? $0[column].count : 0 }.max() ?? 0

@@ -39,7 +39,8 @@ package struct TopCommand: AsyncParsableCommand {
             let now = ContinuousClock.now
             let report = try await client.status().report
             let lines = TopTable.lines(
-                report, before: last?.report, seconds: last.map { (now - $0.at) / .seconds(1) })
+                report, before: last?.report, seconds: last.map { (now - $0.at) / .seconds(1) }
+            ).map(TerminalText.line)
             // Home, each line with its rest cleared, then everything below.
             let text =
                 isTerminal

@@ -105,7 +105,7 @@ extension HeldItem {
     fileprivate var line: [UInt8] {
         let marks = (isWhole ? "" : "i") + (isPrivate ? "p" : "") + (isPinned ? "k" : "")
         let fields = [
-            kind == .image ? "i" : "m", name, platforms.joined(separator: ","), "\(bytes)",
+            kind == .image ? "i" : "m", name, TerminalText.line(platforms.joined(separator: ",")), "\(bytes)",
             "\(Int64(lastUsed.timeIntervalSince1970))", marks,
         ]
         return Array((fields.joined(separator: "\t") + "\n").utf8)

@@ -32,13 +32,13 @@ package struct JSONLine {
     /// - Parameter key: ASCII that needs no escapes.
     package mutating func add(_ key: StaticString, _ values: [String]) {
         let key = UnsafeRawBufferPointer(start: key.utf8Start, count: key.utf8CodeUnitCount)
-        var list = "[" + values.map { "\"\(escaped($0))\"" }.joined(separator: ",") + "]"
+        var list = "[" + values.map(StringLiteral.quoted).joined(separator: ",") + "]"
         list.withUTF8 { put(key, "\":", UnsafeRawBufferPointer($0), "") }
     }
 
     /// A field whose key is known at run time only.
     package mutating func add(named key: String, _ value: String) {
-        var key = escaped(key)
+        var key = StringLiteral.escaped(key)
         key.withUTF8 { put(UnsafeRawBufferPointer($0), "\":\"", value, "\"") }
     }
 
@@ -62,7 +62,7 @@ package struct JSONLine {
             return true
         }
         guard !isPlain else { return }
-        var text = escaped(value)
+        var text = StringLiteral.escaped(value)
         text.withUTF8 { put(key, middle, UnsafeRawBufferPointer($0), end) }
     }
 
@@ -99,24 +99,5 @@ package struct JSONLine {
     ) {
         UnsafeMutableRawBufferPointer(rebasing: room[count...]).copyMemory(from: text)
         count += text.count
-    }
-
-    private func escaped(_ text: String) -> String {
-        var escaped = ""
-        for scalar in text.unicodeScalars {
-            switch scalar {
-            case "\"": escaped += "\\\""
-            case "\\": escaped += "\\\\"
-            case "\n": escaped += "\\n"
-            case "\r": escaped += "\\r"
-            case "\t": escaped += "\\t"
-            // Line separators are legal in JSON, but split lines for some readers.
-            case "\u{0}"..."\u{1f}", "\u{7f}"..."\u{9f}", "\u{2028}", "\u{2029}":
-                let digits = String(scalar.value, radix: 16)
-                escaped += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
-            default: escaped.unicodeScalars.append(scalar)
-            }
-        }
-        return escaped
     }
 }

@@ -38,30 +38,15 @@ package struct LogFormat: Sendable {
     }
 
     private func body(_ message: String, _ metadata: [(String, String)]) -> String {
-        var text = Self.oneLine(message)
+        var text = TerminalText.line(message)
         for (key, value) in metadata { text += " \(key)=\(Self.quoted(value))" }
         return text
-    }
-
-    /// Control characters are shown, not obeyed: what a client sends cannot forge a line or move the cursor.
-    private static func oneLine(_ text: String) -> String {
-        guard text.unicodeScalars.contains(where: { $0.properties.generalCategory == .control }) else {
-            return text
-        }
-        var clean = ""
-        for scalar in text.unicodeScalars {
-            clean +=
-                scalar.properties.generalCategory == .control
-                ? scalar.escaped(asASCII: true) : String(scalar)
-        }
-        return clean
     }
 
     private static func quoted(_ text: String) -> String {
         let isPlain =
             !text.isEmpty && text.utf8.allSatisfy { $0 > 0x20 && $0 < 0x7f && $0 != UInt8(ascii: "\"") }
-        if isPlain { return text }
-        return "\"" + oneLine(text.replacingOccurrences(of: "\"", with: "\\\"")) + "\""
+        return isPlain ? text : StringLiteral.quoted(text)
     }
 
     private static func name(_ level: Logger.Level) -> String {

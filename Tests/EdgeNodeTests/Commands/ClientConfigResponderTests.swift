@@ -202,6 +202,19 @@ struct ClientConfigResponderTests {
         #expect(try folder.read("var/lib/k3s/certs.d/docker.io/hosts.toml").contains("dial_timeout"))
     }
 
+    @Test("take quotes with an accent in a path as part of the path")
+    func accents() async throws {
+        let folder = try TemporaryFolder()
+        let name = "/a'%CC%81;echo%20$0;%22%CC%81"
+        let script = try await answer(
+            "/client-config/containerd", query: "registry=docker.io&hosts-dir=\(name)&ca=\(name)",
+            isSecure: true
+        ).text
+        #expect(try await run(script, below: folder).status == 0)
+        let file = try folder.read("a'\u{301};echo $0;\"\u{301}/docker.io/hosts.toml")
+        #expect(file.hasSuffix("  ca = \"/a'\u{301};echo $0;\\\"\u{301}\"\n"))
+    }
+
     @Test("leave a file as it is where no copy of it can be kept, and say so")
     func noCopy() async throws {
         let folder = try TemporaryFolder()
@@ -337,6 +350,8 @@ struct ClientConfigResponderTests {
             ("/client-config/dokcer", nil, 404, "docker"),
             ("/client-config/podman", "url=http://[::1]", 400, "IPv6"),
             ("/client-config/k3s", "registry=it%27s", 400, "it's"),
+            ("/client-config/k3s", "registry=a'%CC%81;echo%20x;%23", 400, ";echo x;#"),
+            ("/client-config/k3s", "registry=%1B[2J%5C033", 400, "\\u001b[2J\\033"),
             ("/client-config/go", "url=$(x)", 400, "https://"),
             ("/client-config/go", "url=`{|^}[%ff&&=&x", 400, "https://"),
         ] as [(String, String?, Int, String)])

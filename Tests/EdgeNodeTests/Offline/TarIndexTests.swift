@@ -52,6 +52,7 @@ struct TarIndexTests {
     static let hostile: [(String, TestTar)] = [
         ("a path above", TestTar().file("../evil", "x")),
         ("a path above, further in", TestTar().file("a/../../evil", "x")),
+        ("a path above, with an accent on the slash", TestTar().file("../\u{301}evil", "x")),
         ("an absolute path", TestTar().file("/etc/evil", "x")),
         ("an empty name", TestTar().file("", "x")),
         ("a name of dots", TestTar().file("./.", "x")),

@@ -258,7 +258,7 @@ struct NodeProcessTests {
         #expect(go.output.contains("GONOSUMDB='corp.example'"))
         let script = try await NodeProcess.get(url + "/client-config/go")
         #expect(script.status == 200)
-        #expect(script.body.trimmingCharacters(in: .newlines) == go.output.trimmingCharacters(in: .newlines))
+        #expect(script.body.contains(go.output))
         process.signal(SIGTERM)
         _ = try await process.wait()
     }

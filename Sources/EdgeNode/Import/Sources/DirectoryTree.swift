@@ -23,7 +23,7 @@ struct DirectoryTree: SourceTree {
     }
 
     func file(_ path: String) throws(SourceError) -> FileSlice? {
-        let parts = path.split(separator: "/", omittingEmptySubsequences: false)
+        let parts = path.pathElements
         guard !parts.isEmpty, parts.allSatisfy({ !$0.isEmpty && $0 != "." && $0 != ".." }) else { return nil }
         var folder = root
         for part in parts.dropLast() {

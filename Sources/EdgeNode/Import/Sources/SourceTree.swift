@@ -30,3 +30,10 @@ struct SourceError: Error, Equatable, CustomStringConvertible {
     let description: String
     init(_ description: String) { self.description = description }
 }
+
+extension String {
+    /// The parts between slashes, empty ones included, as the kernel sees them: `split` misses a slash with a combining mark.
+    var pathElements: [Substring] {
+        utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false).map { Substring($0) }
+    }
+}

@@ -89,9 +89,9 @@ package struct TarIndex: Sendable {
             let target = extended.link ?? header.link
             // A symbolic link counts from its own folder, a hard link from the top.
             let folder =
-                header.kind == "2" ? path.split(separator: "/").dropLast().joined(separator: "/") + "/" : ""
+                header.kind == "2" ? path.pathElements.dropLast().joined(separator: "/") + "/" : ""
             // One that leads out of the archive leads nowhere.
-            if target.hasPrefix("/") { return }
+            if target.utf8.first == UInt8(ascii: "/") { return }
             if let found = Self.resolved(folder + target) { entries[path] = .link(found) }
         default: return
         }
@@ -112,11 +112,12 @@ package struct TarIndex: Sendable {
 
     /// The name without a leading `./`; nil when it leads out of the archive, or is none.
     private static func path(_ name: String) -> String? {
-        guard !name.isEmpty, name.utf8.count <= maximumName, !name.hasPrefix("/"), !name.utf8.contains(0)
+        guard !name.isEmpty, name.utf8.count <= maximumName, name.utf8.first != UInt8(ascii: "/"),
+            !name.utf8.contains(0)
         else {
             return nil
         }
-        let parts = name.split(separator: "/").filter { $0 != "." }
+        let parts = name.pathElements.filter { !$0.isEmpty && $0 != "." }
         guard !parts.isEmpty, !parts.contains("..") else { return nil }
         return parts.joined(separator: "/")
     }
@@ -124,7 +125,7 @@ package struct TarIndex: Sendable {
     /// The path with its `..` worked out; nil when it leads out.
     private static func resolved(_ path: String) -> String? {
         var parts: [Substring] = []
-        for part in path.split(separator: "/") where part != "." {
+        for part in path.pathElements where !part.isEmpty && part != "." {
             if part == ".." {
                 guard parts.popLast() != nil else { return nil }
             } else {

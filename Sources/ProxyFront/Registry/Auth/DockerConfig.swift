@@ -103,12 +103,12 @@ private struct Wire: Decodable {
                 return .fixed(.basic(user: username, password: password))
             }
             guard let bytes = Base64.decode(auth), let text = String(validating: bytes, as: UTF8.self),
-                let colon = text.firstIndex(of: ":")
+                let colon = text.utf8.firstIndex(of: UInt8(ascii: ":"))
             else {
                 throw DockerConfigError(
                     "the entry of \(server) has an \"auth\" that is not base64 of user:password")
             }
-            let password = text[text.index(after: colon)...].drop { $0 == "\0" }
+            let password = Substring(text.utf8[colon...].dropFirst()).drop { $0 == "\0" }
             return .fixed(
                 .basic(
                     user: String(text[..<colon]),

@@ -46,7 +46,6 @@ extension Staleness {
     func mark(_ headers: inout Headers) {
         headers.add("Age", String(seconds))
         let text = "served as last seen: \(outage ?? "the registry is being asked")"
-            .replacing("\\", with: "").replacing("\"", with: "'")
-        headers.add("Warning", "299 - \"\(text.prefix(300))\"")
+        headers.add("Warning", "299 - " + HeaderText.quoted(text, limit: 300))
     }
 }

@@ -1,15 +1,16 @@
 /// Pieces of HTML. What comes in as text stays text.
-enum Markup {
-    static func escaped(_ text: String) -> String {
+package enum Markup {
+    /// For element content and quoted attribute values. Browsers parse code points, not Swift's `Character`s.
+    package static func escaped(_ text: String) -> String {
         var escaped = ""
-        for character in text {
-            switch character {
+        for scalar in text.unicodeScalars {
+            switch scalar {
             case "&": escaped += "&amp;"
             case "<": escaped += "&lt;"
             case ">": escaped += "&gt;"
             case "\"": escaped += "&quot;"
             case "'": escaped += "&#39;"
-            default: escaped.append(character)
+            default: escaped.unicodeScalars.append(scalar)
             }
         }
         return escaped

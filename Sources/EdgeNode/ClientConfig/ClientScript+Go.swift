@@ -1,0 +1,48 @@
+// Sets the go command's variables on a machine without this program. `ClientSettings.keep` does the same where it runs.
+
+extension ClientScript {
+    /// Sets the environment of the shell that evaluates it, or of the user's go command for good. The user's own private
+    /// modules keep their settings, unless the node has them.
+    package init(_ settings: ClientSettings, form: ClientSettings.Form) {
+        let served = settings.value(of: "GONOSUMDB")
+        let assign = form == .shell ? "export" : "go env -w"
+        let warnings = ClientSettings.defaults.map { name, standard in
+            "edgenode_warn \(name) \"${\(name)-}\" \(ShellText.quoted(standard)) \(ShellText.quoted(settings.value(of: name)))"
+        }
+        let script = #"""
+            edgenode_get() { GOTOOLCHAIN=local go env "$1" 2>/dev/null || printf '%s\n' "$2"; }
+            edgenode_own() {
+                edgenode_get "$@" | served=\#(ShellText.quoted(served)) awk -F, '{
+                    count = split(ENVIRON["served"], served, ",")
+                    for (i = 1; i <= NF; i++) {
+                        for (j = 1; j <= count && index($i "/", served[j] "/") != 1; j++) continue
+                        if (j > count && $i != "" && $i != "none") printf "%s%s", (kept++ ? "," : ""), $i
+                    }
+                }'
+            }
+            edgenode_warn() {
+                case $(edgenode_get "$@") in "" | "$3" | "$4") ;; *) echo "note: this replaces your own $1" >&2 ;; esac
+            }
+            \#(warnings.joined(separator: "\n"))
+            edgenode_private=$(edgenode_own GOPRIVATE "${GOPRIVATE-}")
+            edgenode_direct=$(edgenode_own GONOPROXY "${GONOPROXY:-${GOPRIVATE-}}")
+            edgenode_unchecked=$(edgenode_own GONOSUMDB "${GONOSUMDB:-${GOPRIVATE-}}")
+
+            \#(settings.text(form))
+
+            [ -z "$edgenode_private" ] || \#(assign) "GOPRIVATE=$edgenode_private"
+            [ -z "$edgenode_unchecked" ] || \#(assign) GONOSUMDB=\#(ShellText.quoted(served.isEmpty ? "" : served + ","))"$edgenode_unchecked"
+            [ -z "$edgenode_direct" ] || \#(assign) "GONOPROXY=$edgenode_direct"
+            [ -z "$edgenode_direct" ] || printf '%s\n' "note: \#(ClientSettings.directNote)$edgenode_direct" >&2
+
+            """#
+        let cleanUp = """
+            unset -f edgenode_get edgenode_own edgenode_warn
+            unset edgenode_private edgenode_direct edgenode_unchecked
+
+            """
+        text =
+            (form == .shell ? script + cleanUp : "(\nset -e\n\(script))\n")
+            + settings.notes.map(ShellText.comment).joined()
+    }
+}

@@ -1,0 +1,32 @@
+/// Escaping for strings in double quotes that JSON, TOML, YAML and logfmt all read alike.
+package enum StringLiteral {
+    package static func quoted(_ text: String) -> String { "\"" + escaped(text) + "\"" }
+
+    /// The text between the quotes. It is one line, without control characters.
+    package static func escaped(_ text: String) -> String {
+        var escaped = ""
+        for scalar in text.unicodeScalars {
+            switch scalar {
+            case "\"": escaped += "\\\""
+            case "\\": escaped += "\\\\"
+            // YAML forbids these.
+            case "\u{feff}", "\u{fffe}", "\u{ffff}": escaped += escape(scalar)
+            case _ where TerminalText.isControl(scalar): escaped += escape(scalar)
+            default: escaped.unicodeScalars.append(scalar)
+            }
+        }
+        return escaped
+    }
+
+    /// - Parameter scalar: below U+10000.
+    static func escape(_ scalar: Unicode.Scalar) -> String {
+        switch scalar {
+        case "\n": return "\\n"
+        case "\r": return "\\r"
+        case "\t": return "\\t"
+        default:
+            let digits = String(scalar.value, radix: 16)
+            return "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
+        }
+    }
+}
