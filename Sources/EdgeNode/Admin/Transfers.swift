@@ -26,7 +26,8 @@ package struct Transfers: Sendable {
         importer = Importer(
             store: store,
             modules: ModuleIntake(
-                store: store, sums: sums, privateModules: configuration.go.private, unverified: unverified,
+                store: store, sums: sums, privateModules: configuration.privateModules,
+                unverified: unverified,
                 audit: audit, logger: logger),
             sums: sums, registries: registries, trusted: [key.id] + configuration.import.trustedKeys,
             audit: audit)

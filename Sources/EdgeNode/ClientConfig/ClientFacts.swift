@@ -36,10 +36,10 @@ extension Configuration {
         let upstreams = registry.entries.map(\.upstream).filter { isTold(.registry($0)) }
         return ClientFacts(
             registries: upstreams.flatMap { Self.registries(of: $0) },
-            defaultRegistry: registry.defaultHost.flatMap { host in
+            defaultRegistry: defaultRegistry.flatMap { host in
                 upstreams.contains { $0.host == host || $0.aliases.contains(host) } ? host.text : nil
             },
-            privateModules: go.private.patterns.filter { isTold(.privateModules($0)) }.map(\.text),
+            privateModules: privateModules.patterns.filter { isTold(.privateModules($0)) }.map(\.text),
             sumDatabases: sumdbs.filter { isTold(.sumDatabase($0)) }.map { .init(name: $0.name, key: $0.key) }
         )
     }

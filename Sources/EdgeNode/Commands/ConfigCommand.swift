@@ -42,6 +42,9 @@ package struct ConfigCommand: ParsableCommand {
             if let first = mistakes.first {
                 throw CommandFailure(first.status, mistakes.map(\.message).joined(separator: "\n"))
             }
+            for warning in configuration.unknownNameWarnings {
+                Terminal.complain("edgenode: warning: \(warning)")
+            }
             Terminal.show("\(file ?? "the defaults (there is no file)"): no mistakes")
         }
 

@@ -102,6 +102,6 @@ package struct ConfigurationOptions: ParsableArguments {
         for warning in ConfigurationError(file: file, issues: parsed.warnings).lines {
             Terminal.complain("edgenode: warning: \(warning)")
         }
-        return (parsed.configuration, file)
+        return (parsed.configuration.withStoredNames(), file)
     }
 }

@@ -24,7 +24,7 @@ package struct PinCommand: AsyncParsableCommand {
     package init() {}
 
     package func run() async throws {
-        let configuration = try options.load().configuration
+        let configuration = try await options.load().configuration.withCurrentNames(for: subjects)
         // A slip in the last one pins nothing.
         let parser = try PinPattern(configuration)
         let patterns = try subjects.map { try parser.parseNew($0) }

@@ -59,7 +59,12 @@ package struct WarmCommand: AsyncParsableCommand {
     }
 
     package func run() async throws {
-        let configuration = try options.load().configuration
+        var configuration = try options.load().configuration
+        if let url {
+            configuration = await configuration.withNames(of: try NodeClient(url: url), for: subjects)
+        } else {
+            configuration = await configuration.withCurrentNames(for: subjects)
+        }
         let parser = try PinPattern(configuration)
         var order = WarmOrder(
             platforms: allPlatforms ? .all : .some(platform.isEmpty ? [.ofThisMachine] : platform))

@@ -6,10 +6,14 @@ extension Configuration {
 
     mutating func readPolicy(_ sections: [SectionReader]) {
         let checks = PatternChecks(registry)
-        policy = sections.compactMap { readPolicyEntry($0, checks) }
+        var named: Set<String> = []
+        policy = sections.compactMap { readPolicyEntry($0, checks, &named) }
+        policyRegistries = named
     }
 
-    private func readPolicyEntry(_ section: SectionReader, _ checks: PatternChecks) -> PolicyEntry? {
+    private func readPolicyEntry(
+        _ section: SectionReader, _ checks: PatternChecks, _ named: inout Set<String>
+    ) -> PolicyEntry? {
         var match = PolicyMatch()
         var registries: [String] = []
         for field in PolicyMatch.Field.allCases {
@@ -23,6 +27,7 @@ extension Configuration {
             }
             if field == .registry { registries = patterns }
             for pattern in patterns.map({ $0.hasPrefix("!") ? String($0.dropFirst()) : $0 }) {
+                if field == .registry { named.insert(pattern) }
                 guard let complaint = checks.complaint(of: pattern, in: field, beside: registries) else {
                     continue
                 }

@@ -5,6 +5,8 @@ extension Configuration {
     mutating func readRegistry(_ section: SectionReader) {
         let span = Duration.zero...Self.decade
         let wanted = section.read("default", .string, or: RegistryHost.dockerHub.text)
+        registry.inheritsDefault = wanted == RegistryHost.dockerHub.text
+        registry.hasParents = !upstream.parents.isEmpty
         registry.freshFor = section.read("fresh_for", .duration(span), or: registry.freshFor)
         registry.missFor = section.read("miss_for", .duration(span), or: registry.missFor)
         registry.fillLimit = section.read("fill_limit", .size(), or: registry.fillLimit)
@@ -61,6 +63,10 @@ extension Configuration {
             guard section.has("default") else { return }
             let names = upstreams.map(\.host.text)
             let hint = NearestWord.to(wanted, among: names).map { "; did you mean \"\($0)\"?" }
+            if let host, hint == nil, !parentsForOthers.isEmpty {
+                registry.defaultHost = host
+                return
+            }
             section.refuse(
                 "default",
                 "\"\(wanted)\" is no registry of this node"
@@ -186,7 +192,8 @@ extension Configuration {
         do throws(RegistryDirectoryError) {
             return try RegistryDirectory(
                 registryUpstreams(credentials) + registry.hosted.map { RegistryUpstream(hosting: $0) },
-                defaultHost: registry.defaultHost, parents: parentsForOthers)
+                defaultHost: defaultRegistry, parents: parentsForOthers, inherited: inherited,
+                freshFor: registry.freshFor)
         } catch {
             throw CommandFailure(.configuration, "registry: \(error)")
         }
@@ -195,9 +202,15 @@ extension Configuration {
 
 extension RegistryDirectory {
     /// An image under the name that pulls look it up by; as it is when its registry is not configured.
-    /// - Throws: `RegistryDirectoryError.name` when a rewrite makes a bad name of it.
+    /// - Throws: `RegistryDirectoryError.name` when a rewrite makes a bad name of it, `.elsewhere` for a registry of
+    ///   another node.
     func stored(_ image: ImageReference) throws(RegistryDirectoryError) -> ImageReference {
-        upstream(image.repository.registry) == nil ? image : try resolve(image).image
+        do throws(RegistryDirectoryError) { return try resolve(image).image } catch {
+            switch error {
+            case .unknown: return image
+            default: throw error
+            }
+        }
     }
 }
 

@@ -24,6 +24,10 @@ package struct Configuration: Sendable, Equatable {
     package var log = LogSettings()
     package var audit = AuditSettings()
     package var metrics = MetricsSettings()
+    /// What stands in the field `registry` of policies.
+    var policyRegistries: Set<String> = []
+    /// The names of parents and cluster members. They are learned, not configured.
+    package var inherited = NameTable()
 }
 
 package struct NodeSettings: Sendable, Equatable {

@@ -11,11 +11,14 @@ struct PatternChecks {
     private let publicNames = PublicRegistries.all.map(\.upstream.host.text)
     /// Whether the node has registries of its own choice, which may be mirrors that call repositories as another registry is.
     private let hasOthers: Bool
+    /// Whether any word may be a parent's registry. The node warns once it knows better.
+    private let hasParents: Bool
 
     init(_ settings: RegistrySettings) {
         registries =
             (settings.entries + PublicRegistries.all).map(\.upstream)
             + settings.hosted.map { RegistryUpstream(hosting: $0) }
+        hasParents = settings.hasParents
         let known = publicNames
         hasOthers = !settings.entries.allSatisfy { known.contains($0.upstream.host.text) }
     }
@@ -123,8 +126,9 @@ struct PatternChecks {
     private func isRegistry(_ part: Substring) -> Bool {
         let host = part.prefix { $0 != ":" && $0 != "@" }
         if Self.isWild(host) || ImageReference.isHost(host) || registry(called: part) != nil { return true }
-        // Without a dot only the port tells it from an image with its tag.
-        return host.endIndex < part.endIndex && (try? RegistryHost(part)) != nil
+        // Without a dot and without parents, only the port tells it from an image with its tag.
+        return (host.endIndex < part.endIndex || hasParents && part != "library")
+            && (try? RegistryHost(part)) != nil
     }
 
     private static func isWild(_ text: some StringProtocol) -> Bool { text.contains { "*?[\\".contains($0) } }

@@ -4,6 +4,10 @@ import ProxyFront
 package struct RegistrySettings: Sendable, Equatable {
     /// What an image name without a registry means to clients that send no other sign; nil = nothing.
     package var defaultHost: RegistryHost? = .dockerHub
+    /// Whether a parent's default replaces `defaultHost`: every installed configuration says `docker.io`, so that is no choice.
+    var inheritsDefault = true
+    /// Whether parents may have registries that are not listed here.
+    var hasParents = false
     /// How long a tag is served without asking, where its registry says nothing else.
     package var freshFor = Duration.seconds(300)
     package var missFor = Duration.seconds(60)

@@ -36,8 +36,7 @@ struct NodeKnowledge: ContentsKnowledge {
         let access: AccessClass = account.private == true ? .private : .public
         account.audience = gates.access.audience(of: .repository(repository), access)
         do {
-            let image = ImageReference(repository, tag: nil, digest: nil)
-            let upstream = try configuration.registryDirectory().resolve(image).upstream
+            let upstream = try configuration.registryDirectory().known(repository.registry.text)
             account.sources = states(
                 of: upstream.parents.isEmpty
                     ? upstream.endpoints.map { Upstream(base: $0) } : upstream.parents)
@@ -50,10 +49,12 @@ struct NodeKnowledge: ContentsKnowledge {
     private func complete(
         _ account: inout ContentAccount, _ path: ModulePath, version: ModuleVersion?
     ) async {
-        let isPrivate = account.private ?? configuration.go.private.matches(path)
+        let isPrivate = account.private ?? configuration.privateModules.matches(path)
         account.audience = gates.access.audience(of: .module(path), isPrivate ? .private : .public)
         account.sources = states(of: modules.upstreams(for: path))
         if case .denied(let reason) = configuration.go.access.verdict(on: path) {
+            account.denial = reason
+        } else if let reason = modules.reservation(of: path) {
             account.denial = reason
         } else {
             account.denial = await denial(of: .module(path, version: version))

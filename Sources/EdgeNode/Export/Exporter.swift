@@ -36,7 +36,7 @@ struct Exporter: Sendable {
         for text in request.images {
             let image: ImageReference
             do {
-                let written = try ImageReference(parsing: text)
+                let written = try registries.image(parsing: text)
                 image = try await named(written) ?? written
             } catch let error as StoreError {
                 throw error

@@ -16,6 +16,8 @@ package final class ClusterLink: Sendable {
     let gossip: GossipService
     let network: PeerNetwork
     let trials: PeerTrials
+    /// Whether the node knew of other members' addresses at its start.
+    let hasSeeds: Bool
     private let connections: PeerConnections
     private let pieceLists: PieceListStore
     private let identity: SessionIdentity
@@ -61,13 +63,16 @@ package final class ClusterLink: Sendable {
         )
         (self.identity, self.limits, self.settings, self.host) = (identity, limits, settings, host)
         (self.credentials, self.revocations, self.logger) = (credentials, revocations, logger)
-        self.addresses = addresses
+        (self.addresses, hasSeeds) = (addresses, !addresses.known.isEmpty)
         running = Running()
         trials = PeerTrials(gossip: gossip, connections: connections)
     }
 
     /// The same at every member: clients may come to any of them.
     var loginKey: [UInt8] { credentials.secret.keyedHash("edgenode logins v1", [], count: 32) }
+
+    /// The salt of the names that members announce.
+    var nameSalt: UInt32 { HashedNames.salt(of: credentials.cluster) }
 
     /// Binds the UDP socket; nil when this node is in no cluster.
     /// - Throws: `CommandFailure` naming what is wrong and what to do; `ClusterTrouble` when the node is to serve without it.
@@ -92,10 +97,13 @@ package final class ClusterLink: Sendable {
         let addresses = ClusterAddresses(settings, seeds: seeds)
         var own = addresses.own()
         if own.isEmpty { own = addresses.none }
-        let gossipSettings = GossipConfiguration(
+        var gossipSettings = GossipConfiguration(
             endpoints: own, seeds: addresses.known, zoneOrder: settings.zoneOrder,
             name: configuration.node.shownName ?? "", isParent: settings.isParent,
             software: "edgenode \(Version.text)")
+        let announcement = configuration.announcement(
+            salt: HashedNames.salt(of: credentials.cluster), byteLimit: MemberRecord.namesByteLimit)
+        gossipSettings.announce(names: announcement.bytes)
         let group = MultiThreadedEventLoopGroup.singleton
         let gossip: GossipService
         do {

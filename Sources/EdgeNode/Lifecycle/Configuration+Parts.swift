@@ -92,6 +92,7 @@ extension Configuration {
         (modules.hosted, modules.workFolder) = (go.hosted, node.dataDirectory)
         modules.access = go.access
         modules.privateModules = go.private
+        modules.remote = RemoteModules(inherited, parents: upstream.parents)
         modules.freshFor = go.freshFor
         // Whoever has just pushed asks for the branch to get that commit.
         if go.freshFor == GoSettings().freshFor {

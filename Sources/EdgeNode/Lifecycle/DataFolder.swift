@@ -14,6 +14,8 @@ package struct DataFolder: Sendable {
     var warmings: String { path + "/warm.json" }
     /// What the node did in the last 30 days.
     var history: String { path + "/history" }
+    /// The names of parents and cluster members.
+    var names: String { path + "/names.json" }
     /// The logins of those whose pushes wait for their registry.
     var pusherLogins: String { path + "/push-logins.json" }
     /// Where a running node says how its commands reach it.

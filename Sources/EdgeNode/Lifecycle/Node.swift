@@ -119,7 +119,7 @@ package final class Node: Sendable {
         key: NodeKey, token: String, output: LogOutput
     ) async throws -> Node {
         let logger = output.logger("node")
-        let plan = try WarmPlan(configuration)
+        let plan = try WarmPlan(parts.configuration)
         let control = try await listen(
             configuration.controlConfiguration, try renewal.controlResponder(), metrics: FrontMetrics(),
             accessLog: nil)
@@ -153,6 +153,7 @@ package final class Node: Sendable {
                 group.addTask { await parts.clearAway() }
                 group.addTask { await parts.keepHistory() }
                 group.addTask { await renewal.follow() }
+                group.addTask { await parts.names.run() }
                 group.addTask { await warming.run() }
                 guard !isTold else { return }
                 group.addTask {

@@ -7,6 +7,7 @@ import Logging
 import ProxyFront
 import PullThrough
 import Synchronization
+import Upstream
 
 /// The parts behind the fronts: store, upstreams, delivery and the endpoints over them.
 final class NodeParts: Sendable {
@@ -66,13 +67,17 @@ final class NodeParts: Sendable {
             store: store, metrics: metrics.content, audit: audit,
             peers: cluster.map { NetworkReach($0.network, store: store, names: .all) },
             logger: output.logger("delivery"))
+        let names = await NameLearner.open(
+            configuration, key: key, cluster: cluster, logger: output.logger("names"))
         let lasting = LastingParts(
             delivery: delivery, metrics: metrics, audit: audit, cluster: cluster, line: line, key: key,
             commandSecret: commandSecret, logins: logins, output: output, uploads: Uploads(in: store),
             history: (try? await NodeSecrets.threads.get().run { TrafficHistory(path: folder.history) })
                 ?? TrafficHistory(path: nil),
-            held: HeldOverviews(store))
+            held: HeldOverviews(store), names: names)
         do {
+            var configuration = configuration
+            configuration.inherited = names.table(for: configuration)
             let serving = try await ServingParts(
                 configuration, secrets: secrets, means: means, over: lasting)
             return NodeParts(serving, over: lasting, auditFile: auditFile)
@@ -99,11 +104,20 @@ final class NodeParts: Sendable {
         metrics = lasting.metrics
         (self.lasting, self.auditFile) = (lasting, auditFile)
         self.serving = Mutex(serving)
+        lasting.names.follow(serving.configuration, over: serving.transport)
         succeeds.yield(serving)
     }
 
     /// What clients are served by now.
     var configuration: Configuration { serving.withLock { $0.configuration } }
+
+    var names: NameLearner { lasting.names }
+
+    /// What answers for content now; nil while that goes by these names of other nodes.
+    func successor(of table: NameTable) -> (any Responder)? {
+        let present = serving.withLock { $0 }
+        return present.configuration.inherited == table ? nil : Router(present.contentRoutes)
+    }
 
     /// Gives the cluster what this node has, and begins to speak with it.
     func joinCluster() async throws {
@@ -162,15 +176,43 @@ final class NodeParts: Sendable {
             await means.close()
             throw error
         }
-        serving.withLock { $0 = next }
-        memberFront.withLock { $0 = nil }
+        await removeShadowedModules(last, next)
+        serve(by: next)
         if configuration.cluster.members != last.configuration.cluster.members {
             lasting.cluster?.gossip.take(configuration.cluster.members)
         }
         lasting.line.take(configuration.line.rates)
+        former.take(last.means)
+    }
+
+    /// As `renew`, for a configuration that differs in the names of other nodes only: no file is read again.
+    func renewNames(_ configuration: Configuration) async throws {
+        let last = serving.withLock { $0 }
+        let next = try await ServingParts(
+            configuration, secrets: last.secrets, means: last.means, over: lasting)
+        await removeShadowedModules(last, next)
+        serve(by: next)
+    }
+
+    private func serve(by next: ServingParts) {
+        serving.withLock { $0 = next }
+        memberFront.withLock { $0 = nil }
+        lasting.names.follow(next.configuration, over: next.transport)
         status.follows(next.upstreams)
         succeeds.yield(next)
-        former.take(last.means)
+    }
+
+    /// Cached modules never expire, so public ones have to go when a parent begins to host their paths.
+    private func removeShadowedModules(_ last: ServingParts, _ next: ServingParts) async {
+        let before = last.configuration.inherited.modules
+        let added = next.configuration.inherited.modules.filter { !before.contains($0) }
+        let logger = lasting.output.logger("names")
+        do {
+            let count = try await RemoteModules.removePublicFiles(of: added, from: lasting.store)
+            if count > 0 { logger.notice("removed \(count) public files of modules that a parent hosts") }
+        } catch {
+            logger.error("public files of modules that a parent hosts cannot be removed: \(error)")
+        }
     }
 
     /// Work that goes on beside the requests, until the task is cancelled.

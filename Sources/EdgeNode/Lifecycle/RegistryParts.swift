@@ -9,6 +9,7 @@ import Upstream
 struct RegistryParts: Sendable {
     let client: RegistryClient
     private let responder: RegistryResponder
+    private let directory: RegistryDirectory
 
     /// - Throws: `CommandFailure` naming the key whose files cannot be used.
     init(
@@ -16,13 +17,13 @@ struct RegistryParts: Sendable {
         pool: UpstreamPool, metrics: Metrics, audit: any AuditLog, failures: ServingFailures,
         uploads: Uploads, output: LogOutput
     ) throws(CommandFailure) {
-        let directory = try configuration.registryDirectory(secrets.registries)
+        directory = try configuration.registryDirectory(secrets.registries)
         let logger = output.logger("registry")
         do throws(UpstreamClientError) {
             client = try RegistryClient(
                 directory.upstreams.filter { $0.hosted == nil }, parents: configuration.parentsForOthers,
                 credentials: NodeSecrets.renewable(secrets.registries, configuration, logger: logger),
-                pool: pool, metrics: metrics, logger: logger)
+                directory: directory, pool: pool, metrics: metrics, logger: logger)
         } catch {
             throw CommandFailure(.configuration, "registry.upstream: \(error)")
         }
@@ -51,10 +52,13 @@ struct RegistryParts: Sendable {
     /// Delivers pushes and keeps hosted registries tidy, until the task is cancelled.
     func maintain() async { await responder.maintain() }
 
-    var routes: [Router.Route] {
-        [
-            Router.Route(.exact("/v2"), about: "container registry", responder),
-            Router.Route(.prefix("/v2/"), about: "container registry", responder),
+    /// - Parameter gate: puts the check of names before a responder.
+    func routes(behind gate: (any Responder, NameGate.Content) -> any Responder) -> [Router.Route] {
+        let gated = gate(responder, .images(directory))
+        let front: any Responder = UninformedBranchResponder(gated, directory: directory) ?? gated
+        return [
+            Router.Route(.exact("/v2"), about: "container registry", front),
+            Router.Route(.prefix("/v2/"), about: "container registry", front),
         ]
     }
 }

@@ -47,10 +47,17 @@ final class Renewal: Sendable {
     func serves(_ server: HTTPServer, _ control: HTTPServer, _ warming: ScheduledWarming) {
         fronts.withLock { $0 = Fronts(server: server, control: control, warming: warming) }
         if let tls = parts.configuration.tls { tellEnd(of: tls) }
+        parts.names.serve(
+            NameLearner.Server(
+                apply: { [weak self] in try await self?.takeNames() },
+                successor: { [weak self] table in self?.parts.successor(of: table) }))
     }
 
     /// Nothing is taken over any more.
-    func end() { fronts.withLock { $0 = nil } }
+    func end() {
+        parts.names.serve(nil)
+        fronts.withLock { $0 = nil }
+    }
 
     // MARK: renewal
 
@@ -91,14 +98,39 @@ final class Renewal: Sendable {
         guard let fronts = fronts.withLock({ $0 }) else {
             throw CommandFailure(.unavailable, "the node is starting or stopping")
         }
+        let configuration = withLearnedNames(configuration)
         let plan = try WarmPlan(configuration)
         try await parts.renew(configuration) {
             if let tls = configuration.tls { try await self.show(tls, fronts.server) }
         }
+        try replace(fronts, plan)
+        fronts.server.limitConnections(by: configuration.frontConfiguration.limits)
+    }
+
+    /// Serves by the names that were learned from other nodes, if they have changed.
+    private func takeNames() async throws {
+        try await turns.take {
+            let last = self.parts.configuration
+            let next = self.withLearnedNames(last)
+            guard next.inherited != last.inherited, let fronts = self.fronts.withLock({ $0 }) else { return }
+            let plan = try WarmPlan(next)
+            try await self.parts.renewNames(next)
+            try self.replace(fronts, plan)
+            self.logger.info("the names of parents and members have changed")
+        }
+    }
+
+    private func withLearnedNames(_ configuration: Configuration) -> Configuration {
+        var configuration = configuration
+        configuration.inherited = parts.names.table(for: configuration)
+        return configuration
+    }
+
+    /// Also drops the answers that the fronts have cached, and the parsed targets of the former responders.
+    private func replace(_ fronts: Fronts, _ plan: WarmPlan) throws {
         fronts.server.replace(responder())
         fronts.control.replace(try controlResponder())
         fronts.warming.take(plan)
-        fronts.server.limitConnections(by: configuration.frontConfiguration.limits)
     }
 
     private func show(_ tls: TLSSettings, _ server: HTTPServer) async throws(CommandFailure) {

@@ -25,10 +25,16 @@ struct LastingParts: Sendable {
     let uploads: Uploads
     let history: TrafficHistory
     let held: HeldOverviews
+    let names: NameLearner
 
     var store: ChunkStore { delivery.store }
     /// How the node's key begins, by which others know it.
-    var shortKey: String { String(key.description.dropFirst(NodeID.prefix.count).prefix(12)) }
+    var shortKey: String { key.short }
+}
+
+extension NodeID {
+    /// How the key begins.
+    var short: String { String(description.dropFirst(NodeID.prefix.count).prefix(12)) }
 }
 
 /// What has connections and threads of its own, by one reading of the configuration: to be closed once nobody uses it.
@@ -77,7 +83,10 @@ struct ServingMeans: Sendable {
 /// it is made anew over the same store and takes the place of this; answers under way are finished here.
 struct ServingParts: Sendable {
     let configuration: Configuration
+    let secrets: NodeSecrets
     let means: ServingMeans
+    /// Reaches upstreams and parents.
+    let transport: MemberTransport
     let modules: GoModuleResponder
     let upstreams: NodeStatusSource.Upstreams
     private let registry: RegistryParts
@@ -85,16 +94,17 @@ struct ServingParts: Sendable {
     private let clientOffer: ClientOffer
     private let contents: HeldContents
     private let lasting: LastingParts
+    private let names: NamesResponder
 
     init(
         _ configuration: Configuration, secrets: NodeSecrets, means: ServingMeans, over lasting: LastingParts
     ) async throws {
         let (gates, output, audit) = (means.gates, lasting.output, lasting.audit)
+        transport = MemberTransport(
+            means.transport, network: lasting.cluster?.network,
+            patience: configuration.upstream.firstByteTimeout, line: lasting.line)
         let pool = UpstreamPool(
-            transport: MemberTransport(
-                means.transport, network: lasting.cluster?.network,
-                patience: configuration.upstream.firstByteTimeout, line: lasting.line),
-            station: RequestChain.Station(id: lasting.shortKey, name: configuration.node.shownName),
+            transport: transport, station: lasting.names.station,
             metrics: lasting.metrics.upstreams, line: lasting.line, logger: output.logger("upstream"))
         let databases = try configuration.sumDatabases(secrets.credentials)
         let sums = try await SumDBs(
@@ -121,6 +131,10 @@ struct ServingParts: Sendable {
             registries: registry.client, ofRegistries: configuration.registryEndpoints,
             hosting: registry.hosting, published: { [modules] in modules.published },
             pushes: registry.pushes)
+        names = NamesResponder(
+            table: try configuration.nameTable(logins: Set(secrets.registries.keys)),
+            inherited: configuration.inherited, access: gates.access, learner: lasting.names)
+        self.secrets = secrets
         clientOffer = try ClientOffer(configuration, secrets: secrets)
         (self.sums, self.configuration, self.means, self.lasting) = (sums, configuration, means, lasting)
     }
@@ -145,11 +159,26 @@ struct ServingParts: Sendable {
         statusRoutes(status).filter { $0.path == "/healthz" } + contentRoutes
     }
 
-    private var contentRoutes: [Router.Route] {
-        registry.routes + [
-            Router.Route(.prefix("/sumdb/"), about: "checksum databases", modules),
-            Router.Route(.prefix("/"), about: "Go module proxy", modules),
+    /// Images, modules, and what their names mean.
+    var contentRoutes: [Router.Route] {
+        let proxy = gated(
+            modules,
+            .modules(
+                modules, databases: configuration.sumdbs.map(\.name),
+                bypassesParents: configuration.modulesBypassParents))
+        return registry.routes(behind: gated) + [
+            Router.Route(.exact(NameTable.path), about: "what names mean here", names),
+            Router.Route(.prefix("/sumdb/"), about: "checksum databases", proxy),
+            Router.Route(.prefix("/"), about: "Go module proxy", proxy),
         ]
+    }
+
+    /// A node without parents and cluster has nobody to check names with.
+    private func gated(_ responder: any Responder, _ content: NameGate.Content) -> any Responder {
+        guard lasting.cluster != nil || !configuration.upstream.parents.isEmpty else { return responder }
+        return NameGate(
+            responder, for: content, table: configuration.inherited, checker: lasting.names,
+            delivery: lasting.delivery)
     }
 
     private func statusRoutes(_ status: NodeStatusSource) -> [Router.Route] {

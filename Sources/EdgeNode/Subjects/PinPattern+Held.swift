@@ -27,7 +27,7 @@ extension PinPattern {
 
     private func heldImage(_ text: String, in store: ChunkStore) async throws -> HeldSubject {
         let literal: ImageReference
-        do throws(RegistryNameError) { literal = try ImageReference(parsing: text) } catch {
+        do throws(RegistryNameError) { literal = try directory.image(parsing: text) } catch {
             throw CommandFailure(.usage, "\(error); write a name as `edgenode ls` shows it")
         }
         // What is held is called by its canonical name already, which rewrite rules would change again.

@@ -4,14 +4,17 @@ import ProxyFront
 /// The pattern over reference names that a person's words mean.
 package struct PinPattern: Sendable {
     /// The registries of the node, whose other names and rules for names apply.
-    private let directory: RegistryDirectory
+    let directory: RegistryDirectory
     private let registries: Set<RegistryHost>
+    /// False until a parent has told its names.
+    private let knowsNames: Bool
     /// Modules that are published to this node.
     let publishedModules: [HostedModules]
 
     package init(_ configuration: Configuration) throws(CommandFailure) {
         directory = try configuration.registryDirectory()
-        registries = Set(directory.upstreams.flatMap { [$0.host] + $0.aliases })
+        registries = directory.names
+        knowsNames = configuration.inherited.isComplete
         publishedModules = configuration.go.hosted
     }
 
@@ -83,13 +86,25 @@ package struct PinPattern: Sendable {
         return image.repository.referenceName(of: image.manifest).text
     }
 
-    /// An image under the name that the store has for it.
-    package func reference(_ text: String) throws(CommandFailure) -> ImageReference {
-        let image: ImageReference
-        do throws(RegistryNameError) { image = try ImageReference(parsing: text) } catch {
+    /// An image as it is written, before aliases and rewrites.
+    func written(_ text: String) throws(CommandFailure) -> ImageReference {
+        do throws(RegistryNameError) { return try directory.image(parsing: text) } catch {
             throw CommandFailure(.usage, "\(error); write an image such as docker.io/library/nginx:1.27")
         }
-        do throws(RegistryDirectoryError) { return try directory.resolve(image).image } catch {
+    }
+
+    /// An image under the name that the store has for it.
+    package func reference(_ text: String) throws(CommandFailure) -> ImageReference {
+        let image = try written(text)
+        if !knowsNames, text.contains("/"), !text.hasPrefix("library/"), !directory.namesRegistry(text) {
+            throw CommandFailure(
+                .unavailable,
+                "\(text): this node cannot tell yet whether its parent hosts it; start the node and let it reach its "
+                    + "parent, or write docker.io/\(text) for Docker Hub's")
+        }
+        do throws(RegistryDirectoryError) { return try directory.canonical(image).image } catch {
+            // The node says why it does not serve it.
+            if case .elsewhere = error { return image }
             throw CommandFailure(.usage, "\(error)")
         }
     }
@@ -101,7 +116,7 @@ package struct PinPattern: Sendable {
             let image = try reference(String(text[..<colon]))
             return "oci/\(image.repository)\(text[colon...])"
         }
-        guard let slash = text.firstIndex(of: "/"), ImageReference.isHost(text[..<slash]) else {
+        guard directory.namesRegistry(text) else {
             throw CommandFailure(
                 .usage, "\(text): write the registry before a pattern, such as docker.io/library/*")
         }

@@ -44,10 +44,7 @@ struct WarmOrder {
         case .image(let text):
             let pattern = try parser.parse("oci:\(text)")
             // The node is asked under the name that was given: it applies its rules for names itself.
-            let image: ImageReference
-            do throws(RegistryNameError) { image = try ImageReference(parsing: text) } catch {
-                throw CommandFailure(.usage, "\(error)")
-            }
+            let image = try parser.written(text)
             images.add(image)
             pins[image] = pattern
         }

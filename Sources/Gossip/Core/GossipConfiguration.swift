@@ -78,4 +78,9 @@ public struct GossipConfiguration: Sendable {
         (self.endpoints, self.seeds, self.zoneOrder, self.software) = (endpoints, seeds, zoneOrder, software)
         recordExtra = MemberRecord.extra(name: name, isParent: isParent)
     }
+
+    /// Sets `MemberRecord.names` of the node's records.
+    package mutating func announce(names: [UInt8]) {
+        recordExtra = MemberRecord.extra(recordExtra, names: names)
+    }
 }

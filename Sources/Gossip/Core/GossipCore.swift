@@ -109,6 +109,7 @@ public struct GossipCore: Sendable {
                 cluster.send([.card(cluster[position].card)], to: position)
             }
         case .addresses(let endpoints, let seeds): move(to: endpoints, seeds: seeds)
+        case .names(let names): announce(names)
         case .trial(let node, let size, let token):
             trials.begin(of: node, size, token: token, &cluster)
         case .leave: leave()
@@ -187,6 +188,12 @@ public struct GossipCore: Sendable {
         for position in cluster.members.indices { cluster[position].look(from: endpoints) }
         cluster.renewOwnRecord(cluster.own.record.incarnation.next)
         meetings.retryAll(now: cluster.now)
+    }
+
+    private mutating func announce(_ names: [UInt8]) {
+        guard names != cluster.own.record.names, !isLeaving else { return }
+        cluster.configuration.announce(names: names)
+        cluster.renewOwnRecord(cluster.own.record.incarnation.next)
     }
 
     private mutating func leave() {

@@ -65,6 +65,8 @@ public enum GossipInput: Sendable {
     /// Where others reach this node from now on, the one to be tried first leading, and all its configured
     /// seeds.
     case addresses([Endpoint], seeds: [GossipConfiguration.Seed])
+    /// `MemberRecord.names` of this node from now on.
+    case names([UInt8])
     /// Do datagrams get to a member and back? Answered by `tried` within 1.5 s.
     case trial(NodeID, TrialSize, token: UInt64)
     /// Says goodbye; nothing more is sent after the next gossip.
@@ -161,6 +163,8 @@ public struct MemberView: Hashable, Sendable {
     public let name: String?
     /// It fetches for members that lack something.
     public let isParent: Bool
+    /// `MemberRecord.names`
+    package let names: [UInt8]
     public let endpoint: Endpoint
     public let zone: Zone
     public let roles: Roles

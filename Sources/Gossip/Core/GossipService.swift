@@ -219,6 +219,9 @@ public final class GossipService: Sendable {
         loop.execute { self.input(.addresses(endpoints, seeds: seeds)) }
     }
 
+    /// Tells the members `MemberRecord.names` of this node, if they have changed.
+    package func announce(names: [UInt8]) { loop.execute { self.input(.names(names)) } }
+
     /// Answers what another member asked over TCP.
     public func answerExchange(_ bytes: [UInt8], from node: NodeID) async -> [UInt8] {
         await answer(in: \.replies, orIfStopped: []) { .exchangeRequest(bytes, from: node, token: $0) }

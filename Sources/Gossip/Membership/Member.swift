@@ -71,7 +71,7 @@ extension MemberView {
     init(_ member: Member, now: GossipTime) {
         self.init(
             node: member.node, name: member.card.record.name, isParent: member.card.record.isParent,
-            endpoint: member.endpoint,
+            names: member.card.record.names, endpoint: member.endpoint,
             zone: member.admission.zone,
             roles: member.admission.roles, state: member.status, incarnation: member.incarnation,
             software: member.card.record.software, protocols: member.card.record.protocols,

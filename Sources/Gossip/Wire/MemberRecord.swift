@@ -31,6 +31,9 @@ public struct MemberRecord: Hashable, Sendable {
     static let extraByteLimit = 256
     private static let nameField: UInt8 = 1
     private static let parentField: UInt8 = 2
+    private static let namesField: UInt8 = 3
+    /// The room that the other fields leave for `names`.
+    package static let namesByteLimit = 184
     public static let byteLimit = 640
 
     public let cluster: ClusterID
@@ -119,6 +122,26 @@ public struct MemberRecord: Hashable, Sendable {
 
     /// Whether it fetches for members that lack something.
     public var isParent: Bool { field(Self.parentField) != nil }
+
+    /// The names of the content that it hosts, which gossip does not interpret; empty when it announces none.
+    package var names: [UInt8] { field(Self.namesField).map { Array($0) } ?? [] }
+
+    /// Further fields with other `names`. Names over `namesByteLimit` are left out.
+    static func extra(_ extra: [UInt8], names: [UInt8]) -> [UInt8] {
+        var (reader, writer) = (WireReader(extra), WireWriter())
+        while let kind = try? reader.read(UInt8.self),
+            let field = try? reader.readBlock(limit: extraByteLimit)
+        {
+            guard kind != namesField else { continue }
+            writer.write(kind)
+            writer.writeBlock(field)
+        }
+        if (1...namesByteLimit).contains(names.count) {
+            writer.write(namesField)
+            writer.writeBlock(names)
+        }
+        return writer.bytes
+    }
 
     private func field(_ wanted: UInt8) -> ArraySlice<UInt8>? {
         var reader = WireReader(extra)

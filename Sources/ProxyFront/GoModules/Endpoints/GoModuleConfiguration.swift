@@ -12,6 +12,8 @@ public struct GoModuleConfiguration: Sendable {
     public var git: [GitSource] = []
     /// Modules that are published here, and asked of nobody.
     public var hosted: [HostedModules] = []
+    /// Modules that other nodes host.
+    package var remote = RemoteModules()
     /// Where files are made that are there for a moment.
     public var workFolder = "/tmp"
     /// Which modules are served at all; the others answer 403 with the reason.

@@ -56,7 +56,9 @@ public final class GoModuleResponder: Responder {
         openFiles = OpenFiles(configuration, access, policy)
         let check = SumCheck(
             authority: sumAuthority, pins: PinnedSums(store: delivery.store, clock: delivery.clock),
-            privateModules: configuration.privateModules, patience: configuration.databasePatience,
+            privateModules: ModulePatterns(
+                configuration.privateModules.patterns + configuration.remote.atParents.patterns),
+            patience: configuration.databasePatience,
             metrics: delivery.metrics, audit: audit, logger: logger)
         let upstreams = ModuleUpstreams(configuration)
         if let notice = upstreams.notice { logger.notice("\(notice)") }
@@ -96,7 +98,19 @@ public final class GoModuleResponder: Responder {
 
     /// Who is asked for a module.
     package func upstreams(for module: ModulePath) -> [Upstream] {
-        sources.upstreams.asked(for: module).list.upstreams
+        sources.upstreams.isReserved(module) ? [] : sources.upstreams.asked(for: module).list.upstreams
+    }
+
+    /// Whether the node's own configuration says where a module comes from, whatever other nodes host.
+    func isConfigured(_ module: ModulePath) -> Bool { sources.upstreams.isConfigured(module) }
+
+    /// Why a module of another node is not served here; nil for all others.
+    package func reservation(of module: ModulePath) -> String? {
+        guard sources.upstreams.isReserved(module) else { return nil }
+        return
+            "module \(module.text) is hosted by another node, and no proxy is asked for it: use that node, or give this "
+            + "one the same [[go.hosted]] with copies, or make that node its parent and give it access there; go.private "
+            + "here overrides this"
     }
 
     /// Content that waits for its checksum database.
@@ -147,6 +161,10 @@ public final class GoModuleResponder: Responder {
             parsed = try GoRequest(parsing: request.target, databases: sumDatabases?.names ?? [])
         } catch {
             return .now(.text(Status(error.statusCode), error.description))
+        }
+        // 403, because a 404 would send the go command to its next proxy with the name.
+        if let module = parsed.module, let reason = reservation(of: module) {
+            return admitting(request, to: module) { _ in .now(GoAnswers.denied(reason)) }
         }
         if case .sumDB(let name, let asked) = parsed {
             guard let sumDatabases else { return .now(.text(.notFound, "not found")) }

@@ -25,6 +25,8 @@ package struct ModuleUpstreams: Sendable {
     private let privateModules: ModulePatterns
     private let hosted: [ModulePatterns]
     private let git: [(modules: ModulePatterns, asked: Asked)]
+    private let remote: RemoteModules
+    private let forParentHosted: Asked
 
     package init(_ configuration: GoModuleConfiguration) {
         let all = configuration.upstreams
@@ -48,6 +50,10 @@ package struct ModuleUpstreams: Sendable {
         forPrivate = Asked(
             list: chosen,
             keptFrom: Set(others + known).subtracting(chosen.upstreams.map(\.base.origin)))
+        remote = configuration.remote
+        // A parent may also stand in go.upstreams.
+        let hosts = all.entries.filter { configuration.remote.parents.contains($0.upstream.base) }
+        forParentHosted = Asked(list: UpstreamList(hosts))
     }
 
     /// Whoever is called so, whoever the node logs in to, and whose own name is private, with all others of the same site; if
@@ -84,7 +90,18 @@ package struct ModuleUpstreams: Sendable {
     func asked(for module: ModulePath) -> Asked {
         if isHosted(module) { return Asked(list: UpstreamList([])) }
         if let own = git.first(where: { $0.modules.matches(module) }) { return own.asked }
+        if remote.atParents.matches(module) { return forParentHosted }
         return privateModules.matches(module) ? forPrivate : forPublic
+    }
+
+    /// Whether the node's own configuration says where it comes from.
+    func isConfigured(_ module: ModulePath) -> Bool {
+        privateModules.matches(module) || isHosted(module) || isFromGit(module)
+    }
+
+    /// Whether another node hosts it and this one has no way to get it there, so that nobody may be asked.
+    func isReserved(_ module: ModulePath) -> Bool {
+        remote.isHashed(module) && !isConfigured(module) && !remote.atParents.matches(module)
     }
 
     /// Whether it is published here, and asked of nobody.

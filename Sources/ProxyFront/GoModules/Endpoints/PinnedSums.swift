@@ -31,7 +31,7 @@ package struct PinnedSums: Sendable {
         try await store.keep(bytes, as: reference, sync: true)
     }
 
-    private static func name(of file: ReferenceName) throws -> ReferenceName {
+    static func name(of file: ReferenceName) throws -> ReferenceName {
         try ReferenceName(prefix + file.text.dropFirst("go/".count))
     }
 }

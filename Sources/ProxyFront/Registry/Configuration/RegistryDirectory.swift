@@ -4,20 +4,38 @@ import Upstream
 /// The registries that a node serves, and which repository of which of them a request means
 /// (docs/registry.md, "Which registry is meant").
 public struct RegistryDirectory: Sendable {
-    /// Every registry that may be asked, in the order of configuration.
+    /// The registries of the node's configuration, in its order.
     public let upstreams: [RegistryUpstream]
     /// What a name without a registry means; nil = nothing.
     public let defaultHost: RegistryHost?
     /// Who is asked for images of registries that are not listed; nobody = those are unknown.
     private let parents: [Upstream]
-    /// Of names and aliases, the position in `upstreams`.
+    /// `upstreams`, then the registries that only the parents list.
+    private let all: [RegistryUpstream]
+    /// Of names and aliases, the position in `all`.
     private let positions: [RegistryHost: Int]
-    private let hasHosted: Bool
+    /// How long tags of registries that are not listed are served without asking.
+    private let freshFor: Duration
+    /// Those of this node, of its parents and of the members of its cluster.
+    let shortNames: ShortNames
 
     /// - Throws: `RegistryDirectoryError.taken` when two registries share a name or an alias, `.noDefault` when the
     ///   default is none of them.
     public init(
         _ upstreams: [RegistryUpstream], defaultHost: RegistryHost?, parents: [Upstream] = []
+    ) throws(RegistryDirectoryError) {
+        try self.init(
+            upstreams, defaultHost: defaultHost, parents: parents, inherited: NameTable(),
+            freshFor: RegistryUpstream.standardFreshFor)
+        if let defaultHost, positions[defaultHost] == nil { throw .noDefault(defaultHost) }
+    }
+
+    /// - Parameter inherited: the names of other nodes. Where `upstreams` has a name too, that one counts.
+    /// - Throws: `RegistryDirectoryError.taken` when two of `upstreams` share a name or an alias.
+    package init(
+        _ upstreams: [RegistryUpstream], defaultHost: RegistryHost?, parents: [Upstream],
+        inherited: NameTable,
+        freshFor: Duration
     ) throws(RegistryDirectoryError) {
         var positions: [RegistryHost: Int] = [:]
         for (position, upstream) in upstreams.enumerated() {
@@ -25,21 +43,63 @@ public struct RegistryDirectory: Sendable {
                 if positions.updateValue(position, forKey: host) != nil { throw .taken(host) }
             }
         }
-        if let defaultHost, positions[defaultHost] == nil { throw .noDefault(defaultHost) }
-        self.upstreams = upstreams
-        self.parents = parents
-        self.defaultHost = defaultHost
-        self.positions = positions
-        hasHosted = upstreams.contains { $0.hosted != nil }
+        let shortNames = ShortNames(
+            Array(positions.keys) + inherited.registries.flatMap(\.shortNames), hashed: inherited.hashed)
+        var all = upstreams
+        for entry in inherited.registries {
+            if positions[entry.host] == nil, !parents.isEmpty {
+                positions[entry.host] = all.count
+                all.append(RegistryUpstream(entry.host, through: parents, freshFor: freshFor))
+            }
+            guard let position = positions[entry.host], all[position].host == entry.host,
+                all[position].hosted == nil
+            else { continue }
+            for alias in entry.aliases where positions[alias] == nil {
+                positions[alias] = position
+                all[position].aliases.append(alias)
+            }
+            // A registry that is asked directly may have another layout than the parent's.
+            guard !all[position].parents.isEmpty else { continue }
+            all[position].parentRewrites = entry.rewrites
+            if entry.addsLibrary { all[position].addsLibrary = true }
+        }
+        for position in all.indices where all[position].host == .dockerHub {
+            all[position].ambiguousNames = shortNames
+        }
+        self.upstreams = Array(all.prefix(upstreams.count))
+        (self.all, self.positions, self.shortNames) = (all, positions, shortNames)
+        (self.parents, self.defaultHost, self.freshFor) = (parents, defaultHost, freshFor)
     }
 
-    /// The registry of that name or alias.
-    public func upstream(_ host: RegistryHost) -> RegistryUpstream? { positions[host].map { upstreams[$0] } }
+    /// The registry of that name or alias, if this node or a parent lists it.
+    public func upstream(_ host: RegistryHost) -> RegistryUpstream? { positions[host].map { all[$0] } }
+
+    /// The names and aliases of those registries.
+    package var names: Set<RegistryHost> { Set(positions.keys) }
+
+    /// What nodes below this one have to know of its registries.
+    /// - Parameter needsLogin: whether this node or a parent has credentials for a registry.
+    package func entries(needsLogin: (RegistryHost) -> Bool) -> [NameTable.Registry] {
+        all.compactMap { upstream in
+            let isPrivate =
+                upstream.hosted != nil || upstream.push != nil || upstream.wantsCertificate
+                || needsLogin(upstream.host)
+            let entry = NameTable.Registry(
+                host: upstream.host, aliases: upstream.aliases,
+                rewrites: RewriteChain([upstream.rewrites] + upstream.parentRewrites.stages),
+                addsLibrary: upstream.addsLibrary, isPrivate: isPrivate)
+            let isPlain = entry == NameTable.Registry(host: upstream.host, isPrivate: isPrivate)
+            return isPlain && !upstream.host.isShort && upstream.host != defaultHost ? nil : entry
+        }
+    }
+
+    /// Whether the first segment of a path names its registry, so that the default does not count.
+    package func namesRegistry(_ path: String) -> Bool { split(path).host != nil }
 
     /// Which repository a path of the API names.
     ///
-    /// The query's `ns` counts first; else the path's first segment when it has the form of a host; else the default
-    /// registry is meant. A client that says both says the same twice: the segment is then no part of the name.
+    /// The query's `ns` counts first; else the path's first segment when it has the form of a host or is the name of a
+    /// known registry; else the default registry is meant. A client that says both says the same twice: the segment is then no part of the name.
     /// - Parameters:
     ///   - path: what stands between `/v2/` and `/manifests/`, `/blobs/` or `/tags/`, percent-escapes decoded.
     ///   - namespace: the value of `ns`, if there is one.
@@ -55,50 +115,68 @@ public struct RegistryDirectory: Sendable {
             if let named, named != namespace {
                 // Of two registries the path's is part of the name, as on a registry that mirrors others.
                 let other = try? RegistryHost(named)
-                let isSame =
-                    other == upstream.host || other.flatMap { self.upstream($0)?.host } == upstream.host
+                let isAlias =
+                    other?.isShort == false && other.flatMap { self.upstream($0)?.host } == upstream.host
+                let isSame = other == upstream.host || isAlias
                 if !isSame { name = path[...] }
             }
         } else if let named {
             upstream = try known(named)
-        } else if let defaultHost, let found = self.upstream(defaultHost) {
-            upstream = found
+        } else if let defaultHost {
+            upstream = try known(defaultHost.text)
         } else {
             throw .noRegistry(String(path.prefix(300)))
         }
         return (try repository(String(name), of: upstream), upstream)
     }
 
-    /// An image that a person named, under its canonical name.
+    /// An image of an archive or a bundle, under its canonical name. docker writes `site/app` as `docker.io/site/app`, so
+    /// that means the registry `site` where there is one.
     /// - Throws: as `resolve(path:namespace:)`.
     public func resolve(
         _ image: ImageReference
     ) throws(RegistryDirectoryError) -> (image: ImageReference, upstream: RegistryUpstream) {
-        var (registry, name) = (image.repository.registry.text, image.repository.name.text[...])
-        // Without a dot, only the node knows that it is a registry's name.
-        if image.repository.registry == .dockerHub, let slash = name.firstIndex(of: "/"),
-            isHosted(name[..<slash])
-        {
-            (registry, name) = (String(name[..<slash]), name[name.index(after: slash)...])
-        }
-        let upstream = try known(registry)
-        let repository = try repository(String(name), of: upstream)
+        try canonical(qualified(image))
+    }
+
+    /// An image as a person writes it, before aliases and rewrites: `site/app` is of the registry `site` where there is one,
+    /// `docker.io/site/app` always of Docker Hub.
+    package func image(parsing text: String) throws(RegistryNameError) -> ImageReference {
+        let image = try ImageReference(parsing: text)
+        return text.firstSegment.map { ImageReference.isHost($0) } == false ? qualified(image) : image
+    }
+
+    /// An image after aliases and rewrites.
+    /// - Throws: as `resolve(path:namespace:)`.
+    package func canonical(
+        _ image: ImageReference
+    ) throws(RegistryDirectoryError) -> (image: ImageReference, upstream: RegistryUpstream) {
+        let upstream = try known(image.repository.registry.text)
+        let repository = try repository(image.repository.name.text, of: upstream)
         return (ImageReference(repository, tag: image.tag, digest: image.digest), upstream)
     }
 
-    /// Whether a segment names a registry of this node's own.
-    private func isHosted(_ segment: Substring) -> Bool {
-        hasHosted && upstream(RegistryHost(trusted: String(segment)))?.hosted != nil
+    private func qualified(_ image: ImageReference) -> ImageReference {
+        let name = image.repository.name.text
+        guard image.repository.registry == .dockerHub, let first = name.firstSegment,
+            shortNames.contains(first),
+            let repository = try? Repository(
+                RegistryHost(first), RepositoryName(name.dropFirst(first.count + 1)))
+        else { return image }
+        return ImageReference(repository, tag: image.tag, digest: image.digest)
     }
 
-    func known(_ text: String) throws(RegistryDirectoryError) -> RegistryUpstream {
+    /// The registry that serves a name or alias, listed or not.
+    package func known(_ text: String) throws(RegistryDirectoryError) -> RegistryUpstream {
         // Most requests name a registry just as it is configured.
         if let upstream = upstream(RegistryHost(trusted: text)) { return upstream }
         let host: RegistryHost
         do throws(RegistryNameError) { host = try RegistryHost(text) } catch { throw .name(error) }
         if let upstream = upstream(host) { return upstream }
-        guard !parents.isEmpty else { throw .unknown(host) }
-        return RegistryUpstream(host: host, endpoints: []).through(parents)
+        guard !parents.isEmpty else {
+            throw shortNames.contains(host.text[...]) ? .elsewhere(host) : .unknown(host)
+        }
+        return RegistryUpstream(host, through: parents, freshFor: freshFor)
     }
 
     private func repository(
@@ -127,18 +205,25 @@ public struct RegistryDirectory: Sendable {
                 return (host, rest)
             }
         }
-        return ImageReference.isHost(segment) || isHosted(segment)
+        return ImageReference.isHost(segment) || shortNames.contains(segment)
             ? (String(segment), rest) : (nil, path[...])
     }
 }
 
 extension RegistryUpstream {
-    /// A repository's name as the first rewrite rule that matches wants it.
+    /// A repository's name after this node's rewrite rules and those of its parents.
     func rewritten(_ name: String) -> String {
-        for rule in rewrites {
-            if let rewritten = rule.applied(to: name) { return rewritten }
+        parentRewrites.applied(to: name, after: rewrites)
+    }
+
+    /// The path by which a parent, asked with `ns`, arrives at a repository of this registry.
+    func path(atParent repository: RepositoryName) -> String {
+        let name = parentRewrites.source(of: repository.text)
+        // The parent would take the first segment for a registry.
+        guard let first = name.firstSegment, first == host.text || ambiguousNames.contains(first) else {
+            return name
         }
-        return name
+        return "\(host)/\(name)"
     }
 }
 
@@ -172,6 +257,8 @@ public enum RegistryDirectoryError: Error, Equatable, CustomStringConvertible {
     case name(RegistryNameError)
     /// Not among the configured registries: the front is no open proxy.
     case unknown(RegistryHost)
+    /// A registry of a parent or of a cluster member that this node has no way to.
+    case elsewhere(RegistryHost)
     /// The path names no registry, and there is no default.
     case noRegistry(String)
     case taken(RegistryHost)
@@ -182,6 +269,10 @@ public enum RegistryDirectoryError: Error, Equatable, CustomStringConvertible {
         case .name(let error): "\(error)"
         case .unknown(let host):
             "\(host) is not among the registries of this node; a [[registry.upstream]] with that name would add it"
+        case .elsewhere(let host):
+            "\(host) is a registry of another node, and this node does not fetch from there: pull from that node, or give "
+                + "this one the same [[registry.hosted]] with copies, or that node as upstream.parent (and, with "
+                + "registry.public = false, a [[registry.upstream]] of that name)"
         case .noRegistry(let path):
             "\(QuotedText(path)) names no registry, and this node has no default one: put the registry before it"
         case .taken(let host): "\(host) is the name or an alias of two registries; give it to one"

@@ -3,6 +3,8 @@ import Upstream
 
 /// One registry that images are pulled through from.
 public struct RegistryUpstream: Sendable, Equatable {
+    static let standardFreshFor = Duration.seconds(300)
+
     /// The name that images carry and that the store keeps.
     public var host: RegistryHost
     /// Where its `/v2/` is, without that path; asked in order, the next one after any failure but a plain
@@ -22,7 +24,7 @@ public struct RegistryUpstream: Sendable, Equatable {
     /// Whether a client's own credentials, unknown to the node, are tried at this registry.
     public var passesCredentials = true
     /// How long a tag is served without asking, and exceptions from it by pattern of `repository:tag`.
-    public var freshFor: Duration = .seconds(300)
+    public var freshFor = RegistryUpstream.standardFreshFor
     package var freshness: [TagFreshness] = []
     /// PEM files: authorities trusted besides the system's, for this registry; the node's own certificate.
     public var caFiles: [String] = []
@@ -38,6 +40,20 @@ public struct RegistryUpstream: Sendable, Equatable {
     /// The nodes that fetch its images for this one, in order; `endpoints` is not asked then. They have logins of their own for
     /// it, and no client's credentials go there: whether these or the parent's rules opened something, nobody could tell.
     package private(set) var parents: [Upstream] = []
+
+    /// The rules that the parents apply after `rewrites`.
+    var parentRewrites = RewriteChain()
+    /// First segments of repositories that a parent could take for a registry.
+    var ambiguousNames = ShortNames()
+
+    /// A registry that this node's configuration does not list.
+    init(
+        _ host: RegistryHost, through parents: [Upstream],
+        freshFor: Duration = RegistryUpstream.standardFreshFor
+    ) {
+        self = RegistryUpstream(host: host, endpoints: []).through(parents)
+        self.freshFor = freshFor
+    }
 
     /// The same registry, reached through other nodes.
     package func through(_ parents: [Upstream]) -> RegistryUpstream {

@@ -80,7 +80,8 @@ extension RegistryError {
         switch error {
         case .name: self.init(.badRequest, .nameInvalid, "\(error)")
         // No word about the image, which a node that mirrors from this one may get elsewhere.
-        case .unknown: self.init(.notFound, .nameUnknown, "\(error)", headers: ["Retry-After": "60"])
+        case .unknown, .elsewhere:
+            self.init(.notFound, .nameUnknown, "\(error)", headers: ["Retry-After": "60"])
         case .noRegistry, .taken, .noDefault: self.init(.notFound, .nameUnknown, "\(error)")
         }
     }

@@ -56,9 +56,11 @@ struct RegistryAsk: Sendable {
         return head
     }
 
-    /// - Parameter namespace: the registry that is meant, at an endpoint that may serve others besides.
-    func request(at base: UpstreamURL, namespace: RegistryHost?) -> UpstreamRequest {
-        let place = base.appending(path)
+    /// - Parameters:
+    ///   - namespace: the registry that is meant, at an endpoint that may serve others besides.
+    ///   - name: what the endpoint calls the repository, if not as this node does.
+    func request(at base: UpstreamURL, namespace: RegistryHost?, as name: String? = nil) -> UpstreamRequest {
+        let place = base.appending(name.map { "/v2/\($0)/\(resource)" } ?? path)
         let url = page ?? UpstreamURL(origin: place.origin, path: place.path, query: query)
         var request = UpstreamRequest(
             url.naming(namespace), limit: limit, span: span, accept: accept,

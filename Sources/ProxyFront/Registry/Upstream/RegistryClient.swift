@@ -11,6 +11,8 @@ public final class RegistryClient: RegistrySource {
     private let others = Mutex<[RegistryHost: RegistryConnection]>([:])
     private static let othersAtMost = 256
     private let parents: [Upstream]
+    /// Has the aliases and rewrites of registries that only the parents list.
+    private let directory: RegistryDirectory?
     private let make: @Sendable (RegistryUpstream) throws(UpstreamClientError) -> RegistryConnection
     private let pool: UpstreamPool
     private let metrics: Metrics
@@ -24,17 +26,17 @@ public final class RegistryClient: RegistrySource {
     /// - Throws: `UpstreamClientError` naming the file that cannot be used.
     public convenience init(
         _ upstreams: [RegistryUpstream], parents: [Upstream] = [], credentials: RegistryCredentials? = nil,
-        pool: UpstreamPool, metrics: Metrics, logger: Logger
+        directory: RegistryDirectory? = nil, pool: UpstreamPool, metrics: Metrics, logger: Logger
     ) throws(UpstreamClientError) {
         try self.init(
-            upstreams, parents: parents, credentials: credentials, pool: pool,
+            upstreams, parents: parents, credentials: credentials, directory: directory, pool: pool,
             resolver: SystemHostResolver(), metrics: metrics,
             logger: logger)
     }
 
     package init(
         _ upstreams: [RegistryUpstream], parents: [Upstream] = [], credentials: RegistryCredentials? = nil,
-        pool: UpstreamPool,
+        directory: RegistryDirectory? = nil, pool: UpstreamPool,
         resolver: any HostResolver, metrics: Metrics, logger: Logger
     ) throws(UpstreamClientError) {
         let tokens = TokenService(pool: pool)
@@ -52,7 +54,7 @@ public final class RegistryClient: RegistrySource {
         var connections: [RegistryHost: RegistryConnection] = [:]
         for upstream in upstreams { connections[upstream.host] = try make(upstream) }
         (self.listed, self.make) = (connections, make)
-        self.parents = parents
+        (self.parents, self.directory) = (parents, directory)
         self.pool = pool
         self.metrics = metrics
     }
@@ -69,7 +71,7 @@ public final class RegistryClient: RegistrySource {
         if parents.isEmpty { return nil }
         return others.withLock { others in
             if let connection = others[registry] { return connection }
-            let upstream = RegistryUpstream(host: registry, endpoints: []).through(parents)
+            let upstream = directory?.upstream(registry) ?? RegistryUpstream(registry, through: parents)
             // They remember little that is worth keeping, and anybody can make up names.
             if others.count >= Self.othersAtMost { others = [:] }
             others[registry] = try? make(upstream)

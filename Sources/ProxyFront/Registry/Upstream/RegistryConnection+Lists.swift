@@ -125,7 +125,9 @@ extension RegistryConnection {
         let endpoint = first.endpoint
         let name = endpoint.upstream.name
         var answer = first.answer
-        let place = ask.request(at: endpoint.upstream.base, namespace: nil).url
+        let place = ask.request(
+            at: endpoint.upstream.base, namespace: nil, as: parentName(of: ask.repository)
+        ).url
         var asked: Set = [place]
         var (elements, seen, idle) = ([Element](), Set<Element>(), 0)
         // A registry that has named no further page need not understand the question for one.

@@ -69,6 +69,11 @@ final class RegistryConnection: Sendable {
 
     func key(_ login: RegistryLogin?) -> LoginKey { LoginKey(login, hash: hash) }
 
+    /// What the parents are asked for to get a repository; nil where the registry is asked itself.
+    func parentName(of repository: RepositoryName) -> String? {
+        upstream.parents.isEmpty ? nil : upstream.path(atParent: repository)
+    }
+
     /// Nil = nobody in particular.
     func login(of identity: UpstreamIdentity, for repository: RepositoryName) async -> RegistryLogin? {
         switch identity {
@@ -114,7 +119,8 @@ final class RegistryConnection: Sendable {
         var isSentAnew = false
         while true {
             var request = ask.request(
-                at: endpoint.upstream.base, namespace: endpoint.servesMany ? upstream.host : nil)
+                at: endpoint.upstream.base, namespace: endpoint.servesMany ? upstream.host : nil,
+                as: parentName(of: ask.repository))
             request.authorization = endpoint.upstream.isParent ? .configured : permit.authorization
             request.passes = passes
             do throws(UpstreamFailure) {

@@ -1,0 +1,123 @@
+import Content
+import ProxyFront
+
+/// The names that a node tells others, and how those of others apply to it (docs/cluster.md, "Names").
+extension Configuration {
+    /// The node's own registries and aliases that have no dot or port.
+    var shortNames: [RegistryHost] {
+        let mirrored = registry.entries.flatMap { [$0.upstream.host] + $0.upstream.aliases }
+        return (registry.hosted.map(\.host) + mirrored).filter(\.isShort)
+    }
+
+    /// `go.private`, and the modules that parents host.
+    package var privateModules: ModulePatterns {
+        let own = go.private.patterns
+        return ModulePatterns(own + inherited.modules.filter { !own.contains($0) })
+    }
+
+    /// What image names without a registry mean; nil = nothing.
+    package var defaultRegistry: RegistryHost? {
+        switch registry.inheritsDefault ? inherited.defaultRegistry : nil {
+        case .registry(let host): host
+        case .hidden: nil
+        case nil: registry.defaultHost
+        }
+    }
+
+    /// The registries that access rules and policies name.
+    var registriesInRules: Set<String> {
+        let paths = access.settings.rules.flatMap(\.content).compactMap { $0.text.removing(prefix: "oci/") }
+        return policyRegistries.union(paths.map { path in String(path.prefix { $0 != "/" }) })
+    }
+
+    /// One line for each short name in a rule that is no registry of this node or of its parents.
+    var unknownNameWarnings: [String] {
+        guard inherited.isComplete, let directory = try? registryDirectory() else { return [] }
+        return registriesInRules.sorted().compactMap { name in
+            guard let host = try? RegistryHost(name), host.isShort, !directory.namesRegistry("\(name)/")
+            else { return nil }
+            return "a rule names the registry \"\(name)\", which neither this node nor its parent has; "
+                + "Docker Hub's repositories are written docker.io/\(name)/..."
+        }
+    }
+
+    /// Whether others than the parents hear of the modules that clients ask for.
+    var modulesBypassParents: Bool {
+        moduleUpstreams.upstreams.contains { !upstream.parents.contains($0.base) }
+            || sumdbs.contains { $0.hasOwnAddress || upstream.parents.isEmpty }
+    }
+
+    /// What the node announces to the members of its cluster.
+    /// - Returns: no bytes if it has no names, and the names that do not fit or cannot be hashed.
+    func announcement(salt: UInt32, byteLimit: Int) -> (bytes: [UInt8], omitted: [String]) {
+        var names = HashedNames(salt: salt)
+        var omitted: [String] = []
+        func add(_ text: String, _ insert: (inout HashedNames) -> Bool) {
+            var more = names
+            if insert(&more), more.encoded.count <= byteLimit { names = more } else { omitted.append(text) }
+        }
+        for host in shortNames {
+            add(host.text) {
+                $0.insert(host)
+                return true
+            }
+        }
+        for pattern in go.hosted.flatMap(\.modules.patterns) { add(pattern.text) { $0.insert(pattern) } }
+        return (names.isEmpty ? [] : names.encoded, omitted)
+    }
+
+    /// Everything that the node knows about names, private ones included.
+    /// - Parameter logins: the registries that it has credentials for.
+    func nameTable(logins: Set<RegistryHost>) throws(CommandFailure) -> NameTable {
+        var table = inherited
+        let directory = try registryDirectory()
+        let closed = logins.union(inherited.registries.filter(\.isPrivate).map(\.host))
+        let entries = directory.entries { closed.contains($0) }
+        table.registries = entries + inherited.registries.filter { directory.upstream($0.host) == nil }
+        let isHidden = registry.inheritsDefault && inherited.defaultRegistry == .hidden
+        table.defaultRegistry = isHidden ? .hidden : defaultRegistry.map { .registry($0) }
+        let own = go.hosted.flatMap(\.modules.patterns)
+        table.modules = own + inherited.modules.filter { !own.contains($0) }
+        return table
+    }
+
+    /// The same with the names that the node has stored. Commands that may not read them go without.
+    func withStoredNames() -> Configuration {
+        var configuration = self
+        let known = try? KnownNames(in: DataFolder(node.dataDirectory).names)
+        configuration.inherited = (known ?? KnownNames()).table(for: self)
+        return configuration
+    }
+
+    /// The same with the names that a running node has just checked with its parents; unchanged if it does not answer.
+    /// - Parameter subjects: the words of the command line.
+    func withNames(of client: NodeClient, for subjects: [String]) async -> Configuration {
+        let segments = subjects.compactMap { subject -> RegistryHost? in
+            guard case .image(let text) = Subject(subject, registries: []), text.contains("/") else {
+                return nil
+            }
+            return try? RegistryHost(text.prefix { $0 != "/" })
+        }
+        let fields = Set(segments.filter(\.isShort)).map { "image=\($0)" }.sorted()
+        let query = fields.prefix(NamesResponder.segmentLimit).joined(separator: "&")
+        guard let answer = try? await client.get(NameTable.path + (query.isEmpty ? "" : "?\(query)")),
+            answer.status == 200, let table = try? NameTable(parsing: answer.body)
+        else { return self }
+        var configuration = self
+        configuration.inherited = table
+        return configuration
+    }
+
+    /// `withNames`, from the node of this configuration if it has parents.
+    func withCurrentNames(for subjects: [String]) async -> Configuration {
+        guard !upstream.parents.isEmpty, let client = try? NodeClient.front(of: self) else { return self }
+        return await withNames(of: client, for: subjects)
+    }
+}
+
+extension HashedNames {
+    /// The salt of a cluster, or of a node that is in none, from its public identifier.
+    static func salt(of identifier: some CustomStringConvertible) -> UInt32 {
+        Digest(of: identifier.description.utf8).bytes.prefix(4).reduce(0) { $0 << 8 | UInt32($1) }
+    }
+}

@@ -1,0 +1,79 @@
+import Content
+import Foundation
+import ProxyFront
+
+/// The names that a node has learned from its parents and from cluster members (docs/store-format.md, "Learned names").
+package struct KnownNames: Codable, Sendable, Equatable {
+    private static let currentVersion = 1
+    private static let byteLimit = 16 << 20
+
+    private var version = KnownNames.currentVersion
+    /// By the parent's URL.
+    package var parents: [String: NameTable] = [:]
+    /// By the member's key.
+    package var members: [String: HashedNames] = [:]
+
+    package init() {}
+
+    package init(parsing bytes: [UInt8]) throws {
+        guard bytes.count <= Self.byteLimit else { throw WireError.malformed("more than 16 MiB") }
+        self = try JSONDecoder().decode(KnownNames.self, from: Data(bytes))
+        guard version == Self.currentVersion else { throw WireError.malformed("version \(version)") }
+    }
+
+    /// Reads the file, which blocks. A missing file holds no names.
+    init(in path: String) throws {
+        guard FileManager.default.fileExists(atPath: path) else {
+            self.init()
+            return
+        }
+        let file = try FileHandle(forReadingFrom: URL(filePath: path))
+        try self.init(parsing: Array(try file.read(upToCount: Self.byteLimit + 1) ?? Data()))
+    }
+
+    package func encoded() throws -> [UInt8] {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
+        return Array(try encoder.encode(self))
+    }
+
+    /// Drops the tables of nodes that are no parents any more, once a present parent has told a complete one. Until then
+    /// they stay in use: the parent may only have got another address.
+    mutating func forgetParents(otherThan urls: [String]) {
+        guard urls.isEmpty || urls.contains(where: { parents[$0]?.isComplete == true }) else { return }
+        parents = parents.filter { urls.contains($0.key) }
+    }
+
+    /// All names in one table. Aliases, rewrites and the default are those of the first parent, which is asked first.
+    package func table(for configuration: Configuration) -> NameTable {
+        let urls = configuration.upstream.parents.map(\.description)
+        var known = self
+        known.forgetParents(otherThan: urls)
+        let present = urls.compactMap { known.parents[$0] }
+        let former = known.parents.filter { !urls.contains($0.key) }.sorted { $0.key < $1.key }.map(\.value)
+        let tables = present + former
+        var merged = tables.first ?? NameTable()
+        merged.isComplete = urls.isEmpty || present.contains(where: \.isComplete)
+        for table in tables.dropFirst() {
+            let names = Set(merged.registries.flatMap(\.shortNames))
+            for registry in table.registries {
+                merged.registries += registry.shortNames.filter { !names.contains($0) }.map {
+                    NameTable.Registry(host: $0, isPrivate: registry.isPrivate)
+                }
+            }
+            let modules = merged.modules
+            merged.modules += table.modules.filter { !modules.contains($0) }
+        }
+        // A rule that names an alias would match nothing if the alias were resolved here.
+        let inRules = configuration.registriesInRules
+        for index in merged.registries.indices {
+            merged.registries[index].aliases.removeAll { !$0.isShort && inRules.contains($0.text) }
+        }
+        // Members with the same tables have nothing to learn from each other.
+        let hashed = HashedNames.merged(tables.flatMap(\.hashed) + Array(members.values)).map {
+            $0.removing(registries: configuration.shortNames, modules: configuration.go.private.patterns)
+        }
+        merged.hashed = hashed.filter { !$0.isEmpty }
+        return merged
+    }
+}

@@ -1,0 +1,209 @@
+import Content
+import Gossip
+import HTTPFront
+import Logging
+import ProxyFront
+import Synchronization
+import Upstream
+
+/// Learns the names of the node's parents and of the members of its cluster, has the node serve by them, and stores them
+/// (docs/cluster.md, "Names").
+final class NameLearner: NameChecker {
+    /// The running node.
+    struct Server: Sendable {
+        /// Makes it serve by `table(for:)`.
+        let apply: @Sendable () async throws -> Void
+        /// Its responder for content, unless it serves by the given names.
+        let successor: @Sendable (NameTable) -> (any Responder)?
+    }
+
+    /// Between two polls of a parent: while no names are known, while clients are active, and otherwise.
+    private static let intervals = (
+        cold: Duration.seconds(2), busy: Duration.seconds(10), idle: Duration.seconds(60)
+    )
+    /// How long cache misses wait after the start for a node to meet its cluster.
+    private static let meetingTime = Duration.milliseconds(1500)
+
+    private struct State {
+        /// As of the last `update`.
+        var known: KnownNames
+        /// What the node serves by, and what is on disk.
+        var applied: KnownNames
+        var stored: KnownNames
+        var pollers: [ParentNamePoller] = []
+        /// The bytes that were last read of each member's record.
+        var announced: [NodeID: [UInt8]] = [:]
+        var server: Server?
+    }
+
+    let station: RequestChain.Station
+    let salt: UInt32
+    private let path: String
+    private let cluster: ClusterLink?
+    private let logger: Logger
+    private let started = ContinuousClock.now
+    private let state: Mutex<State>
+    private let isActive = Atomic(false)
+    private let updates = SingleFlight<Int, Bool>()
+
+    /// Reads the stored names. A damaged file is set aside.
+    static func open(
+        _ configuration: Configuration, key: NodeID, cluster: ClusterLink?, logger: Logger
+    ) async -> NameLearner {
+        let folder = DataFolder(configuration.node.dataDirectory)
+        var stored = KnownNames()
+        do { stored = try await NodeSecrets.threads.get().run { try KnownNames(in: folder.names) } } catch {
+            let place = DamagedFile.setAside(folder.names) ?? "nowhere"
+            logger.error(
+                "\(folder.names) cannot be read; the names of other nodes are learned again",
+                metadata: ["reason": "\(error)", "kept": "\(place)"])
+        }
+        var known = stored
+        if !ClusterFolder(folder).isJoined, configuration.cluster.members.isEmpty { known.members = [:] }
+        return NameLearner(
+            State(known: known, applied: stored, stored: stored), path: folder.names,
+            station: RequestChain.Station(id: key.short, name: configuration.node.shownName),
+            salt: cluster?.nameSalt ?? HashedNames.salt(of: key), cluster: cluster, logger: logger)
+    }
+
+    private init(
+        _ state: State, path: String, station: RequestChain.Station, salt: UInt32, cluster: ClusterLink?,
+        logger: Logger
+    ) {
+        self.state = Mutex(state)
+        (self.path, self.station, self.salt) = (path, station, salt)
+        (self.cluster, self.logger) = (cluster, logger)
+    }
+
+    /// The names of other nodes as they apply to a configuration.
+    func table(for configuration: Configuration) -> NameTable {
+        state.withLock { $0.known }.table(for: configuration)
+    }
+
+    /// Asks the parents of this configuration from now on, and announces its names to the cluster.
+    func follow(_ configuration: Configuration, over transport: any UpstreamTransport) {
+        let client = ParentNameClient(transport)
+        state.withLock { state in
+            let (pollers, known) = (state.pollers, state.known)
+            for poller in pollers { poller.use(client) }
+            state.pollers = configuration.parents.map { parent in
+                pollers.first { $0.parent == parent }
+                    ?? ParentNamePoller(
+                        parent, client: client, table: known.parents[parent.base.description],
+                        station: station, logger: logger)
+            }
+        }
+        for warning in configuration.unknownNameWarnings { logger.warning("\(warning)") }
+        guard let cluster else { return }
+        let (bytes, omitted) = configuration.announcement(salt: salt, byteLimit: MemberRecord.namesByteLimit)
+        cluster.gossip.announce(names: bytes)
+        if !omitted.isEmpty {
+            logger.warning(
+                "members cannot be told of these names; give each member the same tables for them",
+                metadata: ["names": "\(omitted.joined(separator: ", "))"])
+        }
+    }
+
+    /// - Parameter server: nil = the node stops.
+    func serve(_ server: Server?) { state.withLock { $0.server = server } }
+
+    /// Polls until the task is cancelled.
+    func run() async {
+        var members = state.withLock { $0.known.members }
+        while !Task.isCancelled {
+            await update()
+            let (pollers, known) = state.withLock { ($0.pollers, $0.known) }
+            let isBusy = isActive.exchange(false, ordering: .relaxed)
+            let isCold = !pollers.contains { $0.table?.isComplete == true }
+            var interval = isCold ? Self.intervals.cold : isBusy ? Self.intervals.busy : Self.intervals.idle
+            // The member whose names have changed may be a parent.
+            if known.members != members { (members, interval) = (known.members, .zero) }
+            for poller in pollers { poller.poll(every: interval) }
+            do { try await Task.sleep(for: .seconds(1)) } catch { return }
+        }
+    }
+
+    // MARK: NameChecker
+
+    var mayWait: Bool { isMeetingCluster || state.withLock { !$0.pollers.isEmpty } }
+
+    var failure: String { state.withLock { $0.pollers }.map(\.failure).joined(separator: "; ") }
+
+    func noteActivity() {
+        if !isActive.load(ordering: .relaxed) { isActive.store(true, ordering: .relaxed) }
+    }
+
+    func check(_ check: NameCheck, against table: NameTable) async -> (any Responder)? {
+        while isMeetingCluster, !Task.isCancelled { try? await Task.sleep(for: .milliseconds(50)) }
+        let pollers = state.withLock { $0.pollers }
+        await withDiscardingTaskGroup { group in
+            for poller in pollers { group.addTask { await poller.check(check) } }
+        }
+        await update()
+        return state.withLock { $0.server }?.successor(table)
+    }
+
+    private var isMeetingCluster: Bool {
+        guard let cluster, cluster.hasSeeds, .now - started < Self.meetingTime else { return false }
+        return cluster.gossip.members.isEmpty
+    }
+
+    // MARK: applying and storing
+
+    /// Collects what pollers and gossip have learned, and returns once the node serves by it.
+    private func update() async {
+        // An update that is under way may have begun before the latest news.
+        for _ in 0..<2 {
+            guard collect() else { return }
+            guard let result = try? await updates.run(0, { await self.apply() }), result.0 else { return }
+        }
+    }
+
+    /// - Returns: whether the node does not serve by all of it yet.
+    private func collect() -> Bool {
+        let members = cluster?.gossip.members ?? []
+        let refused = Set(cluster?.gossip.refused.map(\.node) ?? [])
+        return state.withLock { state in
+            for poller in state.pollers {
+                if let table = poller.table { state.known.parents[poller.parent.base.description] = table }
+            }
+            state.known.forgetParents(otherThan: state.pollers.map(\.parent.base.description))
+            // A member that is unreachable or has left keeps its names; a revoked one loses them.
+            for node in refused {
+                state.announced[node] = nil
+                state.known.members[node.description] = nil
+            }
+            for member in members where member.state == .alive || !refused.contains(member.node) {
+                guard state.announced.updateValue(member.names, forKey: member.node) != member.names else {
+                    continue
+                }
+                state.known.members[member.node.description] = try? HashedNames(parsing: member.names)
+            }
+            return state.known != state.applied
+        }
+    }
+
+    /// - Returns: whether the node serves by the new names.
+    private func apply() async -> Bool {
+        let (known, stored, server) = state.withLock { ($0.known, $0.stored, $0.server) }
+        guard let server else { return false }
+        do { try await server.apply() } catch {
+            logger.error("the names of other nodes cannot be applied", metadata: ["reason": "\(error)"])
+            return false
+        }
+        if known != stored {
+            do {
+                try await NodeSecrets.threads.get().run { [path] in
+                    try OwnFile.write(try known.encoded(), to: path)
+                }
+                state.withLock { $0.stored = known }
+            } catch {
+                logger.error(
+                    "the names of other nodes cannot be stored; a restart loses the latest ones",
+                    metadata: ["reason": "\(error)"])
+            }
+        }
+        state.withLock { $0.applied = known }
+        return true
+    }
+}

@@ -1,0 +1,73 @@
+import HTTPFront
+import ProxyFront
+import Upstream
+
+/// `GET /api/v1/names`: the node's name table. Each caller gets in the clear what the access rules let it use, and the other
+/// names as hashes.
+struct NamesResponder: Responder {
+    /// How many `image` fields of the query count.
+    static let segmentLimit = 16
+    private static let publicRegistries = Set(PublicRegistries.all.map(\.upstream.host))
+
+    /// With private names.
+    let table: NameTable
+    /// The names of other nodes that `table` was made with.
+    let inherited: NameTable
+    let access: AccessRules
+    let learner: NameLearner
+
+    func respond(to request: Request) -> Answer {
+        if let refusal = StatusResponders.refusal(of: request) { return refusal }
+        return .later {
+            switch await access.scope(of: request) {
+            case .failure(let refusal):
+                return .text(refusal.status, refusal.reason, headers: refusal.headers)
+            case .success(let scope):
+                if let next = await successor(for: request) {
+                    return await next.respond(to: request).response()
+                }
+                return Response(
+                    status: .ok, headers: ["Content-Type": "application/json", "Cache-Control": "no-store"],
+                    body: .array(table(for: scope).encoded))
+            }
+        }
+    }
+
+    /// Checks with the node's own parents first, so that a new name passes a chain of nodes within one request.
+    private func successor(for request: Request) async -> (any Responder)? {
+        let chain = RequestChain(via: request.headers["Via"] ?? "")
+        guard chain.objection(at: learner.station) == nil else { return nil }
+        let segments = QueryFields(request.query).values("image").prefix(Self.segmentLimit)
+            .compactMap { try? RegistryHost($0) }.filter(\.isShort)
+        return await RequestChain.$current.withValue(chain) {
+            await learner.check(NameCheck(segments: segments), against: inherited)
+        }
+    }
+
+    private func table(for scope: AccessScope) -> NameTable {
+        var shown = table
+        var hidden = HashedNames(salt: learner.salt)
+        (shown.registries, shown.modules) = ([], [])
+        for registry in table.registries {
+            if scope.gives(registry.isPrivate ? .private : .public, of: registry.host) {
+                shown.registries.append(registry)
+                continue
+            }
+            for name in registry.shortNames { hidden.insert(name) }
+            if table.defaultRegistry == .registry(registry.host),
+                !Self.publicRegistries.contains(registry.host)
+            {
+                shown.defaultRegistry = .hidden
+            }
+        }
+        for pattern in table.modules {
+            if scope.gives(.private, of: pattern) {
+                shown.modules.append(pattern)
+            } else {
+                hidden.insert(pattern)
+            }
+        }
+        shown.hashed = HashedNames.merged(table.hashed + [hidden])
+        return shown
+    }
+}

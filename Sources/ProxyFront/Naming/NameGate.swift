@@ -1,0 +1,214 @@
+import ChunkStore
+import Content
+import HTTPFront
+import PullThrough
+
+/// Keeps a node's view of its parents' and members' names current.
+package protocol NameChecker: Sendable {
+    /// Whether `check` may wait for another node.
+    var mayWait: Bool { get }
+    /// Why the parents' names could not be fetched.
+    var failure: String { get }
+    /// Notes that clients are active. Called for every request, on the event loop.
+    func noteActivity()
+    /// Fetches the names of other nodes.
+    /// - Parameter table: the names that the caller works with.
+    /// - Returns: the responder that has replaced the caller, if the names are others now.
+    func check(_ check: NameCheck, against table: NameTable) async -> (any Responder)?
+}
+
+/// How thoroughly names are checked.
+package struct NameCheck: Sendable {
+    /// First segments of the image names in question.
+    package var segments: [RegistryHost]
+    /// A parent that was asked within this time is not asked again.
+    package var maxAge: Duration
+    /// Whether the request fails without an answer, so that even a slow parent is waited for.
+    package var isRequired: Bool
+
+    package init(segments: [RegistryHost] = [], maxAge: Duration = .zero, isRequired: Bool = false) {
+        (self.segments, self.maxAge, self.isRequired) = (segments, maxAge, isRequired)
+    }
+}
+
+/// Checks a name with the parents before a cache miss sends it to an upstream, and refuses it if no parent has ever told its
+/// names (docs/cluster.md, "Names"). Hits pass without a check.
+package struct NameGate: Responder {
+    package enum Content: Sendable {
+        case images(RegistryDirectory)
+        /// - Parameter bypassesParents: whether others than the parents are asked for modules or their sums.
+        case modules(GoModuleResponder, databases: [String], bypassesParents: Bool)
+    }
+
+    /// A request whose meaning depends on the names of other nodes.
+    private struct Guess {
+        let name: String
+        var check: NameCheck
+        /// Whether it goes on even if the names are unknown.
+        var isHarmless = false
+        /// The store's name of what is asked for.
+        var reference: ReferenceName?
+        /// How long that is served without asking upstream; nil = always.
+        var freshFor: Duration?
+        /// Set where the answer is bound by a digest or is a list: anything cached of the repository vouches for its name.
+        var repository: Repository?
+    }
+
+    private let inner: any Responder
+    private let content: Content
+    private let table: NameTable
+    private let checker: any NameChecker
+    private let delivery: Delivery
+
+    /// - Parameter table: the names that `inner` was made with.
+    package init(
+        _ inner: any Responder, for content: Content, table: NameTable, checker: any NameChecker,
+        delivery: Delivery
+    ) {
+        (self.inner, self.content, self.table) = (inner, content, table)
+        (self.checker, self.delivery) = (checker, delivery)
+    }
+
+    package func takesUpload(_ method: HTTPMethod, _ target: String) -> Bool {
+        inner.takesUpload(method, target)
+    }
+
+    package func respond(to request: Request) -> Answer {
+        checker.noteActivity()
+        let answer = inner.respond(to: request)
+        switch answer {
+        case .later(let work):
+            return .later {
+                if let response = await intercepted(request) { return response }
+                return await work()
+            }
+        case .now(let response) where !table.isComplete && (400..<500).contains(response.status.code):
+            // The names that are still missing may be the reason.
+            return .later {
+                let next = await checker.check(NameCheck(maxAge: .seconds(1)), against: table)
+                return await next?.respond(to: request).response() ?? response
+            }
+        case .now: return answer
+        }
+    }
+
+    /// The response in place of the inner responder's; nil = that one counts.
+    private func intercepted(_ request: Request) async -> Response? {
+        let guess = guess(request)
+        var check = guess?.check ?? NameCheck()
+        if table.isComplete {
+            guard let guess else { return nil }
+            if checker.mayWait, await isFresh(guess) { return nil }
+        } else if let guess, !guess.isHarmless, await !isCached(guess) {
+            check.isRequired = true
+        } else {
+            check.maxAge = .seconds(1)
+        }
+        if let next = await checker.check(check, against: table) {
+            return await next.respond(to: request).response()
+        }
+        return check.isRequired ? guess.map { refusal(of: $0.name) } : nil
+    }
+
+    private func guess(_ request: Request) -> Guess? {
+        switch content {
+        case .images(let directory): imageGuess(request, directory)
+        case .modules(let modules, let databases, let bypassesParents):
+            bypassesParents ? moduleGuess(request, modules, databases) : nil
+        }
+    }
+
+    private func imageGuess(_ request: Request, _ directory: RegistryDirectory) -> Guess? {
+        let path: String
+        var endpoint: RegistryRequest.Endpoint?
+        if request.method == .get || request.method == .head {
+            guard let asked = try? RegistryRequest(target: request.target, query: request.query),
+                asked.namespace == nil
+            else { return nil }
+            // The name was checked for the manifest.
+            if case .blob = asked.endpoint, table.isComplete { return nil }
+            (path, endpoint) = (asked.path, asked.endpoint)
+        } else {
+            guard let asked = try? HostedRequest(request), asked.namespace == nil else { return nil }
+            path = asked.path
+        }
+        guard !directory.namesRegistry(path),
+            let (repository, upstream) = try? directory.resolve(path: path, namespace: nil),
+            upstream.hosted == nil
+        else { return nil }
+        let segment = path.firstSegment.flatMap { try? RegistryHost($0) }
+        var guess = Guess(name: path, check: NameCheck(segments: segment.map { [$0] } ?? []))
+        if segment?.text == ShortNames.library {
+            if table.isComplete { return nil }
+            guess.isHarmless = true
+        }
+        switch endpoint {
+        case .manifest(.tag(let tag)):
+            guess.reference = repository.referenceName(of: tag)
+            guess.freshFor = upstream.freshFor(repository, tag)
+        case .manifest(.digest(let digest)), .blob(let digest):
+            (guess.reference, guess.repository) = (repository.referenceName(of: digest), repository)
+        case .tags, .referrers: guess.repository = repository
+        case .base, .catalog, nil: break
+        }
+        return guess
+    }
+
+    private func moduleGuess(_ request: Request, _ modules: GoModuleResponder, _ databases: [String])
+        -> Guess?
+    {
+        guard let asked = try? GoRequest(parsing: request.target, databases: databases),
+            let module = asked.module, !modules.isConfigured(module)
+        else { return nil }
+        // A build asks for hundreds at once.
+        var guess = Guess(name: module.text, check: NameCheck(maxAge: .seconds(1)))
+        if let resource = try? GoResource(asked) {
+            guess.reference = resource.name
+        } else if let version = asked.lookedUp {
+            // The go command looks up the sums of cached modules too.
+            guess.reference = (try? ModuleFile(version, .mod))?.name
+        }
+        return guess
+    }
+
+    private func isFresh(_ guess: Guess) async -> Bool {
+        guard let name = guess.reference, let cached = try? await delivery.store.reference(name) else {
+            return false
+        }
+        return guess.freshFor.map { delivery.age(of: cached) < $0 } ?? true
+    }
+
+    /// Content that was cached before the node learned names stays available while the parents are unreachable.
+    private func isCached(_ guess: Guess) async -> Bool {
+        guard let repository = guess.repository else {
+            guard let name = guess.reference else { return false }
+            return (try? await delivery.store.reference(name)) != nil
+        }
+        let links = try? await delivery.store.references(prefix: "\(Repository.prefix)\(repository)@") { _ in
+            nil
+        }
+        return links?.isEmpty == false
+    }
+
+    private func refusal(of name: String) -> Response {
+        let reason = "this node cannot tell yet whether its parent hosts \(name): \(checker.failure)"
+        guard case .images = content else {
+            return GoAnswers.problem(
+                503, "unavailable: \(reason)", ["Retry-After": "5"], proxyError: "destination_unavailable")
+        }
+        var response = RegistryError(
+            .serviceUnavailable, .unavailable,
+            "\(reason); for a public image put its registry first, as in docker.io/\(name)",
+            headers: ["Retry-After": "5"]
+        ).response
+        RegistryAnswers.finish(&response.headers, namespace: nil)
+        return response
+    }
+}
+
+extension GoRequest {
+    /// The version whose sums are asked for.
+    fileprivate var lookedUp: ModuleIdentity? {
+        if case .sumDB(_, .lookup(let module)) = self { module } else { nil }
+    }
+}

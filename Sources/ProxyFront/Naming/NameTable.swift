@@ -1,0 +1,141 @@
+import Content
+
+import struct FoundationEssentials.Data
+import class FoundationEssentials.JSONDecoder
+
+/// What names mean on a node, as it tells the nodes below it (docs/wire-formats.md, "Name tables").
+package struct NameTable: Sendable, Equatable {
+    package struct Registry: Sendable, Equatable {
+        package var host: RegistryHost
+        package var aliases: [RegistryHost]
+        package var rewrites: RewriteChain
+        package var addsLibrary: Bool
+        /// Whether the entry is only for callers who may have private content of the registry.
+        package var isPrivate: Bool
+
+        package init(
+            host: RegistryHost, aliases: [RegistryHost] = [], rewrites: RewriteChain = RewriteChain(),
+            addsLibrary: Bool = false, isPrivate: Bool = true
+        ) {
+            (self.host, self.aliases, self.rewrites) = (host, aliases, rewrites)
+            (self.addsLibrary, self.isPrivate) = (addsLibrary, isPrivate)
+        }
+
+        /// Its names that could be taken for the first segment of a repository.
+        package var shortNames: [RegistryHost] { ([host] + aliases).filter(\.isShort) }
+    }
+
+    package enum Default: Sendable, Equatable {
+        case registry(RegistryHost)
+        /// A registry whose name the caller may not know.
+        case hidden
+    }
+
+    /// Where a node serves its table.
+    package static let path = "/api/v1/names"
+    package static let byteLimit = 1 << 20
+
+    package var registries: [Registry] = []
+    /// What image names without a registry mean; nil = nothing.
+    package var defaultRegistry: Default?
+    /// Modules that the node or its parents host.
+    package var modules: [ModulePattern] = []
+    /// Names that the caller may not know, and those of other cluster members.
+    package var hashed: [HashedNames] = []
+    /// False while the node has parents, and none of them has told it a complete table.
+    package var isComplete = true
+
+    package init() {}
+
+    /// - Throws: for more than `byteLimit` bytes, and for anything but a valid table.
+    package init(parsing bytes: [UInt8]) throws {
+        guard bytes.count <= Self.byteLimit else { throw WireError.malformed("a name table over 1 MiB") }
+        self = try JSONDecoder().decode(NameTable.self, from: Data(bytes))
+    }
+
+    package var encoded: [UInt8] { RegistryJSON.encode(self) }
+}
+
+extension NameTable: Codable {
+    private struct Wire: Codable {
+        struct Rewrite: Codable {
+            var from: String
+            var to: String
+        }
+
+        struct Entry: Codable {
+            var name: String
+            var aliases: [String]
+            var rewrites: [[Rewrite]]
+            var library: Bool
+            var `private`: Bool
+        }
+
+        var version: Int
+        var complete: Bool
+        /// Empty = hidden.
+        var `default`: String?
+        var registries: [Entry]
+        var modules: [String]
+        var hashed: [HashedNames]
+    }
+
+    private static let version = 1
+    private static let listLimit = 1024
+    private static let textLimit = 1024
+
+    package init(from decoder: any Decoder) throws {
+        let wire = try Wire(from: decoder)
+        guard wire.version == Self.version else {
+            throw WireError.malformed("a name table of version \(wire.version)")
+        }
+        func bounded<Item>(_ list: [Item], _ limit: Int = NameTable.listLimit) throws -> [Item] {
+            guard list.count <= limit else { throw WireError.malformed("a list of \(list.count) entries") }
+            return list
+        }
+        func text(_ text: String) throws -> String {
+            guard text.utf8.count <= Self.textLimit else { throw WireError.malformed("a pattern over 1 KiB") }
+            return text
+        }
+        self.init()
+        isComplete = wire.complete
+        defaultRegistry = try wire.default.map { $0.isEmpty ? .hidden : .registry(try RegistryHost($0)) }
+        for entry in try bounded(wire.registries) {
+            var stages: [[RepositoryRewrite]] = []
+            for rules in try bounded(entry.rewrites, RewriteChain.stageLimit) {
+                stages.append(
+                    try bounded(rules).map { RepositoryRewrite(from: try text($0.from), to: try text($0.to)) }
+                )
+            }
+            registries.append(
+                Registry(
+                    host: try RegistryHost(entry.name),
+                    aliases: try bounded(entry.aliases).map { try RegistryHost($0) },
+                    rewrites: RewriteChain(stages), addsLibrary: entry.library, isPrivate: entry.private))
+        }
+        for glob in try bounded(wire.modules) {
+            guard !glob.hasPrefix("re:") else { throw WireError.malformed("a pattern that is no glob") }
+            modules.append(try ModulePattern(try text(glob)))
+        }
+        hashed = try bounded(wire.hashed, 64)
+    }
+
+    package func encode(to encoder: any Encoder) throws {
+        let entries = registries.map { registry in
+            Wire.Entry(
+                name: registry.host.text, aliases: registry.aliases.map(\.text),
+                rewrites: registry.rewrites.stages.map { $0.map { Wire.Rewrite(from: $0.from, to: $0.to) } },
+                library: registry.addsLibrary, private: registry.isPrivate)
+        }
+        let name: String? =
+            switch defaultRegistry {
+            case .registry(let host): host.text
+            case .hidden: ""
+            case nil: nil
+            }
+        try Wire(
+            version: Self.version, complete: isComplete, default: name, registries: entries,
+            modules: modules.map(\.text), hashed: hashed
+        ).encode(to: encoder)
+    }
+}

@@ -1,0 +1,169 @@
+import EdgeNode
+import Foundation
+import ProxyFront
+import Testing
+
+@Suite("Names learned from other nodes")
+struct KnownNamesTests {
+    private static let parent = "[upstream]\nparent = \"https://hq.example:4890\"\n"
+
+    /// Written from the description in docs/wire-formats.md, not by the program.
+    private func fixture() throws -> [UInt8] {
+        let tests = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../..")
+        return Array(try Data(contentsOf: tests.appending(path: "Data/names/names-v1.json")))
+    }
+
+    private func configuration(_ text: String) throws -> Configuration {
+        var configuration = try Configuration.parse(text, environment: ["HOME": "/h"]).configuration
+        configuration.inherited = try KnownNames(parsing: try fixture()).table(for: configuration)
+        return configuration
+    }
+
+    private func meaning(_ path: String, _ text: String) throws -> String {
+        let directory = try configuration(text).registryDirectory()
+        return (try? directory.resolve(path: path, namespace: nil).repository.description) ?? "refused"
+    }
+
+    @Test(
+        "decide what a path means, unless the node's own configuration does",
+        arguments: [
+            ("site/till", parent, "site/till"),
+            ("team/app", parent, "site/team/app"),
+            ("shop/till", parent, "shop/till"),
+            ("docker.io/site/till", parent, "docker.io/site/till"),
+            ("hub.corp.example/base/os", parent, "registry.corp.example/platform/base/os"),
+            ("team/app", parent + "[registry]\ndefault = \"docker.io\"", "site/team/app"),
+            ("team/app", parent + "[registry]\ndefault = \"index.docker.io\"", "docker.io/team/app"),
+            ("team/app", parent + "[registry]\ndefault = \"elsewhere\"", "elsewhere/team/app"),
+            ("other/app", parent + "[[registry.upstream]]\nname = \"other\"", "other/app"),
+            (
+                "site/till",
+                parent + "[registry]\npublic = false\n[[registry.upstream]]\nname = \"docker.io\"", "refused"
+            ),
+            (
+                "hub.corp.example/app",
+                parent
+                    + "[[access.rule]]\ncontent = \"oci/hub.corp.example\"\nwho = \"anyone\"\ngive = \"nothing\"",
+                "hub.corp.example/app"
+            ),
+            // The parent has a new address, and has not answered there yet.
+            ("site/till", "[upstream]\nparent = \"https://new.example\"", "site/till"),
+            // Without a parent only the members' names are left.
+            ("site/till", "", "docker.io/site/till"),
+            ("shop/till", "", "refused"),
+        ])
+    func paths(path: String, text: String, expected: String) throws {
+        #expect(try meaning(path, text) == expected)
+    }
+
+    @Test("registries that only the parent knows take the node's fresh_for")
+    func freshness() throws {
+        let directory = try configuration(Self.parent + "[registry]\nfresh_for = \"7s\"").registryDirectory()
+        for path in ["site/till", "images.corp.example/till"] {
+            #expect(try directory.resolve(path: path, namespace: nil).upstream.freshFor == .seconds(7))
+        }
+    }
+
+    @Test("commands take a short name for the registry, and docker.io for Docker Hub")
+    func commands() throws {
+        let parser = try PinPattern(try configuration(Self.parent))
+        #expect(
+            try parser.parse(["site/till:5", "site/*", "docker.io/site/till:5", "nginx"]) == [
+                "oci/site/till:5", "oci/site/*", "oci/docker.io/site/till:5",
+                "oci/docker.io/library/nginx:latest",
+            ])
+    }
+
+    @Test(
+        "hashed globs match what the globs match",
+        arguments: ["corp.test", "corp.test/*", "*.corp.test", "git.corp.test/team-*/lib", "corp.test/*-go"])
+    func globs(text: String) throws {
+        let pattern = try ModulePattern(text)
+        var names = HashedNames(salt: 1)
+        let isHashed = names.insert(pattern)
+        let read = try HashedNames(parsing: names.encoded)
+        #expect(isHashed && read == names)
+        for path in [
+            "corp.test", "corp.test/lib", "corp.test/lib-go/v2", "git.corp.test/team-a/lib",
+            "git.corp.test/other/lib",
+            "corp.testing/lib", "example.com/corp.test",
+        ] {
+            let module = try ModulePath(path)
+            #expect(read.contains(module) == pattern.matches(module), "\(path)")
+        }
+    }
+
+    @Test("a glob for every host is not hashed, and the fixture's is read")
+    func wideGlobs() throws {
+        var names = HashedNames(salt: 1)
+        for text in ["*", "*/lib", "*corp*", "re:.*"] { names.insert(try ModulePattern(text)) }
+        #expect(names.isEmpty)
+        let hashed = try #require(try configuration("").inherited.hashed.first)
+        #expect(hashed.contains(try ModulePath("shop.test/lib")))
+    }
+
+    @Test(
+        "a parent is asked for a name that its rules turn into the canonical one",
+        arguments: [
+            [["* -> mirror/*"]], [["a/* -> b/*", "b/* -> c/*"]], [["*/x/* -> y/*"], ["* -> m/*"]],
+            [["a/x -> b/x"]],
+        ])
+    func rewrites(stages: [[String]]) {
+        let rules = stages.map { stage in
+            stage.map { text in
+                let sides = text.split(separator: " -> ").map { String($0) }
+                return RepositoryRewrite(from: sides[0], to: sides[1])
+            }
+        }
+        let chain = RewriteChain(rules)
+        for name in ["a/x", "b/x", "mirror/app", "a/x/z", "plain"] {
+            let canonical = chain.applied(to: name)
+            #expect(chain.applied(to: chain.source(of: canonical)) == canonical, "\(name)")
+            // The same table on the branch changes nothing.
+            #expect(chain.applied(to: name, after: rules[0]) == canonical, "\(name)")
+        }
+    }
+
+    @Test("mutated files and records are refused or survive a round trip (seed 35)")
+    func fuzz() throws {
+        var state: UInt64 = 35
+        func random(_ bound: Int) -> Int {
+            state = state &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
+            return Int(state >> 33) % bound
+        }
+        func mutated(_ original: [UInt8]) -> [UInt8] {
+            var bytes = original
+            for _ in 0...random(3) {
+                let place = random(bytes.count)
+                switch random(4) {
+                case 0: bytes[place] = UInt8(random(256))
+                case 1: bytes[place] = original[random(original.count)]
+                case 2: bytes.insert(original[random(original.count)], at: place)
+                default: bytes.remove(at: place)
+                }
+            }
+            return bytes
+        }
+        let file = try fixture()
+        let record = try #require(try KnownNames(parsing: file).members.values.first).encoded
+        var configuration = try configuration(Self.parent)
+        let module = try ModulePath("shop.test/lib")
+        var accepted = 0
+        for _ in 0..<2000 {
+            if let names = try? HashedNames(parsing: mutated(record)) {
+                _ = names.contains(module)
+                #expect(try HashedNames(parsing: names.encoded) == names)
+            }
+            guard let known = try? KnownNames(parsing: mutated(file)) else { continue }
+            accepted += 1
+            #expect(try KnownNames(parsing: try known.encoded()) == known)
+            configuration.inherited = known.table(for: configuration)
+            _ = try? configuration.registryDirectory().resolve(
+                path: "hub.corp.example/base/os", namespace: nil)
+        }
+        #expect(accepted > 100)
+        #expect(throws: (any Error).self) {
+            try NameTable(parsing: NameTable().encoded + [UInt8](repeating: 0x20, count: NameTable.byteLimit))
+        }
+    }
+}
