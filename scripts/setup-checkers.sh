@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Makes ready, below .cache/checkers, what judges the files for Kubernetes, Prometheus and Grafana: their own schemas and
-# programs. helm comes from conda-forge, by micromamba; where that is missing, the test of the chart is left out.
+# programs. helm comes from conda-forge, by micromamba; where that is missing, the test of the chart is skipped.
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
 schemas="kubernetes-validate==1.37.0 grafana-foundation-sdk==1769699998!10.1.0"
@@ -27,6 +27,6 @@ if command -v micromamba >/dev/null; then
         fail "micromamba could not install kubernetes-helm $helm: $(tail -n 1 "$target/conda.log")"
     ln -s ../conda/bin/helm "$target/bin/helm"
 else
-    say "note: micromamba is missing, so there is no helm, and the chart is not tested"
+    say "note: the chart test will be skipped. To run it, install micromamba (https://mamba.readthedocs.io) and run make test again."
 fi
 echo "$wanted" >"$target/.stamp"

@@ -1,0 +1,110 @@
+"""Tests scripts/run_tests.py against a fake test bundle."""
+
+import os
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+RUNNER = Path(__file__).parents[2] / "scripts" / "run_tests.py"
+
+# The name of each test selects its behaviour.
+BUNDLE = r"""
+import json, os, re, sys, time
+
+tests, words = os.environ["TESTS"].split(), sys.argv
+if "--list-tests" in words:
+    print("\n".join(tests))
+    sys.exit()
+filters = [words[index + 1] for index, word in enumerate(words) if word == "--filter"]
+stream = open(words[words.index("--event-stream-output-path") + 1], "w", buffering=1)
+
+def event(kind, test, **more):
+    print(json.dumps({"kind": "event", "payload": {"kind": kind, "testID": test + "/A.swift:1:2", **more}}), file=stream)
+
+status = 0
+for test in tests:
+    if not any(re.match(pattern, test) for pattern in filters) or "vanishes" in test:
+        continue
+    if "skips" in test:
+        event("testSkipped", test, messages=[{"text": 'Test x skipped: "needs root"'}])
+        continue
+    event("testStarted", test)
+    if "failsOnce" in test and not os.path.exists("ran"):
+        open("ran", "w").close()
+        print("expectation failed")
+        event("issueRecorded", test, issue={"isKnown": False})
+        status = 1
+    if "crashes" in test:
+        stream.write('{"kind": "ev')
+        sys.exit(4)
+    if "hangs" in test:
+        time.sleep(600)
+    if "failsAtExit" in test:
+        status = 1
+    event("testEnded", test)
+sys.exit(status)
+"""
+
+
+class RunnerTests(unittest.TestCase):
+    def run_tests(self, tests: str, *options: str, skips: str = "", ci: bool = True) -> tuple[int, str]:
+        with tempfile.TemporaryDirectory() as folder:
+            bundle = Path(folder, "bundle")
+            bundle.write_text(f"#!{sys.executable}\n{BUNDLE}")
+            bundle.chmod(0o755)
+            Path(folder, "skips.txt").write_text(skips)
+            result = subprocess.run(
+                [sys.executable, str(RUNNER), str(bundle), "--jobs", "2", "--expected-skips", "skips.txt", *options],
+                cwd=folder,
+                env={**os.environ, "TESTS": tests, "CI": "true" if ci else ""},
+                capture_output=True,
+                text=True,
+                check=False,
+            )
+        return result.returncode, result.stdout + result.stderr
+
+    def expect(self, result: tuple[int, str], status: int, *texts: str) -> None:
+        self.assertEqual(result[0], status, result[1])
+        for text in texts:
+            self.assertIn(text, result[1])
+
+    def test_passing_tests_are_counted(self) -> None:
+        self.expect(self.run_tests("M.A/a() M.A/b(x:) M.B/a()"), 0, "3 passed, 0 failed, 0 skipped")
+
+    def test_a_failed_suite_is_not_rerun(self) -> None:
+        result = self.run_tests("M.A/failsOnce() M.A/b() M.B/a()")
+        self.expect(result, 1, "expectation failed", "FAILED: M.A/failsOnce()", "2 passed, 1 failed")
+
+    def test_a_crash_fails_the_tests_that_did_not_end(self) -> None:
+        self.expect(self.run_tests("M.A/a() M.A/crashes() M.A/c()"), 1, "status 4", "1 passed, 2 failed")
+
+    def test_a_hanging_suite_is_killed(self) -> None:
+        self.expect(self.run_tests("M.A/hangs()", "--seconds", "1"), 1, "0 passed, 1 failed")
+
+    def test_a_listed_test_that_never_ran_fails(self) -> None:
+        self.expect(self.run_tests("M.A/a() M.A/vanishes()"), 1, "FAILED: M.A/vanishes()")
+
+    def test_the_exit_status_of_a_suite_counts(self) -> None:
+        self.expect(self.run_tests("M.A/failsAtExit()"), 1, "FAILED: M.A\n")
+
+    def test_an_unexpected_skip_fails_only_ci(self) -> None:
+        for ci in (False, True):
+            result = self.run_tests("M.A/a() M.A/skips()", ci=ci)
+            self.expect(result, int(ci), "UNEXPECTED SKIP: M.A/skips(): needs root", "1 passed, 0 failed, 1 skipped")
+
+    def test_an_expected_skip_is_named(self) -> None:
+        result = self.run_tests("M.A/skips()", skips="# comment\n\nM.A/skips() long run\n")
+        self.expect(result, 0, "skipped: M.A/skips(): long run", "0 passed, 0 failed, 1 skipped")
+
+    def test_an_entry_needs_a_reason(self) -> None:
+        self.expect(self.run_tests("M.A/skips()", skips="M.A/skips()\n"), 1, "skips.txt:1: add a reason")
+
+    def test_stale_entries_are_reported(self) -> None:
+        self.expect(self.run_tests("M.A/a()", skips="M.A/gone() long run\n"), 1, "STALE ENTRY: M.A/gone()")
+        self.expect(self.run_tests("M.A/a()", skips="M.A/a() long run\n"), 0, "note: M.A/a() ran")
+
+    def test_an_entry_that_is_not_selected_is_not_stale(self) -> None:
+        result = self.run_tests("M.A/a() M.B/skips()", "--only", "M.A", skips="M.B/skips() long run\n")
+        self.expect(result, 0, "1 passed, 0 failed, 0 skipped")

@@ -1,0 +1,99 @@
+"""Results of test suites, read from Swift Testing's event stream, and the check of skipped tests."""
+
+import json
+import re
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, field
+
+# In events, but not in the output of --list-tests, a test's ID ends with its source location.
+LOCATION = re.compile(r"/[^/]+:\d+:\d+$")
+
+
+@dataclass
+class Results:
+    """Test IDs by outcome. A skipped test maps to the reason that Swift Testing printed."""
+
+    passed: list[str] = field(default_factory=list)
+    failed: list[str] = field(default_factory=list)
+    skipped: dict[str, str] = field(default_factory=dict)
+
+    def add(self, other: "Results") -> None:
+        self.passed += other.passed
+        self.failed += other.failed
+        self.skipped.update(other.skipped)
+
+
+def read_results(suite: str, tests: Iterable[str], events: Iterable[str], status: int) -> Results:
+    """Classifies the tests of one process, given its event stream and exit status.
+
+    A test that neither ended nor was skipped has failed. If the process failed although no test did, the suite
+    itself counts as one failure.
+    """
+    ended: set[str] = set()
+    with_issues: set[str] = set()
+    skipped: dict[str, str] = {}
+    for line in events:
+        try:
+            payload = json.loads(line)["payload"]
+        except json.JSONDecodeError:
+            # A killed process can leave a partial last line.
+            break
+        test = LOCATION.sub("", payload.get("testID", ""))
+        kind = payload.get("kind")
+        if kind == "testEnded":
+            ended.add(test)
+        elif kind == "issueRecorded" and not payload["issue"]["isKnown"]:
+            with_issues.add(test)
+        elif kind == "testSkipped":
+            text = " ".join(message["text"] for message in payload["messages"])
+            skipped[test] = text.partition(" skipped: ")[2].strip('"') or "no reason given"
+    results = Results()
+    for test in tests:
+        if test in skipped:
+            results.skipped[test] = skipped[test]
+        elif test in ended and test not in with_issues:
+            results.passed.append(test)
+        else:
+            results.failed.append(test)
+    if status != 0 and not results.failed:
+        results.failed.append(suite)
+    return results
+
+
+def read_expected_skips(path: str) -> dict[str, str]:
+    """Reads lines of the form `TEST-ID REASON`. Raises ValueError for an entry without a reason."""
+    expected = {}
+    with open(path, encoding="utf-8") as file:
+        for number, line in enumerate(file, 1):
+            words = line.split(maxsplit=1)
+            if not words or words[0].startswith("#"):
+                continue
+            if len(words) < 2:
+                raise ValueError(f"{path}:{number}: add a reason after {words[0]}")
+            expected[words[0]] = words[1].strip()
+    return expected
+
+
+def summarize(
+    results: Results, expected: Mapping[str, str], existing: Collection[str], list_path: str, is_ci: bool
+) -> tuple[list[str], bool]:
+    """Returns the lines of the summary, and whether the run succeeded.
+
+    `existing` holds every test of the bundle, including those that were not selected.
+    """
+    unexpected = sorted(results.skipped.keys() - expected.keys())
+    missing = sorted(test for test in expected if test not in existing)
+    lines = [f"skipped: {test}: {expected[test]}" for test in sorted(results.skipped) if test in expected]
+    lines += [f"UNEXPECTED SKIP: {test}: {results.skipped[test]}" for test in unexpected]
+    lines += [f"STALE ENTRY: {test} does not exist; remove it from {list_path}" for test in missing]
+    # Not an error: `make soak` runs tests that are skipped otherwise.
+    lines += [
+        f"note: {test} ran; if it always does, remove it from {list_path}"
+        for test in sorted(results.passed + results.failed)
+        if test in expected
+    ]
+    lines += [f"FAILED: {test}" for test in sorted(results.failed)]
+    if is_ci and unexpected:
+        lines.append(f"error: CI must run every test that {list_path} does not list with a reason")
+    lines.append(f"{len(results.passed)} passed, {len(results.failed)} failed, {len(results.skipped)} skipped")
+    return lines, not results.failed and not (is_ci and (unexpected or missing))
