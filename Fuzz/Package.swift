@@ -2,7 +2,7 @@
 import PackageDescription
 
 // The fuzzers take the pure parts of the front by symbolic link, so that of NIO only its core, and of TLS nothing,
-// is built with the sanitizers. Build with: swift build -c release --sanitize fuzzer --sanitize address
+// is built with the sanitizers. scripts/fuzz.sh builds and runs them.
 let settings: [SwiftSetting] = [
     .swiftLanguageMode(.v6),
     .enableUpcomingFeature("ExistentialAny"),
@@ -30,7 +30,7 @@ let package = Package(
         .target(
             name: "ProxyFront",
             dependencies: [
-                "Content", "CSodium", "ChunkStore",
+                "Content", "CSodium", "CDeflate", "ChunkStore",
             ],
             // What the store's names of modules need is not here.
             exclude: [
@@ -45,10 +45,11 @@ let package = Package(
         // What other nodes send: gossip and the exchange between peers without their sockets.
         .systemLibrary(name: "CLZ4", pkgConfig: "liblz4", providers: [.apt(["liblz4-dev"])]),
         .systemLibrary(name: "CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
+        .systemLibrary(name: "CLinux"),
         .target(
             name: "ChunkStore",
             dependencies: [
-                "Content", "CLZ4", "CSQLite", "CDeflate",
+                "Content", "CLZ4", "CSQLite", "CLinux", "CDeflate",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "DequeModule", package: "swift-collections"),
             ],
@@ -56,7 +57,7 @@ let package = Package(
         ),
         .target(
             name: "Gossip",
-            dependencies: ["Content", "CSodium"],
+            dependencies: ["Content", "CSodium", .product(name: "Logging", package: "swift-log")],
             exclude: [
                 "DatagramHandler", "DatagramSocket", "GossipService", "StateFile",
             ].map { "Core/\($0).swift" },
