@@ -3,8 +3,9 @@ prefix ?= /usr/local
 config ?=
 sections ?=
 quick ?=
+only ?=
 
-.PHONY: help demo run test soak bench fuzz format lint build install deb image clean
+.PHONY: help demo run test soak bench format lint build install deb image clean
 
 help: ## show this list
 	@awk -F ': .*## ' '/^[a-z]+:.*## / { printf "make %-8s %s\n", $$1, $$2 }' Makefile
@@ -17,8 +18,8 @@ run: ## build and run a node on this machine (config=FILE for its configuration)
 	swift build -c release --product edgenode
 	exec "$$(swift build -c release --show-bin-path)/edgenode" run $(if $(config),--config $(config))
 
-test: ## install what the tests need, build, run all of them
-	@scripts/test.sh
+test: ## install what the tests need, build, run all of them and each fuzzer briefly (only=REGEX selects tests)
+	@scripts/test.sh '$(only)'
 
 soak: ## the long runs of the same tests, and 10^7 executions of each fuzzer
 	@EDGENODE_SOAK=1 scripts/test.sh
@@ -28,10 +29,11 @@ bench: ## measure the node beside nginx, varnish, docker-registry, BitTorrent, s
 	@scripts/bench.sh $(if $(quick),--quick) $(sections)
 
 format: ## put the sources into the house's form
-	swift format format --in-place --parallel --recursive Package.swift Sources Tests Fuzz/Package.swift Fuzz/Sources/Fuzz*
+	swift format format --in-place --parallel --recursive Package.swift Sources Tests Fuzz/Package.swift Fuzz/Sources/Fuzz* scripts/*.swift
 
-lint: ## check the form of the sources
-	swift format lint --strict --parallel --recursive Package.swift Sources Tests Fuzz/Package.swift Fuzz/Sources/Fuzz*
+lint: ## check the Swift, Python and shell sources
+	@scripts/lint-scripts.sh
+	swift format lint --strict --parallel --recursive Package.swift Sources Tests Fuzz/Package.swift Fuzz/Sources/Fuzz* scripts/*.swift
 
 build: ## build the program that is installed, with the Swift libraries inside, in .build-static
 	@scripts/setup.sh

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Makes ready what the demo and the tests with real clients use, below .cache: real Go releases, real module sources,
 # the stand-in upstream and the module trees it serves, real container clients and the images that they pull.
-# Everything is kept; a second run does nothing.
+# Everything is kept; a second run does nothing. With the word "packages" it only installs the Debian packages.
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
 releases="1.26.6 1.27.3"
@@ -116,6 +116,7 @@ need_packages "the tests and the demo" curl golang-go iproute2 openssl python3 z
 [ "$(uname -m)" = x86_64 ] ||
     fail "The tests and the demo use Go releases for x86_64; this machine is $(uname -m)." "The node itself builds with make install."
 python3 -m pip --version >/dev/null 2>&1 || need_packages "the tests and the demo" python3-pip
+[ "${1:-}" != packages ] || exit 0
 
 mkdir -p "$cache"
 for release in $releases; do fetch_release "$release"; done
