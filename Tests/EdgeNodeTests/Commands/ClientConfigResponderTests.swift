@@ -252,7 +252,7 @@ struct ClientConfigResponderTests {
         for (name, value) in fields { headers.add(name, value) }
         let text = try await answer("/client-config/go", query: query, headers: headers, isSecure: isSecure)
             .text
-        #expect(text.hasPrefix("export GOPROXY='\(expected)'\n"))
+        #expect(text.contains("\nexport GOPROXY='\(expected)'\n"))
         #expect(text.contains("export GONOSUMDB='corp.example'\n"))
     }
 
