@@ -1,6 +1,13 @@
 import Content
 
 extension ChunkStore {
+    /// False when an object of this size exceeds the capacity or the disk even with everything else evicted.
+    package func couldHold(_ size: Int64) async -> Bool {
+        let parts = parts
+        // A disk that cannot be asked fails at the first write.
+        return (try? await parts.pool.run { try parts.space.couldFit(min(size, 1 << 60)) }) ?? true
+    }
+
     /// Begins a new blob.
     /// - Parameters:
     ///   - expected: the digest it must turn out to have; such an ingest can be parked and survives restarts.

@@ -6,6 +6,8 @@ package struct AccessSection: Sendable, Equatable {
     package var settings = AccessSettings()
     /// A file with further users and tokens (`CredentialsFile`).
     package var credentialsFile: String?
+    /// Registries whose accounts may log in at this node.
+    package var loginRegistries: [RegistryHost] = []
     package var proven = ProvenCredentials.Configuration()
 }
 

@@ -34,14 +34,43 @@ extension Configuration {
                 table.refuse("content", "\"\(pattern)\" matches nothing: \(complaint)")
             }
             access.settings.rules.append(rule)
-            // Whom the credentials file knows is seen when it is read.
-            guard access.credentialsFile == nil else { continue }
-            for stranger in AccessSettings.strangers(in: rule, among: access.settings) {
-                table.refuse("who", "\(stranger)")
+            if rule.grant.includes(.push),
+                !rule.content.contains(where: { pattern in accessLists.contains { $0.overlaps(pattern) } })
+            {
+                table.warn(
+                    "give",
+                    "nothing that this rule names accepts pushes; add a [[registry.hosted]], a [[go.hosted]], or "
+                        + "push = [] to a [[registry.upstream]]")
             }
         }
-        admitToHosted(section)
+        readLoginRegistries(section)
+        admitToHosted()
         section.finish()
+    }
+
+    private mutating func readLoginRegistries(_ section: SectionReader) {
+        access.loginRegistries = section.read("login_registries", .registryHosts, or: [])
+        for name in access.loginRegistries
+        where !registry.entries.contains(where: { $0.upstream.host == name && $0.upstream.passesCredentials })
+        {
+            section.refuse(
+                "login_registries",
+                "\"\(name)\" is no upstream registry with pass_credentials; give it a [[registry.upstream]]")
+        }
+    }
+
+    /// The registries at which logins are checked that belong to no user or token; nil when they are not checked.
+    /// Without the setting, credentials go only to a registry that is the only one they can be meant for.
+    package func loginRegistries(hasAccounts: Bool) -> [RegistryHost]? {
+        if !access.loginRegistries.isEmpty { return access.loginRegistries }
+        let upstreams = registry.entries.map(\.upstream).filter(\.passesCredentials)
+        let pushedTo = upstreams.filter { $0.push != nil }
+        if pushedTo.count == 1 { return pushedTo.map(\.host) }
+        guard hasAccounts else { return nil }
+        let own = upstreams.map(\.host).filter { host in
+            !PublicRegistries.all.contains { $0.upstream.host == host }
+        }
+        return own.count == 1 ? own : []
     }
 
     private func checkName(_ name: String, _ names: inout Set<String>, _ section: SectionReader) {
@@ -87,7 +116,9 @@ extension Configuration {
                 "who", "write \"anyone\", \"users\", \"role:<role>\", \"user:<name>\" or \"token:<name>\"",
                 section)
         }
-        guard let grant else { return missing("give", "write public, private or nothing", section) }
+        guard let grant else {
+            return missing("give", "write public, private, push, delete or nothing", section)
+        }
         return AccessRule(content, who, grant)
     }
 
@@ -99,27 +130,25 @@ extension Configuration {
 }
 
 extension AccessSettings {
-    /// A name in a rule that nobody has.
-    package struct Stranger: CustomStringConvertible {
-        let who: String
-        let known: [String]
-
-        package var description: String {
-            let hint = NearestWord.to(who, among: known).map { "; did you mean \"\($0)\"?" }
-            return "there is no \"\(who)\"" + (hint ?? "; known here: \(known.joined(separator: ", "))")
-        }
-    }
-
-    static func strangers(in rule: AccessRule, among settings: AccessSettings) -> [Stranger] {
-        let known = settings.users.map { "user:\($0.name)" } + settings.tokens.map { "token:\($0.name)" }
-        return rule.who.compactMap { who in
-            let text: String
-            switch who {
-            case .user(let name): text = "user:\(name)"
-            case .token(let name): text = "token:\(name)"
-            case .anyone, .users, .role: return nil
+    /// Describes each name in a rule or list that no user or token has. Such a name matches nobody.
+    package var unknownNames: [String] {
+        let known = users.map { "user:\($0.name)" } + tokens.map { "token:\($0.name)" }
+        let existing = Set(known)
+        let tables =
+            rules.enumerated().map { ("access.rule \($0 + 1): who", $1.who) }
+            + lists.map { ($0.table, $0.members) }
+        return tables.flatMap { table, members in
+            let names = members.compactMap { who -> String? in
+                switch who {
+                case .user(let name): "user:\(name)"
+                case .token(let name): "token:\(name)"
+                case .anyone, .users, .role: nil
+                }
             }
-            return known.contains(text) ? nil : Stranger(who: text, known: known)
+            return Set(names).subtracting(existing).sorted().map { name in
+                let hint = NearestWord.to(name, among: known).map { "did you mean \"\($0)\"?" }
+                return "\(table): there is no \"\(name)\"; " + (hint ?? "add it, or remove the name")
+            }
         }
     }
 }
@@ -198,7 +227,12 @@ extension SettingKind where Value == [ContentPattern] {
 }
 
 extension SettingKind where Value == [AccessRule.Who] {
-    static var principals: SettingKind {
+    static var principals: SettingKind { principals(orNone: "must name somebody") }
+
+    /// A list of a table, which may be empty: rules then decide alone.
+    static var accessList: SettingKind { principals(orNone: nil) }
+
+    private static func principals(orNone refusal: String?) -> SettingKind {
         SettingKind<String>.string.map { (text: String) throws(BadSetting) -> AccessRule.Who in
             guard let who = AccessRule.Who(parsing: text) else {
                 throw BadSetting(
@@ -206,6 +240,6 @@ extension SettingKind where Value == [AccessRule.Who] {
                         + " \"user:<name>\" or \"token:<name>\"")
             }
             return who
-        }.list(orNone: "must name somebody")
+        }.list(orNone: refusal)
     }
 }

@@ -32,8 +32,8 @@ extension Configuration {
 
     private func readHostedModules(_ section: SectionReader) -> HostedModules? {
         let modules = section.read("modules", .patterns, or: ModulePatterns())
-        let push = section.read("push", .principals, or: [.users])
-        let pull = section.read("pull", .principals, or: [])
+        let push = section.read("push", .accessList, or: [.users])
+        let pull = section.read("pull", .accessList, or: [])
         let copies = section.read("copies", .integer(1...64), or: 1)
         section.finish()
         guard let hosted = HostedModules(modules, push: push, pull: pull, copies: copies) else {

@@ -24,10 +24,10 @@ extension Configuration {
     private func readHostedEntry(_ section: SectionReader) -> HostedRegistry? {
         let name = section.read("name", .registryHost, or: nil)
         var hosted = HostedRegistry(host: name ?? .dockerHub)
-        hosted.push = section.read("push", .principals, or: hosted.push)
-        let deleters = section.read("delete", .principals, or: hosted.push)
+        hosted.push = section.read("push", .accessList, or: hosted.push)
+        let deleters = section.read("delete", .accessList, or: hosted.push)
         hosted.delete = section.has("delete") ? deleters : nil
-        hosted.pull = section.read("pull", .principals, or: hosted.pull)
+        hosted.pull = section.read("pull", .accessList, or: hosted.pull)
         hosted.quota = section.read("quota", .size(), or: hosted.quota)
         hosted.copies = section.read("copies", .integer(1...64), or: hosted.copies)
         hosted.immutableTags = section.read("immutable_tags", .tagPatterns, or: hosted.immutableTags)
@@ -40,29 +40,16 @@ extension Configuration {
         return name == nil ? nil : hosted
     }
 
-    /// Gives those who may push what they push, and whoever may pull the same.
-    mutating func admitToHosted(_ section: SectionReader) {
+    /// The lists of all tables that accept pushes.
+    var accessLists: [AccessList] {
+        registry.hosted.map(\.accessList) + registry.entries.compactMap(\.upstream.pushList)
+            + go.hosted.map(\.accessList)
+    }
+
+    /// Adds those lists to the access settings.
+    mutating func admitToHosted() {
+        access.settings.lists = accessLists
         let pushed = registry.entries.map(\.upstream).filter { $0.push != nil }
-        let taking =
-            registry.hosted.map { ("hosted", $0.host, $0.rule) }
-            + pushed.map { ("upstream", $0.host, $0.pushRule) }
-        let rules = taking.compactMap(\.2)
-        if access.credentialsFile == nil {
-            for (kind, host, rule) in taking {
-                guard let rule else { continue }
-                for stranger in AccessSettings.strangers(in: rule, among: access.settings) {
-                    section.refuse("user", "[[registry.\(kind)]] \(host): \(stranger)")
-                }
-            }
-        }
-        let modules = go.hosted.compactMap(\.rule)
-        if access.credentialsFile == nil {
-            for stranger in modules.flatMap({ AccessSettings.strangers(in: $0, among: access.settings) }) {
-                section.refuse("user", "[[go.hosted]]: \(stranger)")
-            }
-        }
-        // Before all others: whoever wants finer ones leaves `pull` out.
-        access.settings.rules = rules + modules + access.settings.rules
         // docker, podman and skopeo send none otherwise.
         let isForAnyone = pushed.allSatisfy { $0.push?.contains(.anyone) ?? true }
         if !isForAnyone || registry.hosted.contains(where: \.wantsLogins) {

@@ -92,7 +92,7 @@ extension Configuration {
         let secret = readSecret(section)
         upstream.passesCredentials = section.read(
             "pass_credentials", .flag, or: upstream.passesCredentials)
-        let pushers = section.read("push", .principals, or: [])
+        let pushers = section.read("push", .accessList, or: [])
         upstream.push = pushers.isEmpty && !section.has("push") ? upstream.push : pushers
         upstream.freshFor = section.read(
             "fresh_for", .duration(.zero...Self.decade), or: registry.freshFor)

@@ -11,7 +11,22 @@ package struct CredentialsFile: Sendable, Equatable {
 
     /// - Throws: `CredentialsFileError` with the line, which is not repeated.
     package init(parsing text: String) throws(CredentialsFileError) {
-        var names: Set<String> = []
+        if let first = read(text).first { throw first }
+    }
+
+    /// The entries of a file that may have mistakes. A name with conflicting entries has none.
+    package init(salvaging text: String) {
+        _ = read(text)
+        var entries: [String: Int] = [:]
+        for name in Set(users).map(\.name) + Set(tokens).map(\.name) { entries[name, default: 0] += 1 }
+        users.removeAll { entries[$0.name] != 1 }
+        tokens.removeAll { entries[$0.name] != 1 }
+    }
+
+    /// Adds every well-formed line, duplicates included.
+    /// - Returns: the mistakes, in the order of their lines.
+    private mutating func read(_ text: String) -> [CredentialsFileError] {
+        var (names, mistakes) = (Set<String>(), [CredentialsFileError]())
         for (index, line) in text.split(
             omittingEmptySubsequences: false, whereSeparator: \.isNewline
         ).enumerated() {
@@ -22,13 +37,13 @@ package struct CredentialsFile: Sendable, Equatable {
                     throw BadSetting("must be a name, a role and a hash, with spaces between")
                 }
                 guard PrincipalName.isValid(name) else { throw BadSetting(PrincipalName.complaint(name)) }
+                try add(name, try SettingKind.role.read(.string(words[1])), words[2])
                 guard names.insert(name).inserted else { throw BadSetting("\"\(name)\" stands here twice") }
-                let role = try SettingKind.role.read(.string(words[1]))
-                try add(name, role, words[2])
             } catch {
-                throw CredentialsFileError(line: index + 1, reason: error.message)
+                mistakes.append(CredentialsFileError(line: index + 1, reason: error.message))
             }
         }
+        return mistakes
     }
 
     private mutating func add(_ name: String, _ role: AccessRole, _ secret: String) throws(BadSetting) {

@@ -74,7 +74,11 @@ package struct ContentsResponder: Responder {
         let fields = QueryFields(request.query)
         let name = try fields.name()
         let report = try await contents.remove(
-            name, isTrial: try fields.flag("dry_run"), client: request.remoteAddress?.ipAddress)
+            name, isTrial: try fields.flag("dry_run"), client: request.remoteAddress?.ipAddress
+        ) { resource in
+            let admission = try await access.admit(request, to: resource).verdict().get()
+            if let refusal = admission.refusal(of: .admin, on: resource, request) { throw refusal }
+        }
         guard let report else { return .text(.notFound, "nothing of \(name) is held") }
         return try Self.json(report, status: report.pins.isEmpty ? .ok : Status(409))
     }

@@ -45,12 +45,16 @@ package struct HeldContents: ContentsAccess {
     }
 
     package func remove(_ name: String, isTrial: Bool) async throws -> RemovalReport? {
-        try await remove(name, isTrial: isTrial, client: nil)
+        try await remove(name, isTrial: isTrial, client: nil) { _ in }
     }
 
     /// - Parameter client: who wants it, for the audit log; nil = a command on this machine.
-    func remove(_ name: String, isTrial: Bool, client: String?) async throws -> RemovalReport? {
+    /// - Parameter authorize: throws if the caller may not remove content of that repository or module.
+    func remove(
+        _ name: String, isTrial: Bool, client: String?, authorize: (AccessResource) async throws -> Void
+    ) async throws -> RemovalReport? {
         let subject = try await names.held(name, in: store)
+        try await authorize(subject.resource)
         if case .repository(let repository) = subject { try refuseHosted(repository) }
         if case .manifest(let repository, _) = subject { try refuseHosted(repository) }
         guard var report = try await HeldRemoval.run(subject, in: store, isTrial: isTrial) else { return nil }
@@ -79,13 +83,7 @@ package struct HeldContents: ContentsAccess {
     func account(of name: String, for viewer: StatusViewer?) async throws -> ContentAccount {
         let subject = try await names.held(name, in: store)
         var account = try await ContentAccount(subject, in: store)
-        let resource: AccessResource =
-            switch subject {
-            case .repository(let repository), .manifest(let repository, _): .repository(repository)
-            case .module(let path): .module(path)
-            case .version(let module): .module(module.path)
-            }
-        if let viewer, await !viewer.sees(resource, isPrivate: account.namesPrivateContent) {
+        if let viewer, await !viewer.sees(subject.resource, isPrivate: account.namesPrivateContent) {
             throw CommandFailure(
                 .noPermission,
                 "no access rule gives \(name) to \(viewer.admission.user ?? "you"); run `edgenode why` on the node"

@@ -31,7 +31,11 @@ struct Gates: Sendable {
             throw CommandFailure(.unavailable, "passwords cannot be checked: \(error)")
         }
         self.proven = proven ?? ProvenCredentials(configuration.access.proven)
-        if !configuration.go.private.isEmpty, !secrets.access.rules.contains(where: { $0.grant == .private })
+        for message in secrets.access.unknownNames {
+            output.logger("access").warning("a name matches nobody: \(message)")
+        }
+        if !configuration.go.private.isEmpty, secrets.access.lists.isEmpty,
+            !secrets.access.rules.contains(where: { $0.grant.includes(.private) })
         {
             output.logger("access").warning(
                 "go.private names modules, but no [[access.rule]] gives private content to anybody: see docs/access.md"

@@ -119,6 +119,8 @@ final class NodeParts: Sendable {
         return present.configuration.inherited == table ? nil : Router(present.contentRoutes)
     }
 
+    var access: AccessRules { serving.withLock { $0.means.gates.access } }
+
     /// Gives the cluster what this node has, and begins to speak with it.
     func joinCluster() async throws {
         guard let cluster = lasting.cluster else { return }

@@ -1,3 +1,4 @@
+import Content
 import ProxyFront
 
 extension NodeSecrets {
@@ -21,12 +22,17 @@ extension NodeSecrets {
         }
         settings.users += file.users
         settings.tokens += file.tokens
-        for (index, rule) in settings.rules.enumerated() {
-            for stranger in AccessSettings.strangers(in: rule, among: settings) {
-                throw CommandFailure(.configuration, "access.rule \(index + 1): who: \(stranger)")
-            }
-        }
         return settings
+    }
+
+    /// The users and tokens that can still be shown to exist, whatever is wrong with the credentials file. Blocks.
+    /// - Returns: also whether the file could be read; if not, it counts as empty.
+    static func remainingCredentials(of section: AccessSection) -> (CredentialsFile, isReadable: Bool) {
+        let text = section.credentialsFile.map { try? TextFile($0).text } ?? ""
+        var remaining = CredentialsFile(salvaging: text ?? "")
+        remaining.users += section.settings.users
+        remaining.tokens += section.settings.tokens
+        return (remaining, text != nil)
     }
 
     /// The policy, its webhooks having the tokens from their files.

@@ -20,6 +20,11 @@ package struct NodeSecrets: Sendable {
         var secrets = NodeSecrets(credentials: try credentials(for: configuration))
         secrets.registries = try registries(configuration.registry)
         secrets.access = try access(for: configuration)
+        for upstream in configuration.registryUpstreams(secrets.registries) where upstream.hasLogin {
+            for index in secrets.access.lists.indices {
+                secrets.access.lists[index].withholdLogin(at: upstream.host)
+            }
+        }
         secrets.policy = try policy(for: configuration)
         secrets.proxies = try proxies(configuration.upstream)
         return secrets
@@ -46,7 +51,9 @@ package struct NodeSecrets: Sendable {
             rest.registry.entries = [entry]
             look { () throws(CommandFailure) in _ = try registries(rest.registry) }
         }
-        look { () throws(CommandFailure) in _ = try access(for: configuration) }
+        var unknownNames: [String] = []
+        look { () throws(CommandFailure) in unknownNames = try access(for: configuration).unknownNames }
+        found += unknownNames.map { CommandFailure(.configuration, $0) }
         look { () throws(CommandFailure) in _ = try policy(for: configuration) }
         look { () throws(CommandFailure) in _ = try proxies(configuration.upstream) }
         return found

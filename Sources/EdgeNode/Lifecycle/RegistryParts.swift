@@ -32,6 +32,9 @@ struct RegistryParts: Sendable {
         settings.missForAtLeast = Configuration.shortestMiss
         settings.fillLimit = configuration.registry.fillLimit
         settings.pusherLogins = DataFolder(configuration.node.dataDirectory).pusherLogins
+        settings.loginRegistries = configuration.loginRegistries(
+            hasAccounts: configuration.access.credentialsFile != nil || !configuration.registry.hosted.isEmpty
+                || !secrets.access.users.isEmpty || !secrets.access.tokens.isEmpty)
         responder = RegistryResponder(
             directory: directory, source: client, delivery: delivery, access: gates.access,
             policy: gates.policy, proven: gates.proven, settings: settings, audit: audit,

@@ -25,6 +25,8 @@ final class Renewal: Sendable {
     private let logger: Logger
     private let turns = Turns()
     private let fronts = Mutex<Fronts?>(nil)
+    /// The `[access]` section that was read last, if the reload failed for another reason: removals from it count.
+    private let unappliedAccess = Mutex<AccessSection?>(nil)
 
     /// - Parameter reading: nil = there is no file to be read again.
     init(_ parts: NodeParts, reading: Reading?, token: String, key: NodeKey, output: LogOutput) {
@@ -79,7 +81,9 @@ final class Renewal: Sendable {
                 {
                     report.needRestart.append("cluster.member of this node")
                 }
+                self.unappliedAccess.withLock { $0 = next.access }
                 try await self.take(next)
+                self.unappliedAccess.withLock { $0 = nil }
                 self.output.level = next.log.level.loggerLevel
                 self.logger.notice(
                     "the configuration was read again: \(report.lines.joined(separator: "; "))",
@@ -90,6 +94,7 @@ final class Renewal: Sendable {
             logger.error(
                 "the configuration is not taken over, and the last one counts on",
                 metadata: ["reason": "\(error)"])
+            await revokeRemoved()
             throw error
         }
     }
@@ -144,6 +149,31 @@ final class Renewal: Sendable {
         }
     }
 
+    /// Revokes the users and tokens that were removed or changed, even though the rest of the configuration cannot be
+    /// applied. Keeping the previous configuration must never keep access that was taken away.
+    /// - Returns: false when the credentials file is unreadable, so that the check has to be repeated.
+    @discardableResult
+    private func revokeRemoved() async -> Bool {
+        let isReadable = try? await turns.take {
+            let section = self.unappliedAccess.withLock { $0 } ?? self.parts.configuration.access
+            let (remaining, isReadable) = try await NodeSecrets.threads.get().run {
+                NodeSecrets.remainingCredentials(of: section)
+            }
+            guard let names = self.parts.access.revokeAll(except: remaining.users, remaining.tokens) else {
+                return isReadable
+            }
+            // Drops the responses that connections have cached for those credentials.
+            self.fronts.withLock { $0 }?.server.replace(self.responder())
+            if !names.isEmpty {
+                self.logger.critical(
+                    "revoked credentials that were removed, changed or are unreadable; new ones apply once the configuration loads: run edgenode config check",
+                    metadata: ["names": "\(names.joined(separator: ", "))"])
+            }
+            return isReadable
+        }
+        return isReadable ?? false
+    }
+
     // MARK: files
 
     private static let look = Duration.seconds(2)
@@ -151,6 +181,8 @@ final class Renewal: Sendable {
     /// Takes over certificates and credentials whose files have changed, until the task is cancelled.
     func follow() async {
         var files = FollowedFiles()
+        // The first check finds what was removed while the node started.
+        var isCheckDue = true
         while !Task.isCancelled {
             let configuration = parts.configuration
             let (certificates, secrets) = (configuration.certificateFiles, configuration.secretFiles)
@@ -159,6 +191,7 @@ final class Renewal: Sendable {
             }
             let changed = files.changed(marks ?? [:])
             if !changed.isEmpty { await renew(changed, isSecret: changed.contains { secrets.contains($0) }) }
+            if isCheckDue || !changed.isEmpty { isCheckDue = await !revokeRemoved() }
             do { try await Task.sleep(for: Self.look) } catch { return }
         }
     }
@@ -175,8 +208,8 @@ final class Renewal: Sendable {
                 "files have changed and are taken over",
                 metadata: ["files": "\(files.joined(separator: ", "))"])
         } catch {
-            logger.error(
-                "files have changed and cannot be used: what they held before counts on",
+            logger.critical(
+                "changed files cannot be used; their previous contents stay active, except for removed credentials",
                 metadata: ["files": "\(files.joined(separator: ", "))", "reason": "\(error)"])
         }
     }

@@ -36,6 +36,10 @@ public struct Admission: Sendable, Equatable {
     public var objection: AccessRefusal?
     /// Whether everybody gets public content of the resource; else even that is for those only whom a rule lets in.
     public var sharesPublic = true
+    public var mayPush = false
+    public var mayDelete = false
+    /// Whether the client may remove the resource from the cache.
+    public var mayAdminister = false
 
     public init(
         user: String? = nil, role: AccessRole? = nil, includesPrivate: Bool = false,
@@ -47,6 +51,13 @@ public struct Admission: Sendable, Equatable {
         self.foreignCredential = foreignCredential
         self.objection = objection
     }
+
+    /// The node's own commands, and cluster members with the role `private` that use this node as their parent.
+    static let command: Admission = {
+        var admission = Admission(user: "command", role: .admin, includesPrivate: true)
+        (admission.mayPush, admission.mayDelete, admission.mayAdminister) = (true, true, true)
+        return admission
+    }()
 
     /// Nobody in particular: public content only.
     public static let anonymous = Admission()

@@ -52,6 +52,30 @@ extension Admission {
             : .forbidden(reason: "\(words), and credentials are taken over TLS only")
     }
 
+    /// Why the client may not perform an action on the resource that it was admitted to; nil when it may.
+    package func refusal(
+        of action: AccessAction, on resource: AccessResource, _ request: Request
+    ) -> AccessRefusal? {
+        let (isAllowed, deed, remedy): (Bool, String, String) =
+            switch action {
+            case .pull: (true, "pull", "")
+            case .push: (mayPush, "push to", "name it in a `push` list, or in a rule with give = \"push\"")
+            case .delete:
+                (mayDelete, "delete from", "name it in a `delete` list, or in a rule with give = \"delete\"")
+            case .admin: (mayAdminister, "remove", "that needs the role operator")
+            }
+        if isAllowed { return nil }
+        if let objection { return objection }
+        if let user { return .forbidden(reason: "\(user) may not \(deed) \(resource): \(remedy)") }
+        let needed = "credentials are needed to \(deed) \(resource)"
+        guard request.mayCarrySecrets else {
+            return .forbidden(reason: "\(needed), and this node takes credentials over TLS only")
+        }
+        let unknown =
+            foreignCredential == nil ? "" : ", and those sent belong to no user or token of this node"
+        return .unauthorized(reason: needed + unknown)
+    }
+
     /// The answer for private content that this admission does not include.
     /// - Parameter subject: what was asked for, in words: `module example.com/a`.
     public func refusal(ofPrivate subject: String, to request: Request) -> AccessRefusal {

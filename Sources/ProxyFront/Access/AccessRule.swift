@@ -19,6 +19,10 @@ public struct AccessRule: Hashable, Sendable {
         case `public`
         /// That, and what was or would be fetched with the node's credentials.
         case `private`
+        /// Private content, and pushing where the node accepts pushes.
+        case push
+        /// Pushing, and deleting from hosted registries.
+        case delete
     }
 
     public var content: [ContentPattern]

@@ -3,6 +3,7 @@ import Content
 import Glibc
 import HTTPFront
 public import Logging
+import Synchronization
 import Upstream
 
 /// Everything that decides who may have what.
@@ -11,6 +12,8 @@ public struct AccessSettings: Sendable, Equatable {
     public var tokens: [AccessToken] = []
     /// The first that speaks of client and content counts; none: public content.
     public var rules: [AccessRule] = []
+    /// The lists of hosted registries, hosted modules and registries that are pushed to through this node.
+    public var lists: [AccessList] = []
     /// Whether status, metrics and catalog are shown to everybody, or to users and tokens only.
     public var showsStatusToAnyone = true
     /// Whether the registry asks clients without credentials for some before they name an image.
@@ -37,7 +40,9 @@ public final class AccessRules: AccessControl {
     private let settings: AccessSettings
     private let users: [String: AccessUser]
     private let tokens: [Digest: AccessToken]
-    private let rules: CompiledAccess
+    private let authorizer: Authorizer
+    /// Names of users and tokens whose credentials were withdrawn since these rules were made.
+    private let revoked = Mutex<Set<String>>([])
     private let commandToken: AccessToken?
     private let logins: LoginSeal
     private let checker: PasswordChecker?
@@ -77,7 +82,7 @@ public final class AccessRules: AccessControl {
         (self.settings, self.logins) = (settings, logins)
         users = Dictionary(settings.users.map { ($0.name, $0) }) { first, _ in first }
         tokens = Dictionary(settings.tokens.map { ($0.digest, $0) }) { _, last in last }
-        rules = CompiledAccess(settings.rules)
+        authorizer = Authorizer(rules: settings.rules, lists: settings.lists)
         commandToken = commandSecret.map {
             AccessToken(secret: $0, name: "command", role: .admin)
         }
@@ -89,7 +94,27 @@ public final class AccessRules: AccessControl {
     /// Ends the thread that checks passwords, once the checks that were begun are done.
     public func stop() async { await checker?.stop() }
 
-    public var isOpen: Bool { settings.rules.isEmpty }
+    public var isOpen: Bool { settings.rules.isEmpty && settings.lists.isEmpty }
+
+    /// Revokes every user and token that is not listed with the same secret and at least its role. A later call can
+    /// restore them; none can add any.
+    /// - Returns: the names that are revoked now, or nil if they are the same as before.
+    package func revokeAll(except users: [AccessUser], _ tokens: [AccessToken]) -> [String]? {
+        let (users, tokens) = (
+            Dictionary(grouping: users, by: \.name), Dictionary(grouping: tokens, by: \.name)
+        )
+        let removedUsers = settings.users.filter { old in
+            users[old.name]?.contains { $0.password == old.password && $0.role >= old.role } != true
+        }
+        let removedTokens = settings.tokens.filter { old in
+            tokens[old.name]?.contains { $0.digest == old.digest && $0.role >= old.role } != true
+        }
+        let names = Set(removedUsers.map(\.name) + removedTokens.map(\.name))
+        return revoked.withLock { revoked in
+            defer { revoked = names }
+            return revoked == names ? nil : names.sorted()
+        }
+    }
 
     public func admit(_ request: Request, to resource: AccessResource) -> AccessAnswer {
         guard let header = request.headers["Authorization"] else {
@@ -123,7 +148,7 @@ public final class AccessRules: AccessControl {
                 .unauthorized(reason: "the credentials sent are those of no user and no token of this node"))
         case .anybody(nil, nil): break
         }
-        let scope = AccessScope(rules.places(speakingOf: principal).map { settings.rules[$0] })
+        let scope = AccessScope(authorizer.summary.filter { $0.who.contains { $0.includes(principal) } })
         guard scope.givesAnything else {
             return .failure(refusal(Admission(user: principal?.description), "what this node has", request))
         }
@@ -132,15 +157,11 @@ public final class AccessRules: AccessControl {
 
     /// Who may have some content, in the words of the rules that speak of it: `user:alice`, `not token:ci`, and who is left.
     package func audience(of resource: AccessResource, _ access: AccessClass) -> [String] {
-        let content: CompiledAccess.Content
-        switch resource {
-        case .module(let path): content = .module(path.text)
-        case .repository(let repository): content = .repository(repository.description)
-        case .registry, .node: return []
-        }
+        guard let content = CompiledAccess.Content(resource) else { return [] }
         var audience: [String] = []
-        for place in rules.places(speakingOf: content) {
-            let rule = settings.rules[place]
+        let rules = authorizer.summary
+        for place in CompiledAccess(rules).places(speakingOf: content) {
+            let rule = rules[place]
             let isGiven = rule.grant.includes(access == .private ? .private : .public)
             let who = rule.who.map(\.text)
             if rule.who.contains(.anyone) {
@@ -176,7 +197,8 @@ public final class AccessRules: AccessControl {
         {
             return .failure(.unauthorized(reason: "a new token is given for credentials, not for a token"))
         }
-        return .success(logins.seal(header, now: Int64(time(nil))))
+        let isForPulls = RegistryToken.Scopes(of: request) == .pull
+        return .success(logins.seal(header, isForPulls: isForPulls, now: Int64(time(nil))))
     }
 
     private func identify(_ request: Request, _ header: String) -> Identification {
@@ -222,12 +244,17 @@ public final class AccessRules: AccessControl {
             return .anybody(
                 objection: .unauthorized(reason: "this token is not, or no longer, one of this node"))
         }
-        return .known(Principal(kind: .token, name: token.name, role: token.role))
+        return identity(Principal(kind: .token, name: token.name, role: token.role))
+    }
+
+    private func identity(_ principal: Principal) -> Identity {
+        guard revoked.withLock({ $0.contains(principal.name) }) else { return .known(principal) }
+        return .anybody(objection: .unauthorized(reason: "these credentials were revoked"))
     }
 
     private func identity(_ user: AccessUser, _ verdict: PasswordChecker.Verdict) -> Identity {
         switch verdict {
-        case .right: return .known(Principal(kind: .user, name: user.name, role: user.role))
+        case .right: return identity(Principal(kind: .user, name: user.name, role: user.role))
         case .wrong:
             return .anybody(objection: .unauthorized(reason: "the password of user \(user.name) is wrong"))
         case .busy:
@@ -250,8 +277,7 @@ public final class AccessRules: AccessControl {
         var admission = Admission()
         var principal: Principal?
         switch identity {
-        case .command:
-            return .success(Admission(user: "command", role: .admin, includesPrivate: true))
+        case .command: return .success(.command)
         case .known(let known):
             principal = known
             admission.user = known.description
@@ -273,27 +299,14 @@ public final class AccessRules: AccessControl {
             {
                 return .failure(.unauthorized(reason: "this registry asks for credentials"))
             }
-        case .module(let path):
-            return decide(admission, principal, .module(path.text), resource, request)
-        case .repository(let repository):
-            if settings.rules.isEmpty { break }
-            return decide(admission, principal, .repository(repository.description), resource, request)
-        }
-        return .success(admission)
-    }
-
-    private func decide(
-        _ admission: Admission, _ principal: Principal?, _ content: CompiledAccess.Content,
-        _ resource: AccessResource, _ request: Request
-    ) -> Result<Admission, AccessRefusal> {
-        var admission = admission
-        if withholds, principal != nil {
-            admission.sharesPublic = rules.grant(to: nil, of: content) != .nothing
-        }
-        switch rules.grant(to: principal, of: content) {
-        case .nothing: return .failure(refusal(admission, resource.description, request))
-        case .public: break
-        case .private: admission.includesPrivate = true
+        case .module, .repository:
+            let rights = authorizer.rights(of: principal, on: resource)
+            guard rights.mayPull else { return .failure(refusal(admission, resource.description, request)) }
+            if withholds, principal != nil {
+                admission.sharesPublic = authorizer.rights(of: nil, on: resource).mayPull
+            }
+            (admission.includesPrivate, admission.mayPush) = (rights.includesPrivate, rights.mayPush)
+            (admission.mayDelete, admission.mayAdminister) = (rights.mayDelete, rights.mayAdminister)
         }
         return .success(admission)
     }

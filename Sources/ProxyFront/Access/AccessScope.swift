@@ -29,7 +29,7 @@ package struct AccessScope: Sendable {
         var (modules, repositories) = (false, false)
         for rule in rules {
             for pattern in rule.content {
-                switch (pattern.form, rule.grant == .private) {
+                switch (pattern.form, rule.grant.includes(.private)) {
                 case (.everything, let isGiven): return isGiven || modules && repositories
                 case (.modules(let some), true): modules = modules || some == nil
                 case (.repositories(let some), true): repositories = repositories || some == nil
@@ -58,11 +58,15 @@ package struct AccessScope: Sendable {
 
 extension AccessRule.Grant {
     /// Whether it is `other` or more.
-    func includes(_ other: AccessRule.Grant) -> Bool {
+    package func includes(_ other: AccessRule.Grant) -> Bool { rank >= other.rank }
+
+    private var rank: Int {
         switch self {
-        case .nothing: other == .nothing
-        case .public: other != .private
-        case .private: true
+        case .nothing: 0
+        case .public: 1
+        case .private: 2
+        case .push: 3
+        case .delete: 4
         }
     }
 }

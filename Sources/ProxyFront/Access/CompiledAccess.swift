@@ -13,10 +13,10 @@ struct CompiledAccess: Sendable {
         table = RuleTable(self.rules.map(\.filings), isSlow: self.rules.contains(where: \.isSlow))
     }
 
-    /// What the first rule gives that speaks of the client and of what it asks for.
+    /// The position of the first rule that matches both the client and the content.
     /// - Parameter principal: nil = anybody.
-    func grant(to principal: Principal?, of content: Content) -> AccessRule.Grant {
-        let deciding = table.first(for: Question(principal: principal, content: content)) { field in
+    func firstRule(for principal: Principal?, of content: Content) -> Int? {
+        table.first(for: Question(principal: principal, content: content)) { field in
             switch (field, content) {
             case (.module, .module(let path)): path
             case (.repository, .repository(let path)): path
@@ -25,14 +25,20 @@ struct CompiledAccess: Sendable {
             case (.module, .repository), (.repository, .module): nil
             }
         } where: { number in
-            rules[number].includes(principal) && rules[number].covers(content)
+            matches(number, principal, content)
         }
-        return deciding.map { rules[$0].grant } ?? .public
     }
 
-    /// The places of the rules that speak of a client, whatever it asks for.
-    func places(speakingOf principal: Principal?) -> [Int] {
-        rules.indices.filter { rules[$0].includes(principal) }
+    func matches(_ place: Int, _ principal: Principal?, _ content: Content) -> Bool {
+        rules[place].includes(principal) && rules[place].covers(content)
+    }
+
+    /// Whether a rule covers everything of the content's kind: all modules, or all images.
+    func coversAll(_ place: Int, like content: Content) -> Bool {
+        switch content {
+        case .module: rules[place].hasAllModules
+        case .repository: rules[place].hasAllRepositories
+        }
     }
 
     /// The places of the rules that speak of some content, whoever asks for it.
@@ -42,6 +48,14 @@ struct CompiledAccess: Sendable {
     enum Content: Hashable, Sendable {
         case module(String)
         case repository(String)
+
+        init?(_ resource: AccessResource) {
+            switch resource {
+            case .module(let path): self = .module(path.text)
+            case .repository(let repository): self = .repository(repository.description)
+            case .registry, .node: return nil
+            }
+        }
     }
 
     private struct Question: Hashable {
@@ -50,24 +64,24 @@ struct CompiledAccess: Sendable {
     }
 
     private struct Rule: Sendable {
-        let grant: AccessRule.Grant
         private var isForAnyone = false
         /// Those of this role or a higher one; nil = none by their role.
         private var role: AccessRole?
         private var users: Set<String> = []
         private var tokens: Set<String> = []
-        private var hasAllModules = false
-        private var hasAllRepositories = false
+        private(set) var hasAllModules = false
+        private(set) var hasAllRepositories = false
         private let modules: PatternList<PathPattern>
         private let repositories: PatternList<PathPattern>
 
         init(_ rule: AccessRule) {
-            grant = rule.grant
             var (modules, repositories): ([PathPattern], [PathPattern]) = ([], [])
             for pattern in rule.content {
                 switch pattern.form {
                 case .everything: (hasAllModules, hasAllRepositories) = (true, true)
                 case .modules(nil): hasAllModules = true
+                case .modules where pattern.isBlanket: hasAllModules = true
+                case .repositories where pattern.isBlanket: hasAllRepositories = true
                 case .modules(let pattern?): modules.append(pattern)
                 case .repositories(nil): hasAllRepositories = true
                 case .repositories(let pattern?): repositories.append(pattern)

@@ -52,6 +52,9 @@ public struct ContentPattern: Hashable, Sendable, CustomStringConvertible {
         text.isEmpty ? nil : try PathPattern(text)
     }
 
+    /// Whether it matches all images, all modules, or both.
+    var isBlanket: Bool { ["*", "oci", "oci/", "oci/*", "go", "go/", "go/*"].contains(text) }
+
     /// How much of a registry's content the rule speaks of.
     /// - Parameter place: the registry's name as a path.
     func coverage(ofRegistry place: PathPattern) -> PatternCoverage {

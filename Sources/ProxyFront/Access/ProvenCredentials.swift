@@ -58,6 +58,9 @@ public final class ProvenCredentials: Sendable {
                 refused: ExpiringCache(limit: configuration.limit)))
     }
 
+    /// An empty cache with the same lifetimes, for verdicts on another question.
+    func another() -> ProvenCredentials { ProvenCredentials(configuration, now: now) }
+
     /// Whether `credential` opens `repository`, by an earlier verdict or by `prove`.
     ///
     /// Asked by many at once, upstream is asked once. The proof goes on when the caller is cancelled, who then

@@ -20,6 +20,14 @@ package enum HeldSubject: Hashable, Sendable {
         }
     }
 
+    package var resource: AccessResource {
+        switch self {
+        case .repository(let repository), .manifest(let repository, _): .repository(repository)
+        case .module(let path): .module(path)
+        case .version(let module): .module(module.path)
+        }
+    }
+
     /// What people call a name of the store.
     static func text(_ stored: String) -> String {
         for prefix in [Repository.prefix, "go/"] where stored.hasPrefix(prefix) {

@@ -75,9 +75,9 @@ struct CopyLedger: Sendable {
         rounds = round
     }
 
-    /// How large a blob is that another node has.
-    func size(of digest: Digest, in repository: String) -> Int64? {
-        nodes.values.lazy.compactMap { $0.holdings[repository]?.blobs[digest]?.size }.first
+    /// A blob that another node has, as it was pushed last.
+    func blob(_ digest: Digest, in repository: String) -> HostedEntry? {
+        nodes.values.compactMap { $0.holdings[repository]?.blobs[digest] }.max { $0.time < $1.time }
     }
 
     /// The nodes that count.

@@ -56,9 +56,9 @@ final class HostedCopies: Sendable {
         endpoint.store.observe { [weak self] event in self?.note(event) }
     }
 
-    /// How large a blob is that another node has, one that answered lately.
-    func size(of digest: Digest, in repository: Repository) -> Int64? {
-        state.withLock { $0.ledger.size(of: digest, in: repository.name.text) }
+    /// A blob that another node has, one that answered lately.
+    func blob(_ digest: Digest, in repository: Repository) -> HostedEntry? {
+        state.withLock { $0.ledger.blob(digest, in: repository.name.text) }
     }
 
     /// Waits until the others were asked what they have: after a start, and after a reload, nothing is known of that.
@@ -318,11 +318,7 @@ final class HostedCopies: Sendable {
     private func take(_ entry: HostedEntry, in repository: Repository) async -> Bool {
         guard let reference = entry.reference(in: repository) else { return true }
         do {
-            if let deleted = reference.name.deleted, let gone = try await store.reference(deleted),
-                gone.learned >= reference.learned
-            {
-                return true
-            }
+            guard try await endpoint.acceptsReplica(reference) else { return true }
             if try await store.holding(entry.digest) == nil {
                 let failure = await Errand.$isAhead.withValue(true) {
                     await endpoint.delivery.bring(endpoint.order(for: reference))
@@ -332,7 +328,9 @@ final class HostedCopies: Sendable {
                     return false
                 }
             }
-            try await store.setReference(reference)
+            try await endpoint.alone(repository) { () async throws(any Error) in
+                if try await endpoint.acceptsReplica(reference) { try await store.setReference(reference) }
+            }
             return true
         } catch {
             logger.error("\(reference.name) cannot be copied: \(error)")

@@ -37,6 +37,10 @@ struct HostedEntry: Hashable, Sendable {
     /// Which of two states of a name counts. The order in which nodes learn of them makes no difference.
     /// - Parameter isFixed: of a tag that may not move: the first push of it counts, and else the last change.
     static func winner(_ one: HostedEntry, _ other: HostedEntry, isFixed: Bool) -> HostedEntry {
+        // A manifest can be read as a blob too, but a blob cannot be read as a manifest.
+        if !one.isDeleted, !other.isDeleted, one.isOfBlob != other.isOfBlob {
+            return one.isOfBlob ? other : one
+        }
         if isFixed, !one.isDeleted, !other.isDeleted {
             if one.time != other.time { return one.time < other.time ? one : other }
             return one.digest < other.digest ? one : other

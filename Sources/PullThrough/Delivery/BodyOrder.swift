@@ -3,6 +3,8 @@ public import Content
 import HTTPFront
 import Upstream
 
+import struct FoundationEssentials.Date
+
 /// A body that somebody wants: what it is called, where it can come from and what proves it.
 public struct BodyOrder: Sendable {
     /// Under this name the body is looked up, fetched once for everybody, and stored.
@@ -28,6 +30,8 @@ public struct BodyOrder: Sendable {
     package var isStated = false
     /// What the store holds under the name is no answer: the sources are asked all the same.
     package var isRenewal = false
+    /// When the name came to be, for a replica of something pushed elsewhere; nil = when the body is stored.
+    package var learned: Date?
     /// Makes the proof of one attempt, and starts what can run beside the transfer.
     package var proof: @Sendable () -> any BodyProof
     /// Called once the body is in the store.

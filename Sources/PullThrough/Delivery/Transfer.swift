@@ -355,7 +355,8 @@ struct Transfer {
         }
         let now = delivery.clock.now
         let reference = Reference(
-            name: order.name, digest: digest, size: size, learned: now, checked: now, origin: giver,
+            name: order.name, digest: digest, size: size, learned: order.learned ?? now, checked: now,
+            origin: giver,
             validator: flight.state.withLock { $0.plan.validator }, contentType: order.contentType,
             verified: verdict.verification, access: flight.isPrivate ? .private : .public, h1: verdict.h1)
         if order.isStated, !(await delivery.mayKeep(stated: reference)) { return await ingest.abandon() }

@@ -127,10 +127,7 @@ struct AccessConfigurationTests {
             "[[access.rule]]\ncontent = \"*\"\nwho = \"alice\"\ngive = \"public\"", 3,
             ["access.rule.who", "user:<name>"]
         ),
-        (
-            users + "[[access.rule]]\ncontent = \"*\"\nwho = \"user:alcie\"\ngive = \"public\"", 10,
-            ["access.rule.who", "did you mean \"user:alice\"?"]
-        ),
+        ("[access]\nlogin_registries = [\"absent.test\"]", 2, ["access.login_registries", "absent.test"]),
         (
             "[[access.rule]]\ncontent = \"*\"\nwho = \"anyone\"\ngive = \"all\"", 4,
             ["access.rule.give", "\"private\""]
@@ -222,7 +219,7 @@ struct AccessConfigurationTests {
         #expect(!failure.message.contains("hunter2"))
     }
 
-    @Test("refuse a credentials file that everybody may read, and rules for people it does not know")
+    @Test("refuse a credentials file that everybody may read, and report names that it does not have")
     func exposedAndUnknown() throws {
         let folder = try TemporaryFolder()
         let exposed = try folder.write("ci viewer sha256:\(Self.sum)", to: "exposed", mode: 0o644)
@@ -232,11 +229,8 @@ struct AccessConfigurationTests {
         #expect(failure.message.contains("chmod o-rwx"))
         let file = try folder.write("ci viewer sha256:\(Self.sum)", to: "credentials")
         let rule = "[[access.rule]]\ncontent = \"*\"\nwho = \"token:cd\"\ngive = \"public\"\n"
-        let unknown = try #require(throws: CommandFailure.self) {
-            try secrets("[access]\ncredentials_file = \"\(file)\"\n" + rule)
-        }
-        #expect(unknown.message.contains("access.rule 1"))
-        #expect(unknown.message.contains("did you mean \"token:ci\"?"), "\(unknown)")
+        let unknown = try secrets("[access]\ncredentials_file = \"\(file)\"\n" + rule).access.unknownNames
+        #expect(unknown == ["access.rule 1: who: there is no \"token:cd\"; did you mean \"token:ci\"?"])
         let twice = try #require(throws: CommandFailure.self) {
             try secrets(
                 "[access]\ncredentials_file = \"\(file)\"\n[[access.token]]\nname = \"ci\"\nsha256 = \"\(Self.sum)\""

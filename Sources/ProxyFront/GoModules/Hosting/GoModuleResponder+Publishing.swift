@@ -17,14 +17,13 @@ extension GoModuleResponder {
         else {
             return .now(.text(.notFound, "modules are published with PUT /<module>/@v/<version>.zip"))
         }
-        guard let hosted = configuration.hosted.first(where: { $0.modules.matches(path) }) else {
+        guard configuration.hosted.contains(where: { $0.modules.matches(path) }) else {
             return .now(GoAnswers.denied("\(path) is of no [[go.hosted]] of this node"))
         }
         let module = ModuleIdentity(path: path, version: version)
         return admitting(request, to: path) { admission in
-            guard hosted.takes(from: admission) else {
-                let subject = "publishing \(path)"
-                return .now(GoAnswers.refused(admission.refusal(ofPrivate: subject, to: request)))
+            if let refusal = admission.refusal(of: .push, on: .module(path), request) {
+                return .now(GoAnswers.refused(refusal))
             }
             return .later { await self.publish(module, request, admission, by: publisher) }
         }

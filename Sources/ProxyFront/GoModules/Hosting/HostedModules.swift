@@ -28,14 +28,7 @@ public struct HostedModules: Sendable, Equatable {
             + [PublishedVersion.deletedPrefix + "*", HostedDocuments.modules?.text].compactMap(\.self)
     }
 
-    /// What its lists give of private content; to be read before all other rules.
-    package var rule: AccessRule? {
-        let content = modules.patterns.compactMap { try? ContentPattern("go/\($0.text)") }
-        return content.isEmpty ? nil : AccessRule(content, push + pull, .private)
-    }
-
-    func takes(from admission: Admission) -> Bool {
-        // The node's own commands have proven that they may do everything.
-        admission.user == "command" || push.contains { $0.includes(admission) }
+    package var accessList: AccessList {
+        AccessList(scope: .modules(modules), readers: push + pull, pushers: push, deleters: [])
     }
 }

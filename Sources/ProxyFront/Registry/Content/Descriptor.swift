@@ -10,14 +10,14 @@ public struct Descriptor: Hashable, Sendable {
     /// Of an index's manifests, where stated.
     public var platform: Platform?
     public var artifactType: String?
-    public var annotations: [String: String]
+    public var annotations: Annotations
     /// The content can be had at these addresses only; a registry may hold nothing of it (foreign layers).
     public var urls: [String]
 
     public init(
         mediaType: String, digest: Digest, size: Int64, platform: Platform? = nil,
         artifactType: String? = nil,
-        annotations: [String: String] = [:], urls: [String] = []
+        annotations: Annotations = [:], urls: [String] = []
     ) {
         self.mediaType = mediaType
         self.digest = digest

@@ -17,10 +17,9 @@ extension ChunkStore {
         var read: Set<Digest> = []
         var waiting = references.filter(\.isManifest).map(\.digest)
         while let digest = waiting.popLast() {
-            guard read.insert(digest).inserted, let object = try? await object(digest),
-                let bytes = try? await object.wholeBytes(atMost: Manifest.limit),
-                let manifest = try? Manifest(parsing: bytes)
-            else { continue }
+            guard read.insert(digest).inserted, let manifest = try? await parsedManifest(digest) else {
+                continue
+            }
             for child in manifest.children {
                 reached.insert(child.digest)
                 if MediaType.isManifest(child.mediaType) { waiting.append(child.digest) }

@@ -1,8 +1,5 @@
 import Content
 
-import struct FoundationEssentials.Data
-import class FoundationEssentials.JSONDecoder
-
 /// What a manifest or an index lists, read from its bytes; the bytes themselves are kept and served as they
 /// came (OCI image specification 1.1, "Image Manifest" and "Image Index"; docker's schema 2 alike).
 public struct Manifest: Sendable, Equatable {
@@ -17,7 +14,7 @@ public struct Manifest: Sendable, Equatable {
     /// An index's entries.
     public var manifests: [Descriptor]
     public var subject: Descriptor?
-    public var annotations: [String: String]
+    public var annotations: Annotations
     /// Entries, layers and configurations without a proper digest: nobody can ask for those.
     package let unreadable: Int
     /// Whether it has what makes a manifest of any kind, and is not just some JSON object, as a gateway sends
@@ -28,28 +25,22 @@ public struct Manifest: Sendable, Equatable {
 
     /// - Throws: `ManifestError` when the bytes are no manifest.
     public init(parsing bytes: some Collection<UInt8>) throws(ManifestError) {
-        let (wire, fields): (Wire, Set<Field>)
-        do {
-            let object = try JSONDecoder().decode(WireObject.self, from: Data(bytes))
-            (wire, fields) = (object.wire, object.fields)
-        } catch {
-            guard case .typeMismatch(_, let place)? = error as? DecodingError,
-                let name = place.codingPath.first?.stringValue
-            else { throw ManifestError("it is no JSON object") }
+        var wire = Wire()
+        guard JSONGlance.readObject(Array(bytes), { wire.read($0, &$1) }) else {
+            throw ManifestError("it is no JSON object")
+        }
+        if let name = wire.mistyped {
             throw ManifestError("its \(QuotedText(name)) is not what manifests have there")
         }
-        mediaType = wire.mediaType
-        artifactType = wire.artifactType
-        config = wire.config?.descriptor
-        layers = wire.blobs.compactMap(\.descriptor)
-        manifests = wire.manifests?.compactMap(\.descriptor) ?? []
-        subject = wire.subject?.descriptor
-        annotations = wire.annotations?.texts ?? [:]
-        unreadable = wire.count - layers.count - manifests.count - (config == nil ? 0 : 1)
+        let blobs = wire.layers ?? wire.fsLayers ?? wire.artifactBlobs ?? Wire.List()
+        (mediaType, artifactType, annotations) = (wire.mediaType, wire.artifactType, wire.annotations)
+        (config, subject) = (wire.config, wire.subject)
+        (layers, manifests) = (blobs.descriptors, wire.manifests?.descriptors ?? [])
+        unreadable = blobs.unreadable + (wire.manifests?.unreadable ?? 0) + (wire.isConfigUnreadable ? 1 : 0)
         isSubstantial =
             wire.mediaType.map { MediaType.isManifest($0) || Self.artifacts.contains($0) } ?? false
-            || fields.contains(.schemaVersion) && fields.count > 1
-        isIndex = fields.contains(.manifests)
+            || wire.fields.contains("schemaVersion") && wire.fields.count > 1
+        isIndex = wire.fields.contains("manifests")
     }
 
     /// What artifacts were written as before they became images (OCI image specification 1.1.0-rc2, ORAS).
@@ -71,105 +62,119 @@ public struct ManifestError: Error, Equatable, CustomStringConvertible {
     public var description: String { "not a manifest: \(reason)" }
 }
 
-/// What manifests of all kinds are told by, docker's schema 1 included.
-private enum Field: String, CodingKey {
-    case schemaVersion, config, layers, manifests, fsLayers
-}
-
-private struct WireObject: Decodable {
-    let wire: Wire
-    /// Those that are there, whatever they hold: Go writes an empty list as null.
-    let fields: Set<Field>
-
-    init(from decoder: any Decoder) throws {
-        wire = try Wire(from: decoder)
-        fields = Set(try decoder.container(keyedBy: Field.self).allKeys)
+/// The fields of a manifest. Of a field that occurs twice the last one counts, as it does for clients written in Go.
+private struct Wire {
+    struct List {
+        var descriptors: [Descriptor] = []
+        var unreadable = 0
     }
-}
 
-private struct Wire: Decodable {
+    /// What manifests of all kinds are told by, docker's schema 1 included.
+    private static let telling: Set = ["schemaVersion", "config", "layers", "manifests", "fsLayers"]
+
     var mediaType: String?
     var artifactType: String?
-    var config: WireDescriptor?
-    var layers: [WireDescriptor]?
+    var config: Descriptor?
+    var isConfigUnreadable = false
+    var layers: List?
     /// Of docker's schema 1.
-    var fsLayers: [WireDescriptor]?
+    var fsLayers: List?
     /// Of artifacts, before they became images.
-    var artifactBlobs: [WireDescriptor]?
-    var manifests: [WireDescriptor]?
-    var subject: WireDescriptor?
-    var annotations: Annotations?
+    var artifactBlobs: List?
+    var manifests: List?
+    var subject: Descriptor?
+    var annotations: Annotations = [:]
+    /// The telling fields that are there, whatever they hold: Go writes an empty list as null.
+    var fields: Set<String> = []
+    /// The first field whose value has the wrong JSON type.
+    var mistyped: String?
 
-    enum CodingKeys: String, CodingKey {
-        case mediaType, artifactType, config, layers, fsLayers, manifests, subject, annotations
-        case artifactBlobs = "blobs"
-    }
-
-    var blobs: [WireDescriptor] { layers ?? fsLayers ?? artifactBlobs ?? [] }
-
-    var count: Int { blobs.count + (manifests?.count ?? 0) + (config == nil ? 0 : 1) }
-}
-
-/// Texts by name; whatever else somebody wrote there is left out.
-private struct Annotations: Decodable {
-    private struct Text: Decodable {
-        let text: String?
-        init(from decoder: any Decoder) { text = try? decoder.singleValueContainer().decode(String.self) }
-    }
-
-    let texts: [String: String]
-
-    init(from decoder: any Decoder) {
-        texts = (try? [String: Text](from: decoder))?.compactMapValues(\.text) ?? [:]
-    }
-}
-
-/// Read as Go's clients do: what is missing or odd is nothing, and only the digest has to be right.
-private struct WireDescriptor: Decodable {
-    private enum Field: String, CodingKey {
-        case mediaType, digest, size, platform, artifactType, annotations, urls, blobSum
-    }
-
-    private struct WirePlatform: Decodable {
-        enum CodingKeys: String, CodingKey {
-            case os, architecture, variant
-            case osVersion = "os.version"
+    mutating func read(_ key: String, _ value: inout JSONGlance) {
+        if Self.telling.contains(key) { fields.insert(key) }
+        switch key {
+        case "mediaType": mediaType = has(.string, key, &value) ? value.string() : nil
+        case "artifactType": artifactType = has(.string, key, &value) ? value.string() : nil
+        case "config":
+            let isNull = value.kind == .null
+            config = Descriptor(&value)
+            isConfigUnreadable = config == nil && !isNull
+        case "layers": layers = list(key, &value)
+        case "fsLayers": fsLayers = list(key, &value)
+        case "blobs": artifactBlobs = list(key, &value)
+        case "manifests": manifests = list(key, &value)
+        case "subject": subject = Descriptor(&value)
+        case "annotations": annotations = Annotations(&value)
+        default: break
         }
-        var os: String?
-        var architecture: String?
-        var variant: String?
-        var osVersion: String?
     }
 
-    /// Nil without a proper digest.
-    let descriptor: Descriptor?
+    private mutating func has(_ kind: JSONGlance.Kind, _ key: String, _ value: inout JSONGlance) -> Bool {
+        let found = value.kind
+        if found != kind, found != .null { mistyped = mistyped ?? key }
+        return found == kind
+    }
 
-    init(from decoder: any Decoder) {
-        guard let fields = try? decoder.container(keyedBy: Field.self),
-            let text = fields.text(.digest) ?? fields.text(.blobSum), let digest = try? Digest(parsing: text)
-        else {
-            descriptor = nil
-            return
+    private mutating func list(_ key: String, _ value: inout JSONGlance) -> List? {
+        guard has(.array, key, &value) else { return nil }
+        var list = List()
+        value.array { element in
+            if let descriptor = Descriptor(&element) {
+                list.descriptors.append(descriptor)
+            } else {
+                list.unreadable += 1
+            }
         }
-        var descriptor = Descriptor(
-            mediaType: fields.text(.mediaType) ?? MediaType.octets, digest: digest,
-            size: max(0, (try? fields.decode(Int64.self, forKey: .size)) ?? 0))
-        if let platform = try? fields.decode(WirePlatform.self, forKey: .platform),
-            let architecture = platform.architecture, !architecture.isEmpty
-        {
-            var named = Platform(
-                os: platform.os.flatMap { $0.isEmpty ? nil : $0 } ?? "linux", architecture: architecture,
-                variant: platform.variant.flatMap { $0.isEmpty ? nil : $0 })
-            named.osVersion = platform.osVersion
-            descriptor.platform = named
-        }
-        descriptor.artifactType = fields.text(.artifactType)
-        descriptor.annotations = (try? fields.decode(Annotations.self, forKey: .annotations))?.texts ?? [:]
-        descriptor.urls = (try? fields.decode([String].self, forKey: .urls)) ?? []
-        self.descriptor = descriptor
+        return list
     }
 }
 
-extension KeyedDecodingContainer {
-    fileprivate func text(_ key: Key) -> String? { try? decode(String.self, forKey: key) }
+extension Descriptor {
+    /// The node never downloads from these addresses: it only needs to know that there are some.
+    private static let urlLimit = 64
+
+    /// Read as Go's clients do: what is missing or odd is nothing, and only the digest has to be right.
+    fileprivate init?(_ value: inout JSONGlance) {
+        var (digest, blobSum, mediaType, artifactType): (String?, String?, String?, String?)
+        var (size, platform, urls) = (Int64(0), Platform?.none, [String]())
+        var annotations: Annotations = [:]
+        value.object { key, value in
+            switch key {
+            case "digest": digest = value.string()
+            case "blobSum": blobSum = value.string()
+            case "mediaType": mediaType = value.string()
+            case "artifactType": artifactType = value.string()
+            case "size": size = max(0, value.integer() ?? 0)
+            case "platform": platform = Platform(entry: &value)
+            case "annotations": annotations = Annotations(&value)
+            case "urls":
+                urls = []
+                value.array { if urls.count < Self.urlLimit, let url = $0.string() { urls.append(url) } }
+            default: break
+            }
+        }
+        guard let text = digest ?? blobSum, let digest = try? Digest(parsing: text) else { return nil }
+        self.init(
+            mediaType: mediaType ?? MediaType.octets, digest: digest, size: size, platform: platform,
+            artifactType: artifactType, annotations: annotations, urls: urls)
+    }
+}
+
+extension Platform {
+    fileprivate init?(entry value: inout JSONGlance) {
+        var (os, architecture, variant, version): (String?, String?, String?, String?)
+        value.object { key, value in
+            let text = value.string()
+            let word = text?.isEmpty == false ? text : nil
+            switch key {
+            case "os": os = word
+            case "architecture": architecture = word
+            case "variant": variant = word
+            case "os.version": version = text
+            default: break
+            }
+        }
+        guard let architecture else { return nil }
+        self.init(os: os ?? "linux", architecture: architecture, variant: variant)
+        osVersion = version
+    }
 }

@@ -7,10 +7,6 @@ import class FoundationEssentials.JSONDecoder
 /// was signed, without the signatures
 /// (https://github.com/distribution/distribution/blob/v2.8.2/docs/spec/manifest-v2-1.md, "Signed Manifests").
 enum SignedManifest {
-    private struct Signature: Decodable {
-        let protected: String
-    }
-
     private struct Protected: Decodable {
         let formatLength: Int
         let formatTail: String
@@ -18,13 +14,14 @@ enum SignedManifest {
 
     /// What was signed; nil for bytes that are not just that and signatures behind it.
     static func payload(of bytes: [UInt8]) -> [UInt8]? {
-        struct Wire: Decodable {
-            let schemaVersion: Int
-            let signatures: [Signature]
+        var (version, protected) = (Int64?.none, String?.none)
+        let isObject = JSONGlance.readObject(bytes) { key, value in
+            if key == "schemaVersion" { version = value.integer() }
+            if key == "signatures" { protected = firstProtected(of: &value) }
         }
         // Of no other manifest would a client take such bytes for what it asked for.
-        guard let wire = try? JSONDecoder().decode(Wire.self, from: Data(bytes)), wire.schemaVersion == 1,
-            let told = wire.signatures.first.flatMap({ decoded($0.protected) }),
+        guard isObject, version == 1, let protected, protected.utf8.count <= 4096,
+            let told = decoded(protected),
             let format = try? JSONDecoder().decode(Protected.self, from: Data(told)),
             let tail = decoded(format.formatTail),
             format.formatLength >= 0, format.formatLength + tail.count <= bytes.count
@@ -36,10 +33,23 @@ enum SignedManifest {
             guard rest.starts(with: word.utf8) else { return nil }
             rest = rest.dropFirst(word.utf8.count)
         }
-        guard rest.count >= tail.count, rest.suffix(tail.count).elementsEqual(tail),
-            (try? JSONDecoder().decode([Signature].self, from: Data(rest.dropLast(tail.count)))) != nil
-        else { return nil }
-        return bytes[..<format.formatLength] + tail
+        guard rest.count >= tail.count, rest.suffix(tail.count).elementsEqual(tail) else { return nil }
+        let isOnlySignatures = rest.dropLast(tail.count).withUnsafeBufferPointer { text in
+            var glance = JSONGlance(text)
+            return firstProtected(of: &glance) != nil && glance.isComplete
+        }
+        return isOnlySignatures ? bytes[..<format.formatLength] + tail : nil
+    }
+
+    /// The protected header of the first of a list of signatures; nil unless each of them has one.
+    private static func firstProtected(of signatures: inout JSONGlance) -> String? {
+        var (first, isComplete) = (String?.none, true)
+        signatures.array { signature in
+            var header: String?
+            signature.object { key, value in if key == "protected" { header = value.string() } }
+            (first, isComplete) = (first ?? header, isComplete && header != nil)
+        }
+        return isComplete ? first : nil
     }
 
     /// Base64 for URLs, without padding (RFC 7515, section 2).

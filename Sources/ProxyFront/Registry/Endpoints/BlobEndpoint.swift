@@ -53,16 +53,22 @@ final class BlobEndpoint: Sendable {
     }
 
     func blob(_ digest: Digest, _ admitted: AdmittedRequest) async throws(RegistryError) -> Response {
+        try await access.obey(.image(admitted.repository, tag: nil, digest: digest))
+        return try await find(digest, admitted)
+    }
+
+    /// As `blob`, without consulting the policy.
+    func find(_ digest: Digest, _ admitted: AdmittedRequest) async throws(RegistryError) -> Response {
         let repository = admitted.repository
         let name = repository.referenceName(of: digest)
-        try await access.obey(.image(repository, tag: nil, digest: digest))
         // An index that cannot be read is reported by those that ask below.
         try? await delivery.store.lookAhead([name, repository.partName(of: digest)], digest)
         if let held = try await admitted.readable(name, in: delivery) {
             return try await linked(digest, held.reference, held.object, admitted)
         }
         let lister = await manifestStore.lister(of: digest, in: repository)
-        if let held = await manifestStore.adopted(digest, listedBy: lister, for: admitted, isManifest: false)
+        if let held = await manifestStore.adopted(
+            digest, listedBy: lister, for: admitted, isManifest: false, among: access.links)
         {
             return self.held(held.object, admitted, as: held.reference.access)
         }
@@ -124,7 +130,7 @@ final class BlobEndpoint: Sendable {
         _ digest: Digest, _ admitted: AdmittedRequest, isListed: Bool, as asker: UpstreamIdentity
     ) async throws(DeliveryFailure) -> NamedContent? {
         let object: StoredObject?
-        do { object = try await delivery.held(digest) } catch {
+        do { object = try await access.links.confirmable(digest, for: admitted)?.open() } catch {
             guard case .tooManyFiles = DeliveryFailure(error) else { return nil }
             throw DeliveryFailure(error)
         }

@@ -26,9 +26,11 @@ struct CatalogEndpoint: Sendable {
             return RegistryError(error).response
         }
         var repositories: [String] = []
+        // Without credentials that do not hold, so that a wrong password is not checked again for each name.
+        let caller = admission.objection == nil ? request : Request(target: request.target)
         do {
             for repository in try await store.repositories(prefix: prefix)
-            where await isShown(repository, to: request, admission) {
+            where await isShown(repository, to: caller) {
                 repositories.append(repository.place.repository)
             }
         } catch {
@@ -48,14 +50,11 @@ struct CatalogEndpoint: Sendable {
             .given(to: admission, as: .private)
     }
 
-    /// Users and tokens see all names, others those of what they may pull.
-    private func isShown(
-        _ repository: HeldRepository, to request: Request, _ admission: Admission
-    ) async -> Bool {
-        if admission.includes(repository.access) { return true }
-        guard let repository = repository.place.value else { return false }
+    /// Callers see the names of what they may pull.
+    private func isShown(_ stored: HeldRepository, to request: Request) async -> Bool {
+        guard let repository = stored.place.value else { return false }
         let verdict = await access.admit(request, to: .repository(repository)).verdict()
-        return (try? verdict.get())?.includesPrivate ?? false
+        return (try? verdict.get())?.includes(stored.access) ?? false
     }
 }
 

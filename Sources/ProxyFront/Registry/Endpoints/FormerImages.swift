@@ -50,10 +50,7 @@ struct FormerImages {
     /// other nodes hold counts for all that it lists.
     /// - Parameter depth: indexes that may still be followed.
     private func isPullable(_ digest: Digest, depth: Int = 2) async -> Bool {
-        guard let object = try? await delivery.store.object(digest),
-            let bytes = try? await object.wholeBytes(atMost: Manifest.limit),
-            let manifest = try? Manifest(parsing: bytes)
-        else { return false }
+        guard let manifest = try? await delivery.store.parsedManifest(digest) else { return false }
         var lacking: [ReferenceName] = []
         for part in manifest.children where part.urls.isEmpty && part.attestedDigest == nil {
             if (try? await delivery.store.access(of: part.digest)) == nil {

@@ -165,7 +165,7 @@ final class ListEndpoint: Sendable {
         if !types.isEmpty { headers.add("OCI-Filters-Applied", "artifactType") }
         let shown = all.filter { types.isEmpty || $0.artifactType.map(types.contains) ?? false }
         return admitted.given(
-            RegistryAnswers.json(ReferrersIndex(shown), type: MediaType.index, headers: headers), as: given)
+            RegistryAnswers.referrers(shown, headers: headers), as: given)
     }
 
     private static func descriptors(_ bytes: [UInt8]) -> [Descriptor] {

@@ -138,7 +138,9 @@ final class ManifestEndpoint: Sendable {
             return await serve(held, admitted)
         }
         let lister = await manifestStore.lister(of: digest, in: repository)
-        if let held = await manifestStore.adopted(digest, listedBy: lister, for: admitted, isManifest: true) {
+        if let held = await manifestStore.adopted(
+            digest, listedBy: lister, for: admitted, isManifest: true, among: access.links)
+        {
             return await serve(held, admitted)
         }
         switch await names.answer(requested(.digest(digest), admitted), held: nil) {

@@ -115,6 +115,8 @@ struct ManifestStore: Sendable {
         _ object: StoredObject, as digest: Digest, in repository: Repository, type: String,
         access: AccessClass, origin: Origin
     ) async -> (link: Reference, content: Manifest)? {
+        let reservation = await MemoryBudget.parsing.reserve(forInputOf: object.size)
+        defer { reservation?.release() }
         guard let bytes = try? await object.wholeBytes(atMost: Manifest.limit),
             let content = try? Manifest(parsing: bytes)
         else { return nil }
@@ -142,22 +144,19 @@ struct ManifestStore: Sendable {
 
     /// How a held manifest describes one of its parts; nil when it cannot be read.
     func part(_ digest: Digest, listedBy reference: Reference) async -> Descriptor? {
-        guard let object = try? await store.object(reference.digest),
-            let bytes = try? await object.wholeBytes(atMost: Manifest.limit),
-            let manifest = try? Manifest(parsing: bytes)
-        else { return nil }
-        return manifest.children.first { $0.digest == digest }
+        try? await store.parsedManifest(reference.digest)?.children.first { $0.digest == digest }
     }
 
     /// Content that is held under another repository, and linked to this one without asking: a manifest of this one that
-    /// the client may have lists it, and it is public.
+    /// the client may have lists it, and it is public in a repository that the client may read.
     func adopted(
-        _ digest: Digest, listedBy lister: Reference?, for admitted: AdmittedRequest, isManifest: Bool
+        _ digest: Digest, listedBy lister: Reference?, for admitted: AdmittedRequest, isManifest: Bool,
+        among links: RepositoryLinks
     ) async -> NamedContent? {
         guard let lister, admitted.admission.includes(lister.access) else { return nil }
         let (repository, access, origin) = (admitted.repository, lister.access, lister.origin)
         do {
-            guard try await store.access(of: digest) == .public, let object = try await delivery.held(digest)
+            guard let object = try await links.publicLink(to: digest, for: admitted.request)?.open()
             else { return nil }
             guard isManifest else {
                 let link = await link(
@@ -194,10 +193,7 @@ extension ChunkStore {
     func descriptors(of manifests: [Reference]) async throws -> [Descriptor] {
         var found: [Descriptor] = []
         for reference in manifests {
-            guard let object = try await object(reference.digest),
-                let bytes = try? await object.wholeBytes(atMost: Manifest.limit),
-                let manifest = try? Manifest(parsing: bytes)
-            else { continue }
+            guard let manifest = try? await parsedManifest(reference.digest) else { continue }
             found.append(
                 Descriptor(
                     mediaType: reference.contentType ?? MediaType.manifest, digest: reference.digest,

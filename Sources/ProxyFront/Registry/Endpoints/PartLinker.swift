@@ -33,21 +33,20 @@ struct PartLinker: Sendable {
     /// - Parameters:
     ///   - manifest: has just been stored for the repository.
     ///   - asker: on whose behalf it was fetched.
-    func linkParts(of manifest: NamedContent, in repository: Repository, as asker: UpstreamIdentity) async {
-        guard let bytes = try? await manifest.object.wholeBytes(atMost: Manifest.limit),
-            let content = try? Manifest(parsing: bytes)
-        else { return }
+    func linkParts(of manifest: NamedContent, for admitted: AdmittedRequest, as asker: UpstreamIdentity) async
+    {
+        guard let content = try? await manifest.object.parsedManifest() else { return }
         var parts = Self.parts(of: content, manifest.reference)
         var next = 0
         while next < min(parts.count, Self.partsAtMost) {
             let part = parts[next]
             next += 1
-            guard let object = await unlinked(part.descriptor.digest, in: repository) else { continue }
+            guard let object = await unlinked(part.descriptor.digest, admitted) else { continue }
             do throws(UpstreamFailure) {
                 if MediaType.isManifest(part.descriptor.mediaType) {
-                    parts += try await linkManifest(part, object, in: repository, as: asker)
+                    parts += try await linkManifest(part, object, admitted, as: asker)
                 } else {
-                    try await linkBlob(part, object, in: repository, as: asker)
+                    try await linkBlob(part, object, admitted, as: asker)
                 }
             } catch {
                 guard error.isNotFound else {
@@ -60,17 +59,18 @@ struct PartLinker: Sendable {
     }
 
     private static func parts(of manifest: Manifest, _ reference: Reference) -> [Part] {
-        manifest.children.map { Part(descriptor: $0, lister: reference) }
+        manifest.children.prefix(partsAtMost).map { Part(descriptor: $0, lister: reference) }
     }
 
     /// What is held without a link to the repository.
-    private func unlinked(_ digest: Digest, in repository: Repository) async -> StoredObject? {
+    private func unlinked(_ digest: Digest, _ admitted: AdmittedRequest) async -> StoredObject? {
+        let repository = admitted.repository
         do {
             // In this order: a transfer that ends meanwhile brings both at once.
-            guard let object = try await store.object(digest),
+            guard let link = try await access.links.confirmable(digest, for: admitted),
                 try await store.reference(repository.referenceName(of: digest)) == nil
             else { return nil }
-            return object
+            return try await link.openVerified()
         } catch {
             manifestStore.logger.error("\(repository)@\(digest) cannot be read from the store: \(error)")
             return nil
@@ -78,16 +78,16 @@ struct PartLinker: Sendable {
     }
 
     /// Whether everybody may have both a part and what lists it: upstream need not be asked then.
-    private func isOpen(_ part: Part) async -> Bool {
+    private func isOpen(_ part: Part, _ admitted: AdmittedRequest) async -> Bool {
         guard part.lister.access == .public else { return false }
-        return (try? await store.access(of: part.descriptor.digest)) == .public
+        return (try? await access.links.publicLink(to: part.descriptor.digest, for: admitted.request)) != nil
     }
 
     private func linkBlob(
-        _ part: Part, _ object: StoredObject, in repository: Repository, as asker: UpstreamIdentity
+        _ part: Part, _ object: StoredObject, _ admitted: AdmittedRequest, as asker: UpstreamIdentity
     ) async throws(UpstreamFailure) {
-        guard await !isOpen(part) else { return }
-        let digest = part.descriptor.digest
+        guard await !isOpen(part, admitted) else { return }
+        let (digest, repository) = (part.descriptor.digest, admitted.repository)
         let facts = try await source.headBlob(digest, of: repository, as: asker)
         guard facts.isOf(digest, size: object.size) else { return }
         _ = await manifestStore.link(
@@ -97,11 +97,11 @@ struct PartLinker: Sendable {
 
     /// - Returns: the parts of the manifest, if it is linked now.
     private func linkManifest(
-        _ part: Part, _ object: StoredObject, in repository: Repository, as asker: UpstreamIdentity
+        _ part: Part, _ object: StoredObject, _ admitted: AdmittedRequest, as asker: UpstreamIdentity
     ) async throws(UpstreamFailure) -> [Part] {
-        let digest = part.descriptor.digest
+        let (digest, repository) = (part.descriptor.digest, admitted.repository)
         var (type, given, origin) = (part.descriptor.mediaType, part.lister.access, part.lister.origin)
-        if await !isOpen(part) {
+        if await !isOpen(part, admitted) {
             let facts = try await source.head(.digest(digest), of: repository, accept: [], as: asker)
             guard facts.isOfManifest, facts.digest == nil || facts.digest == digest else { return [] }
             (type, given, origin) = (

@@ -1,21 +1,32 @@
 import Content
 
 /// The image index that lists what refers to a manifest (OCI distribution specification 1.1, "Listing Referrers").
-struct ReferrersIndex: Encodable, Sendable {
-    private let schemaVersion = 2
-    private let mediaType = MediaType.index
-    private let manifests: [Entry]
+struct ReferrersIndex: Sendable {
+    private let descriptors: [Descriptor]
 
-    init(_ descriptors: [Descriptor]) { manifests = descriptors.map(Entry.init) }
+    init(_ descriptors: [Descriptor]) { self.descriptors = descriptors }
 
-    var bytes: [UInt8] { RegistryJSON.encode(self) }
+    /// Annotations are copied as the JSON text that they are.
+    var bytes: [UInt8] {
+        var bytes = Array(#"{"manifests":["#.utf8)
+        for (index, descriptor) in descriptors.enumerated() {
+            bytes += (index == 0 ? "{" : ",{").utf8
+            if !descriptor.annotations.isEmpty {
+                bytes += #""annotations":"#.utf8
+                bytes += descriptor.annotations.json
+                bytes += ",".utf8
+            }
+            bytes += RegistryJSON.encode(Entry(descriptor)).dropFirst()
+        }
+        bytes += #"],"mediaType":"\#(MediaType.index)","schemaVersion":2}"#.utf8
+        return bytes
+    }
 
     private struct Entry: Encodable, Sendable {
         let mediaType: String
         let digest: String
         let size: Int64
         let artifactType: String?
-        let annotations: [String: String]?
         let platform: Platform?
 
         struct Platform: Encodable, Sendable {
@@ -29,7 +40,6 @@ struct ReferrersIndex: Encodable, Sendable {
             digest = "\(descriptor.digest)"
             size = descriptor.size
             artifactType = descriptor.artifactType
-            annotations = descriptor.annotations.isEmpty ? nil : descriptor.annotations
             platform = descriptor.platform.map {
                 Platform(os: $0.os, architecture: $0.architecture, variant: $0.variant)
             }

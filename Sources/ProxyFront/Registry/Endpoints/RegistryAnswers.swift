@@ -31,13 +31,19 @@ enum RegistryAnswers {
             object, headers: headers(digest ?? object.digest, type: type, stale: stale), request: request)
     }
 
-    static func json(_ value: some Encodable, type: String = "application/json", headers: Headers = [:])
-        -> Response
-    {
+    static func json(_ value: some Encodable, headers: Headers = [:]) -> Response {
+        json(RegistryJSON.encode(value), type: "application/json", headers: headers)
+    }
+
+    static func referrers(_ descriptors: [Descriptor], headers: Headers) -> Response {
+        json(ReferrersIndex(descriptors).bytes, type: MediaType.index, headers: headers)
+    }
+
+    private static func json(_ bytes: [UInt8], type: String, headers: Headers) -> Response {
         var headers = headers
         headers["Content-Type"] = type
         headers["X-Content-Type-Options"] = "nosniff"
-        return Response(status: .ok, headers: headers, body: .array(RegistryJSON.encode(value)))
+        return Response(status: .ok, headers: headers, body: .array(bytes))
     }
 }
 

@@ -18,6 +18,8 @@ public struct RegistryFrontSettings: Sendable {
     public var retryPauses: [Duration] = [.milliseconds(300), .seconds(1)]
     /// The file for the logins of those whose pushes are not at their registry yet; nil = they are in memory alone.
     public var pusherLogins: String?
+    /// The registries at which a login is checked that this node does not know; nil accepts such logins unchecked.
+    public var loginRegistries: [RegistryHost]?
 
     public init() {}
 

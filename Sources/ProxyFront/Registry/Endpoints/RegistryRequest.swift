@@ -109,7 +109,7 @@ package struct RegistryRequest: Sendable, Equatable {
     /// A `+` stands for itself: media types hold it, and spaces are in nothing that is asked for here.
     static func all(of query: String) throws(RegistryError) -> [(String, String)] {
         var fields: [(String, String)] = []
-        for field in query.split(separator: "&").prefix(64) {
+        for field in query.split(separator: "&") {
             let parts = field.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             let value = parts.count == 2 ? parts[1] : ""
             guard let name = decoded(parts[0]), let text = decoded(value), text.utf8.count <= valueLimit

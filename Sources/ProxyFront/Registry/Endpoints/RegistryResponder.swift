@@ -21,6 +21,7 @@ public final class RegistryResponder: Responder {
     private let hosted: HostedEndpoint?
     /// What was pushed for other registries, also before an earlier configuration ended that.
     private let queue: PushQueue
+    private let logins: LoginCheck
     private let audit: any AuditLog
     private let failures: ServingFailures
     private let targets = TargetMemo<RegistryTarget>()
@@ -45,8 +46,11 @@ public final class RegistryResponder: Responder {
         queue = PushQueue(
             source: source, connection: { connections?.connection(to: $0) }, delivery: delivery,
             logins: PusherLogins(path: settings.pusherLogins), audit: audit, logger: logger)
+        logins = LoginCheck(
+            registries: settings.loginRegistries, connection: queue.connection, proven: proven.another())
         let manifestStore = ManifestStore(delivery: delivery, pushes: queue, logger: logger)
-        let rights = RepositoryAccess(policy: policy, proven: proven, manifestStore: manifestStore)
+        let rights = RepositoryAccess(
+            access: access, policy: policy, proven: proven, manifestStore: manifestStore)
         let names = NamePuller(
             NamePuller.Settings(
                 patience: settings.refreshPatience, missFor: settings.missFor,
@@ -68,7 +72,7 @@ public final class RegistryResponder: Responder {
         hosted =
             directory.upstreams.contains { $0.taking != nil }
             ? HostedEndpoint(
-                directory: directory, manifestStore: manifestStore, rights: rights, access: access,
+                directory: directory, manifestStore: manifestStore, rights: rights, pushers: proven.another(),
                 uploads: uploads ?? Uploads(in: delivery.store), pushes: queue, audit: audit,
                 logger: logger) : nil
     }
@@ -112,7 +116,12 @@ public final class RegistryResponder: Responder {
         }
         if let target = targets.meaning(of: request) { return answer(target, request) }
         if request.target == RegistryToken.path, let token = access.token(for: request) {
-            return .now(finished(RegistryToken.answer(token), namespace: nil))
+            let response = finished(RegistryToken.answer(token), namespace: nil)
+            // Clients send their Docker Hub login to every mirror, but always with a scope.
+            guard request.headers["Authorization"] != nil, RegistryToken.Scopes(of: request) == .login else {
+                return .now(response)
+            }
+            return loggedIn(request, nil) { _ in response }
         }
         let asked: RegistryRequest
         do throws(RegistryError) {
@@ -123,13 +132,13 @@ public final class RegistryResponder: Responder {
         }
         switch asked.endpoint {
         case .base:
-            return admitted(request, to: .registry, asked.namespace) { admission in
+            return loggedIn(request, asked.namespace) { admission in
                 // Others may be asked for credentials here.
                 let response = Response(
                     status: .ok, headers: ["Content-Type": "application/json"],
                     body: .array(Array("{}".utf8))
                 ).given(to: admission, as: .private)
-                return .now(self.finished(response, namespace: asked.namespace))
+                return self.finished(response, namespace: asked.namespace)
             }
         case .catalog(let page):
             return admitted(request, to: .node, asked.namespace) { admission in
@@ -164,7 +173,35 @@ public final class RegistryResponder: Responder {
         }
     }
 
+    /// Answers a client whose credentials, if it sent any, are valid for a login.
+    private func loggedIn(
+        _ request: Request, _ namespace: String?, _ response: @escaping @Sendable (Admission) -> Response
+    ) -> Answer {
+        admitted(request, to: .registry, namespace) { admission in
+            guard admission.foreignCredential != nil else { return .now(response(admission)) }
+            return .later {
+                guard let refusal = await self.logins.refusal(of: admission, request) else {
+                    return response(admission)
+                }
+                var error = RegistryError(refusal)
+                RegistryToken.offer(&error.headers, to: request)
+                return self.finished(error, namespace: namespace)
+            }
+        }
+    }
+
     private func answer(_ admitted: AdmittedRequest) -> Answer {
+        if let hosted, PushProbe.matches(admitted) {
+            let probe = PushProbe(hosted: hosted, source: source, manifests: manifests, blobs: blobs)
+            return .later {
+                do throws(RegistryError) {
+                    return self.finished(
+                        try await probe.answer(admitted), namespace: admitted.target.namespace)
+                } catch {
+                    return self.finished(error, namespace: admitted.target.namespace)
+                }
+            }
+        }
         // Also what is held as public, as earlier releases kept it.
         guard !admitted.upstream.wantsCertificate || admitted.admission.includesPrivate else {
             return .now(

@@ -7,6 +7,27 @@ import HTTPFront
 enum RegistryToken {
     static let path = "/v2/token"
 
+    /// What a token is requested for.
+    enum Scopes {
+        /// No scope at all: `docker login` and its like.
+        case login
+        /// Only pulls from repositories.
+        case pull
+        case other
+
+        init(of request: Request) {
+            let fields = request.query.flatMap { try? RegistryRequest.all(of: $0) }
+            // Clients join several scopes with spaces, which a query may have as `+`.
+            let scopes = (fields ?? []).filter { $0.0 == "scope" }
+                .flatMap { $0.1.split { $0 == " " || $0 == "+" } }
+            if scopes.isEmpty {
+                self = fields == nil && request.query != nil ? .other : .login
+            } else {
+                self = scopes.allSatisfy { $0.hasSuffix(":pull") } ? .pull : .other
+            }
+        }
+    }
+
     private struct Wire: Encodable {
         let token: String
         /// The same, as OAuth 2.0 names it: some clients read this one.

@@ -12,10 +12,15 @@ final class RepositoryAccess: Sendable {
     private let policy: any PolicyControl
     private let proven: ProvenCredentials
     private let manifestStore: ManifestStore
+    let links: RepositoryLinks
     /// The content of open repositories is shared among all, that of others asked for with each client's own credential.
     private let classes = OpenPlaces<Repository>(publicFor: .seconds(3600), privateFor: .seconds(300))
 
-    init(policy: any PolicyControl, proven: ProvenCredentials, manifestStore: ManifestStore) {
+    init(
+        access: any AccessControl, policy: any PolicyControl, proven: ProvenCredentials,
+        manifestStore: ManifestStore
+    ) {
+        links = RepositoryLinks(delivery: manifestStore.delivery, access: access)
         (self.policy, self.proven, self.manifestStore) = (policy, proven, manifestStore)
     }
 

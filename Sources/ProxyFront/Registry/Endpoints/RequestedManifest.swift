@@ -175,7 +175,7 @@ struct RequestedManifest: RegistryResource {
 
     func stored(_ content: NamedContent, as asker: UpstreamIdentity?) {
         guard let asker, content.source != .local else { return }
-        RequestChain.detached { await linker.linkParts(of: content, in: repository, as: asker) }
+        RequestChain.detached { await linker.linkParts(of: content, for: admitted, as: asker) }
     }
 
     func gone(_ held: NamedContent, for asker: UpstreamIdentity) async {

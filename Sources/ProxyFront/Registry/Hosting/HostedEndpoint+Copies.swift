@@ -51,7 +51,43 @@ extension HostedEndpoint {
 
     /// How large a blob is that other nodes alone have.
     func sizeElsewhere(of digest: Digest, in repository: Repository, _ registry: HostedRegistry) -> Int64? {
-        copies(of: registry)?.size(of: digest, in: repository)
+        copies(of: registry)?.blob(digest, in: repository)?.size
+    }
+
+    /// The link to a blob as another replica has it, with the time of its push. A read that stores this link adds no
+    /// change of its own to the replicated state.
+    /// - Returns: nil when the digest is that of a manifest, or was deleted after that push.
+    func replicaLink(
+        to digest: Digest, in repository: Repository, _ registry: HostedRegistry
+    ) async throws -> Reference? {
+        guard registry.copies > 1, let peers = delivery.peers else { return nil }
+        let name = repository.referenceName(of: digest)
+        var link = copies(of: registry)?.blob(digest, in: repository)?.reference(in: repository)
+        if link == nil {
+            // It may have been pushed since the lists were last exchanged.
+            let stated = await peers.sayings(of: name).map(\.reference).filter { $0.digest == digest }
+            if stated.contains(where: \.isOfManifest) { return nil }
+            link = stated.min { $0.learned < $1.learned }.flatMap {
+                HostedEntry($0, name: "@\(digest)").reference(in: repository)
+            }
+        }
+        if link == nil {
+            await hearOthers(of: registry)
+            link = copies(of: registry)?.blob(digest, in: repository)?.reference(in: repository)
+        }
+        guard let link, try await acceptsReplica(link) else { return nil }
+        return link
+    }
+
+    /// Whether another replica's link to a blob may be stored here: it neither undoes a deletion nor replaces the
+    /// link to a manifest.
+    func acceptsReplica(_ link: Reference) async throws -> Bool {
+        if let deleted = link.name.deleted, let gone = try await store.reference(deleted),
+            gone.learned >= link.learned
+        {
+            return false
+        }
+        return try await store.reference(link.name)?.isOfManifest != true
     }
 
     /// What the manifests of a repository list; nil when one of them cannot be read: it may list anything.
@@ -59,9 +95,7 @@ extension HostedEndpoint {
         var listed: Set<Digest> = []
         for link in try await store.references(prefix: "\(Repository.prefix)\(repository)@")
         where link.isOfManifest {
-            guard let object = try await store.object(link.digest),
-                let content = try? Manifest(parsing: try await object.wholeBytes(atMost: Manifest.limit))
-            else { return nil }
+            guard let content = try? await store.parsedManifest(link.digest) else { return nil }
             listed.formUnion(content.children.map(\.digest))
         }
         return listed

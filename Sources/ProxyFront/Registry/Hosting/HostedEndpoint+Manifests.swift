@@ -9,7 +9,13 @@ extension HostedEndpoint {
     func put(
         _ reference: ManifestReference, tags: [Tag], _ admitted: AdmittedChange
     ) async throws(RegistryError) -> Response {
-        let bytes = try await body(of: admitted)
+        let announced = admitted.request.bodyLength
+        guard announced ?? 0 <= Manifest.limit else { throw Self.manifestTooLarge }
+        try await checkQuota(admitted, adding: announced ?? 0)
+        var body = BudgetedBody(.pushedManifests, size: announced ?? Manifest.limit)
+        defer { body.reservation?.release() }
+        try await receive(into: &body, admitted)
+        let bytes = body.bytes
         var (tags, digest) = (tags, Digest(of: bytes))
         switch reference {
         case .tag(let tag): tags.insert(tag, at: 0)
@@ -21,9 +27,10 @@ extension HostedEndpoint {
             }
         }
         let content = try read(bytes, told: admitted.request.headers["Content-Type"])
-        try await checkQuota(admitted, adding: Int64(bytes.count))
+        if announced == nil { try await checkQuota(admitted, adding: Int64(bytes.count)) }
+        var isQueued = false
         if admitted.registry.isElsewhere {
-            try await pushThrough(
+            isQueued = try await pushThrough(
                 bytes, as: digest, content.manifest, type: content.type, tags: tags, admitted)
         } else {
             try await keep(bytes, as: digest, content.manifest, type: content.type, tags: tags, admitted)
@@ -32,6 +39,10 @@ extension HostedEndpoint {
             tags.isEmpty ? ["\(admitted.repository)@\(digest)"] : tags.map { "\(admitted.repository):\($0)" }
         for name in named { record(.push, name, admitted, digest: digest) }
         var response = created("manifests/\(digest)", digest, admitted)
+        if isQueued {
+            response.headers.add(
+                "Warning", "299 - \"queued: \(admitted.registry.host) does not have this image yet\"")
+        }
         if let subject = content.manifest.subject { response.headers.add("OCI-Subject", "\(subject.digest)") }
         if case .digest = reference { for tag in tags { response.headers.add("OCI-Tag", "\(tag)") } }
         return response
@@ -46,6 +57,7 @@ extension HostedEndpoint {
         try await alone(admitted.repository) { () async throws(RegistryError) in
             try await checkParts(of: manifest, admitted)
             for tag in tags { try await checkFixed(tag, pointsAt: digest, admitted) }
+            try await checkTypeStays(of: digest, type, admitted)
             do {
                 let references = try await references(
                     to: digest, size: Int64(bytes.count), type: type, subject: manifest.subject, tags: tags,
@@ -57,19 +69,22 @@ extension HostedEndpoint {
         }
     }
 
-    private func body(of admitted: AdmittedChange) async throws(RegistryError) -> [UInt8] {
-        var bytes: [UInt8] = []
+    private static let manifestTooLarge = RegistryError(
+        .contentTooLarge, .sizeInvalid, "a manifest has at most \(Manifest.limit) bytes")
+
+    private func receive(into body: inout BudgetedBody, _ admitted: AdmittedChange)
+        async throws(RegistryError)
+    {
         while true {
             let part: ByteBuffer?
             do throws(UploadFailure) { part = try await admitted.request.upload?.next() } catch {
                 throw RegistryError(.badRequest, .manifestInvalid, "\(error)")
             }
-            guard let part else { return bytes }
-            guard bytes.count + part.readableBytes <= Int(Manifest.limit) else {
-                throw RegistryError(
-                    .contentTooLarge, .sizeInvalid, "a manifest has at most \(Manifest.limit) bytes")
+            guard let part else { return }
+            guard body.bytes.count + part.readableBytes <= Int(Manifest.limit) else {
+                throw Self.manifestTooLarge
             }
-            bytes += part.readableBytesView
+            await body.append(part.readableBytesView)
         }
     }
 
@@ -97,9 +112,8 @@ extension HostedEndpoint {
     }
 
     /// An image whose layers have not come could never be pulled. Of an index, platforms may be missing.
-    func checkParts(of manifest: Manifest, _ admitted: AdmittedChange) async throws(RegistryError) {
-        for part in (manifest.config.map { [$0] } ?? []) + manifest.layers
-        where part.urls.isEmpty && !part.isLeftOut {
+    private func checkParts(of manifest: Manifest, _ admitted: AdmittedChange) async throws(RegistryError) {
+        for part in manifest.pushedBlobs {
             let held: Reference?
             do { held = try await store.reference(admitted.repository.referenceName(of: part.digest)) } catch
             {
@@ -108,26 +122,15 @@ extension HostedEndpoint {
             guard held == nil,
                 sizeElsewhere(of: part.digest, in: admitted.repository, admitted.registry) == nil
             else { continue }
-            throw RegistryError(
-                .notFound, .manifestBlobUnknown,
-                "\(admitted.repository) has no blob \(part.digest), which the manifest lists: push it first",
-                detail: ["digest": "\(part.digest)"])
+            throw Self.missingBlob(part.digest, in: admitted.repository)
         }
     }
 
-    private func checkFixed(
-        _ tag: Tag, pointsAt digest: Digest?, _ admitted: AdmittedChange
-    ) async throws(RegistryError) {
-        guard admitted.registry.isImmutable(tag) else { return }
-        let held: Reference?
-        do { held = try await store.reference(admitted.repository.referenceName(of: tag)) } catch {
-            throw refusal(error, admitted)
-        }
-        guard let held, held.digest != digest else { return }
-        throw RegistryError(
-            Status(409), .denied,
-            "\(admitted.repository):\(tag) stays at \(held.digest): `immutable_tags` of \(admitted.registry.host) has it"
-        )
+    static func missingBlob(_ digest: Digest, in repository: Repository) -> RegistryError {
+        RegistryError(
+            .notFound, .manifestBlobUnknown,
+            "\(repository) has no blob \(digest), which the manifest lists: push it first",
+            detail: ["digest": "\(digest)"])
     }
 
     private func references(
@@ -175,12 +178,8 @@ extension HostedEndpoint {
             } catch {
                 throw refusal(error, admitted)
             }
-            for name in tags.map(\.name.text) {
-                guard let tag = try? Tag(name.dropFirst(prefix.count)) else { continue }
-                try await checkFixed(tag, pointsAt: nil, admitted)
-            }
-            let bytes = try? await held.object.wholeBytes(atMost: Manifest.limit)
-            let subject = bytes.flatMap { try? Manifest(parsing: $0) }?.subject
+            try await checkUnreached(digest, admitted)
+            let subject = try? await held.object.parsedManifest().subject
             let names =
                 tags.map(\.name)
                 + (subject.map { [repository.subjectName(of: digest, subject: $0.digest)] } ?? [])
@@ -198,6 +197,11 @@ extension HostedEndpoint {
         let repository = admitted.repository
         await hearOthers(of: admitted.registry)
         try await alone(repository) { () async throws(RegistryError) in
+            try await checkUnreached(digest, admitted)
+            guard await manifestStore.manifest(repository.referenceName(of: digest)) == nil else {
+                throw RegistryError(
+                    .notFound, .blobUnknown, "\(digest) is a manifest: delete it at manifests/\(digest)")
+            }
             let isElsewhere = sizeElsewhere(of: digest, in: repository, admitted.registry) != nil
             try await remove(
                 repository.referenceName(of: digest), or: .blobUnknown, admitted, isElsewhere: isElsewhere)
@@ -221,9 +225,14 @@ extension HostedEndpoint {
     }
 }
 
-extension Descriptor {
-    /// Of a type that registries need not have (OCI image specification 1.1, "Non-Distributable Layers").
-    var isLeftOut: Bool {
-        mediaType.contains(".nondistributable.") || mediaType.contains(".foreign.")
+extension Manifest {
+    /// The configuration and the layers that a registry must have, each once. That excludes those with addresses of
+    /// their own (OCI image specification 1.1, "Non-Distributable Layers").
+    var pushedBlobs: [Descriptor] {
+        var seen: Set<Digest> = []
+        return ((config.map { [$0] } ?? []) + layers).filter { part in
+            part.urls.isEmpty && !part.mediaType.contains(".nondistributable.")
+                && !part.mediaType.contains(".foreign.") && seen.insert(part.digest).inserted
+        }
     }
 }

@@ -27,10 +27,7 @@ extension HostedEndpoint {
             return await manifests.serve(held, admitted)
         case .blob(let digest):
             try await rights.obey(.image(repository, tag: nil, digest: digest))
-            if let held = try await admitted.readable(repository.referenceName(of: digest), in: delivery) {
-                return blobs.held(held.object, admitted, as: held.reference.access)
-            }
-            return try await fromPeers(digest, admitted, blobs)
+            return try await blob(digest, admitted, blobs)
         case .tags(let page): return try await tags(page, admitted)
         case .referrers(let digest, let types):
             try await rights.obey(.image(repository, tag: nil, digest: digest))
@@ -39,32 +36,33 @@ extension HostedEndpoint {
             if !types.isEmpty { headers.add("OCI-Filters-Applied", "artifactType") }
             let shown = all.filter { types.isEmpty || $0.artifactType.map(types.contains) ?? false }
             return admitted.given(
-                RegistryAnswers.json(ReferrersIndex(shown), type: MediaType.index, headers: headers),
+                RegistryAnswers.referrers(shown, headers: headers),
                 as: .private)
         case .base, .catalog: throw .unknownEndpoint
         }
     }
 
-    /// A blob that another node of the cluster has.
-    private func fromPeers(
+    /// A blob of this node or of a replica, without consulting the policy.
+    func blob(
         _ digest: Digest, _ admitted: AdmittedRequest, _ blobs: BlobEndpoint
     ) async throws(RegistryError) -> Response {
-        guard let registry = admitted.upstream.hosted, registry.copies > 1, delivery.peers != nil else {
-            throw missing(.blobUnknown, admitted)
+        guard admitted.admission.includesPrivate else { throw admitted.privacyError }
+        if let held = try await admitted.readable(admitted.repository.referenceName(of: digest), in: delivery)
+        {
+            return blobs.held(held.object, admitted, as: held.reference.access)
         }
+        guard let registry = admitted.upstream.hosted,
+            let link = try? await replicaLink(to: digest, in: admitted.repository, registry)
+        else { throw missing(.blobUnknown, admitted) }
         guard admitted.request.method == .get else {
-            await hearOthers(of: registry)
-            guard let size = sizeElsewhere(of: digest, in: admitted.repository, registry) else {
-                throw missing(.blobUnknown, admitted)
-            }
             var headers = RegistryAnswers.headers(digest, type: MediaType.octets)
             headers.add("Accept-Ranges", "bytes")
-            headers.add("Content-Length", String(size))
+            headers.add("Content-Length", String(link.size))
             return admitted.given(
                 Response(status: .ok, headers: headers, body: .none, servedFrom: .peer), as: .private)
         }
         let range = admitted.request.headers["Range"].flatMap { RangeRequest($0) }
-        let order = order(for: reference(to: digest, size: 0, in: admitted.repository))
+        let order = order(for: link)
         switch await delivery.open(order, firstByte: range?.firstByte ?? 0, count: range?.byteCount) {
         case .failure: throw missing(.blobUnknown, admitted)
         case .success(.held(let reference, let object)):

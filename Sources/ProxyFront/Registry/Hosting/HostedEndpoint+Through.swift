@@ -8,7 +8,7 @@ import Upstream
 extension HostedEndpoint {
     /// Whose login a push goes to its registry with. Whoever brings one of his own has to show there that he may push.
     func pusher(_ admitted: AdmittedChange) async throws(RegistryError) -> UpstreamIdentity {
-        guard !admitted.isPusher, let credential = admitted.credential else { return .node }
+        guard !admitted.admission.mayPush, let credential = admitted.credential else { return .node }
         let (repository, pushes) = (admitted.repository, pushes)
         let isProven = await pushers.admits(
             credential, to: repository, client: admitted.request.client
@@ -16,13 +16,14 @@ extension HostedEndpoint {
             guard let connection = pushes.connection(repository.registry) else {
                 throw .unreachable(upstream: repository.registry.text, reason: "it is not configured")
             }
-            try await connection.provePush(to: repository.name, as: .client(credential))
+            try await connection.provePush(to: repository.name, with: credential)
         }
         guard isProven else {
             throw RegistryError(
                 AccessRefusal.unauthorized(
                     reason:
-                        "\(repository.registry) does not let you push to \(repository.name), or cannot be asked at present"
+                        "these credentials belong to no user or token of this node, and \(repository.registry) did not confirm "
+                        + "that they may push to \(repository.name): it rejected them, checks no logins, or is unreachable"
                 ))
         }
         return .client(credential)
@@ -47,15 +48,45 @@ extension HostedEndpoint {
         return links?.contains { $0.isOfManifest && $0.access == .public } ?? false ? .public : .private
     }
 
+    /// Makes sure that every blob of a manifest can reach the registry: it is protected from eviction here, or is
+    /// there already. Blobs of other repositories count only if the pusher may pull them.
+    private func secureBlobs(
+        of manifest: Manifest, as identity: UpstreamIdentity, _ admitted: AdmittedChange
+    ) async throws(RegistryError) {
+        let repository = admitted.repository
+        for part in manifest.pushedBlobs {
+            do {
+                if try await protect(part.digest, in: repository) { continue }
+                if try await mount(part.digest, in: nil, admitted) { continue }
+            } catch {
+                throw refusal(error, admitted)
+            }
+            guard await pushes.registryMayHave(part, in: repository, as: identity) else {
+                throw Self.missingBlob(part.digest, in: repository)
+            }
+        }
+    }
+
+    /// Protects a blob of the repository from eviction until it is delivered.
+    /// - Returns: false when the repository has no such blob here.
+    private func protect(_ digest: Digest, in repository: Repository) async throws -> Bool {
+        guard let name = repository.pushName(of: digest) else { return false }
+        if try await store.reference(name) != nil { return true }
+        guard var link = try await store.reference(repository.referenceName(of: digest)) else { return false }
+        (link.name, link.origin, link.access, link.learned) = (name, .imported, .private, delivery.clock.now)
+        do { try await store.setReference(link) } catch StoreError.unknownDigest { return false }
+        return true
+    }
+
     /// Stores a manifest, takes it to its registry, and has its tags stand for it here.
+    /// - Returns: whether it is still queued.
     func pushThrough(
         _ bytes: [UInt8], as digest: Digest, _ manifest: Manifest, type: String, tags: [Tag],
         _ admitted: AdmittedChange
-    ) async throws(RegistryError) {
+    ) async throws(RegistryError) -> Bool {
         let repository = admitted.repository
-        // The registry may have what is not here.
-        if !pushes.isAsked(repository.registry) { try await checkParts(of: manifest, admitted) }
         let identity = try await pusher(admitted)
+        try await secureBlobs(of: manifest, as: identity, admitted)
         let proven = ProvenManifest(
             digest: digest, bytes: bytes, mediaType: type, content: manifest,
             access: await accessClass(of: repository),
@@ -87,7 +118,10 @@ extension HostedEndpoint {
         let outcome = await pushes.deliver(waiting)
         do {
             if case .refused(let reason) = outcome {
-                if !wasHeld { try await store.removeReference(link) }
+                let subject = manifest.subject.map { repository.subjectName(of: digest, subject: $0.digest) }
+                if !wasHeld {
+                    for case let name? in [link, subject] { try await store.removeReference(name) }
+                }
                 throw reason
             }
             for push in waiting.map(\.push) { try await pushes.show(push) }
@@ -96,5 +130,7 @@ extension HostedEndpoint {
         } catch {
             throw refusal(error, admitted)
         }
+        if case .delivered = outcome { return false }
+        return true
     }
 }

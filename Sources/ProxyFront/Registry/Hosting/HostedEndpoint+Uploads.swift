@@ -38,39 +38,48 @@ extension HostedEndpoint {
     private func mount(
         _ digest: Digest, from other: String?, _ admitted: AdmittedChange
     ) async throws(RegistryError) -> Bool {
-        do {
-            var links: [Reference] = []
-            if let other {
-                let source = try? directory.resolve(path: other, namespace: admitted.asked.namespace)
-                    .repository
-                if let source, let link = try await store.reference(source.referenceName(of: digest)) {
-                    links = [link]
-                }
-            } else {
-                links = try await store.references(to: digest)
-            }
-            for link in links.lazy.filter({ !$0.isOfManifest }).prefix(Self.sourcesAtMost) {
-                guard let source = RepositoryPlace(link.name.text)?.value,
-                    case .success(let admission) = await access.admit(
-                        admitted.request, to: .repository(source)
-                    )
-                    .verdict(), admission.includes(link.access)
-                else { continue }
-                for reference in await references(to: digest, size: link.size, admitted) {
-                    try await store.setReference(reference)
-                }
-                return true
-            }
-            return false
-        } catch StoreError.unknownDigest {
-            return false
-        } catch {
-            throw refusal(error, admitted)
+        var source: Repository?
+        if let other {
+            source = try? directory.resolve(path: other, namespace: admitted.asked.namespace).repository
+            if source == nil { return false }
         }
+        do { return try await mount(digest, in: source, admitted) } catch { throw refusal(error, admitted) }
     }
 
-    /// Repositories that are looked at for a blob that the client may have.
-    private static let sourcesAtMost = 16
+    /// - Returns: false when no repository from which the client may pull has the blob.
+    func mount(_ digest: Digest, in source: Repository?, _ admitted: AdmittedChange) async throws -> Bool {
+        let link = try await rights.links.mountable(digest, from: source, by: admitted.request) {
+            repository in
+            if repository == admitted.repository { return true }
+            return (try? await rights.obey(.image(repository, tag: nil, digest: digest))) != nil
+        }
+        guard let link else { return false }
+        do {
+            try await linking(digest, size: link.reference.size, admitted) { references in
+                for reference in references { try await store.setReference(reference) }
+            }
+        } catch StoreError.unknownDigest {
+            return false
+        }
+        return true
+    }
+
+    /// Calls `body` with the references that a blob is to be stored under. If the repository has a manifest with the
+    /// same digest, its link stays as it is.
+    private func linking<Value: Sendable>(
+        _ digest: Digest, size: Int64, _ admitted: AdmittedChange,
+        _ body: ([Reference]) async throws -> Value
+    ) async throws -> Value {
+        let references = await references(to: digest, size: size, admitted)
+        // Larger blobs are no manifests, and take long to be synced.
+        guard size <= Manifest.limit else { return try await body(references) }
+        return try await alone(admitted.repository) { () async throws(any Error) -> Value in
+            guard let link = try await store.reference(admitted.repository.referenceName(of: digest)),
+                link.isOfManifest
+            else { return try await body(references) }
+            return try await body(references.map { $0.name == link.name ? link : $0 })
+        }
+    }
 
     func session(_ id: String, _ admitted: AdmittedChange) async throws(RegistryError)
         -> UploadSession
@@ -104,10 +113,10 @@ extension HostedEndpoint {
         let writer = try await receive(into: session, admitted)
         uploads.forget(session)
         let size: Int64
-        let references = await references(to: digest, size: session.count, admitted)
         do {
-            size = try await session.finish(
-                as: digest, references, by: writer)
+            size = try await linking(digest, size: session.count, admitted) { references in
+                try await session.finish(as: digest, references, by: writer)
+            }
         } catch {
             throw refusal(error, admitted)
         }
@@ -156,7 +165,13 @@ extension HostedEndpoint {
     private func makeSure(
         of bytes: Int64, for session: UploadSession, _ admitted: AdmittedChange
     ) async throws(RegistryError) {
-        do throws(RegistryError) { try await checkQuota(admitted, adding: bytes) } catch {
+        do throws(RegistryError) {
+            try await checkQuota(admitted, adding: bytes)
+            let (total, isOverflow) = session.count.addingReportingOverflow(bytes)
+            if bytes > MemoryBudget.smallInputSize, await !store.couldHold(isOverflow ? .max : total) {
+                throw refusal(StoreError.noSpace, admitted)
+            }
+        } catch {
             await uploads.cancel(session)
             throw error
         }
@@ -203,5 +218,5 @@ extension HostedEndpoint {
 
 extension Request {
     /// Of the body, where the client says it beforehand.
-    fileprivate var bodyLength: Int64? { headers["Content-Length"].flatMap { DecimalNumber.parse($0.utf8) } }
+    var bodyLength: Int64? { headers["Content-Length"].flatMap { DecimalNumber.parse($0.utf8) } }
 }

@@ -19,12 +19,11 @@ final class HostedEndpoint: Sendable {
     let manifestStore: ManifestStore
     let rights: RepositoryAccess
     let directory: RegistryDirectory
-    let access: any AccessControl
     let uploads: Uploads
     /// What was pushed for other registries.
     let pushes: PushQueue
     /// Who has shown at a registry that he may push there.
-    let pushers = ProvenCredentials()
+    let pushers: ProvenCredentials
     private let audit: any AuditLog
     let logger: Logger
     /// Those registries that other nodes are to have copies of, once they are compared.
@@ -36,11 +35,11 @@ final class HostedEndpoint: Sendable {
 
     init(
         directory: RegistryDirectory, manifestStore: ManifestStore, rights: RepositoryAccess,
-        access: any AccessControl, uploads: Uploads, pushes: PushQueue, audit: any AuditLog, logger: Logger
+        pushers: ProvenCredentials, uploads: Uploads, pushes: PushQueue, audit: any AuditLog, logger: Logger
     ) {
         (self.rights, self.pushes) = (rights, pushes)
         (self.directory, self.manifestStore, delivery) = (directory, manifestStore, manifestStore.delivery)
-        (self.access, self.audit, self.logger) = (access, audit, logger)
+        (self.pushers, self.audit, self.logger) = (pushers, audit, logger)
         self.uploads = uploads
     }
 
@@ -128,15 +127,17 @@ final class HostedEndpoint: Sendable {
         }
     }
 
-    /// How a blob is fetched that other nodes alone have.
+    /// How a blob is fetched that other nodes alone have. Its link keeps the time of the push.
     func order(for reference: Reference) -> BodyOrder {
-        BodyOrder(
+        var order = BodyOrder(
             name: reference.name, expected: reference.digest, limit: 1 << 40, contentType: MediaType.octets,
             access: .private,
             peers: PeerOrder(
                 ask: ContentAsk(.blob(reference.digest), under: reference.name), admitsPrivate: true),
             sources: [Fallback(PeersOnly(name: reference.origin.text), onAnyFailure: true)],
             proof: { DigestProof() })
+        order.learned = reference.learned
+        return order
     }
 
     // MARK: quota

@@ -36,14 +36,10 @@ public struct HostedRegistry: Sendable, Equatable {
         return names + names.map { HostedEntry.deletedPrefix + $0 } + [documents, documents + "/*"]
     }
 
-    /// What its lists give of private content; to be read before all other rules.
-    package var rule: AccessRule? {
-        do throws(ContentPatternError) {
-            return AccessRule([try ContentPattern("oci/\(host)")], push + deleters + pull, .private)
-        } catch {
-            // The name of a registry holds no character that has a meaning in patterns but those of an IPv6 address.
-            return nil
-        }
+    package var accessList: AccessList {
+        AccessList(
+            scope: isElsewhere ? .pushThrough(host) : .hostedRegistry(host), readers: push + deleters + pull,
+            pushers: push, deleters: deleters)
     }
 
     package mutating func setImmutableTags(_ patterns: [String]) {
@@ -51,20 +47,6 @@ public struct HostedRegistry: Sendable, Equatable {
     }
 
     func isImmutable(_ tag: Tag) -> Bool { immutableTags.contains { $0.matches(tag.text) } }
-}
-
-extension AccessRule.Who {
-    /// Whether somebody who was let in is meant.
-    func includes(_ admission: Admission) -> Bool {
-        switch self {
-        case .anyone: true
-        case .users: admission.role != nil
-        case .role(let least): admission.role.map { $0 >= least } ?? false
-        case .user(let name): admission.user == Principal(kind: .user, name: name, role: .viewer).description
-        case .token(let name):
-            admission.user == Principal(kind: .token, name: name, role: .viewer).description
-        }
-    }
 }
 
 extension RegistryUpstream {
@@ -88,6 +70,9 @@ extension RegistryUpstream {
         return registry
     }
 
-    /// Those who may push may pull.
-    package var pushRule: AccessRule? { push == nil ? nil : taking?.rule }
+    /// Whether the node can get more from this registry than an anonymous client.
+    package var hasLogin: Bool { credential != nil || wantsCertificate || !parents.isEmpty }
+
+    /// Who may push to it through this node; nil when nobody may.
+    package var pushList: AccessList? { push == nil ? nil : taking?.accessList }
 }

@@ -122,45 +122,19 @@ struct AdmittedChange: Sendable {
     /// What the client brought for the registry that its push goes to, and the node does not know.
     var credential: UpstreamCredential? { registry.takesLogins ? admission.foreignCredential : nil }
 
-    /// Whether the node's rules let the client do it.
-    private func isListed(_ who: [AccessRule.Who]) -> Bool { who.contains { $0.includes(admission) } }
-    var isPusher: Bool { isListed(registry.push) }
-
     /// Why the client may not do what it asks for; nil = it may, or its own login has to show that.
     var refusal: RegistryError? {
-        let (who, deed): ([AccessRule.Who], String) =
+        let action: AccessAction =
             switch asked.action {
-            case .deleteManifest, .deleteBlob: (registry.deleters, "delete from")
-            case .begin, .status, .append, .finish, .cancel, .putManifest: (registry.push, "push to")
+            case .deleteManifest, .deleteBlob: .delete
+            case .begin, .status, .append, .finish, .cancel, .putManifest: .push
             }
-        if registry.isElsewhere, deed == "delete from" {
+        if registry.isElsewhere, action == .delete {
             return RegistryError(
                 .methodNotAllowed, .unsupported, "this node mirrors \(registry.host): delete there",
                 headers: ["Allow": "GET, HEAD, PUT"])
         }
-        if isListed(who) || credential != nil { return nil }
-        if let objection = admission.objection { return RegistryError(objection) }
-        let key = registry.delete != nil && deed.hasPrefix("delete") ? "delete" : "push"
-        if let user = admission.user {
-            return .denied(
-                "\(user) may not \(deed) \(registry.host): add it to `\(key)` of that [[registry.\(registry.section)]]"
-            )
-        }
-        guard request.mayCarrySecrets else {
-            return .denied(
-                "who may \(deed) \(registry.host) has to say who it is, and this node takes credentials over TLS only"
-            )
-        }
-        let found =
-            admission.foreignCredential == nil ? "" : ", and those sent are of none of its users and tokens"
-        let whose = registry.isElsewhere ? "this node or of the registry" : "this node"
-        return RegistryError(
-            AccessRefusal.unauthorized(
-                reason: "credentials of \(whose) are needed to \(deed) \(registry.host)\(found)"))
+        if credential != nil { return nil }
+        return admission.refusal(of: action, on: .repository(repository), request).map { RegistryError($0) }
     }
-}
-
-extension HostedRegistry {
-    /// Of the configuration.
-    fileprivate var section: String { isElsewhere ? "upstream" : "hosted" }
 }

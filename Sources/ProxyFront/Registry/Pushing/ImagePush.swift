@@ -6,9 +6,6 @@ import PullThrough
 import Synchronization
 import Upstream
 
-import struct FoundationEssentials.Data
-import class FoundationEssentials.JSONDecoder
-
 /// Takes one manifest to its registry, with all that it lists and that is not there (OCI distribution specification 1.1,
 /// "Push").
 struct ImagePush: Sendable {
@@ -29,17 +26,23 @@ struct ImagePush: Sendable {
     let push: PendingPush
     let connection: RegistryConnection
     let source: any RegistrySource
-    let store: ChunkStore
+    let delivery: Delivery
     let places: UploadPlaces
     let identity: UpstreamIdentity
 
     private var repository: Repository { push.repository }
+    private var store: ChunkStore { delivery.store }
+
+    /// The manifest, or a blob that the repository has a link to.
+    private func open(_ digest: Digest) async throws -> StoredObject? {
+        try await RepositoryLinks.link(to: digest, of: push, in: delivery)?.openVerified()
+    }
 
     func run() async throws(Failure) {
         let bytes: [UInt8]
         let manifest: Manifest
         do {
-            guard let object = try await store.object(push.digest) else {
+            guard let object = try await open(push.digest) else {
                 throw StoreError.unknownDigest(push.digest)
             }
             bytes = try await object.wholeBytes(atMost: Manifest.limit)
@@ -49,12 +52,10 @@ struct ImagePush: Sendable {
                 RegistryError(
                     .notFound, .manifestUnknown, "the manifest cannot be read here any more: \(error)"))
         }
-        let parts = Set(((manifest.config.map { [$0] } ?? []) + manifest.layers).filter(\.isPushed)).sorted {
-            $0.digest < $1.digest
-        }
-        try await withBlobs(parts)
+        try await withBlobs(manifest.pushedBlobs)
         let facts = try await send(
             "manifests/\(push.reference)", UpstreamChange(.put, contentType: push.type, body: .bytes(bytes)))
+        try await confirm(facts)
         // The client was told that its subject is known.
         if let subject = manifest.subject, facts.subject == nil {
             try await list(
@@ -63,6 +64,17 @@ struct ImagePush: Sendable {
                     artifactType: manifest.artifactType ?? manifest.config?.mediaType,
                     annotations: manifest.annotations), under: subject.digest)
         }
+    }
+
+    /// Demands evidence that the registry stored the manifest: a gateway in its place may answer 200 to anything.
+    private func confirm(_ facts: UpstreamFacts) async throws(Failure) {
+        if facts.status == 201 || facts.digest == "\(push.digest)" { return }
+        let stored = try? await source.head(push.reference, of: repository, accept: [], as: identity)
+        guard stored?.digest != push.digest else { return }
+        throw .away(
+            .unusable(
+                upstream: repository.registry.text,
+                reason: "it did not answer 201 to the manifest, and does not have it afterwards"))
     }
 
     /// Adds a manifest to the tag that stands in for the list of what refers to its subject, where a registry has no such lists
@@ -112,7 +124,7 @@ struct ImagePush: Sendable {
     private func bring(_ part: Descriptor) async throws(Failure) {
         if try await has(part) { return }
         let object: StoredObject?
-        do { object = try await store.object(part.digest) } catch {
+        do { object = try await open(part.digest) } catch {
             throw .refused(
                 RegistryError(
                     .notFound, .blobUnknown, "\(part.digest) cannot be read here any more: \(error)"))
@@ -144,10 +156,8 @@ struct ImagePush: Sendable {
             return try await source.headBlob(part.digest, of: repository, as: identity)
                 .isOf(part.digest, size: part.size)
         } catch {
-            // Whoever may push need not be one who may pull.
-            if case .refused(let refusal) = error, refusal.status < 500, refusal.status != 429 {
-                return false
-            }
+            // Whoever may push need not be one who may pull. If anybody answered, the upload shows what holds.
+            guard error.isPushOutage else { return false }
             throw .away(error)
         }
     }
@@ -296,66 +306,5 @@ struct ImagePush: Sendable {
         } catch {
             throw Failure(error, of: repository, as: identity)
         }
-    }
-}
-
-extension ImagePush.Failure {
-    /// What a failure of the registry says of what is pushed. Pages of a firewall or a load balancer say nothing of it.
-    init(_ failure: UpstreamFailure, of repository: Repository, as identity: UpstreamIdentity) {
-        guard case .refused(let refusal) = failure, (400..<500).contains(refusal.status),
-            ![408, 416, 425, 429].contains(refusal.status), refusal.isOfRegistry,
-            // An upload that broke off: it begins anew.
-            refusal.code != .blobUploadInvalid, refusal.code != .blobUploadUnknown
-        else {
-            self = .away(failure)
-            return
-        }
-        let said = "\(refusal.upstream) answered \(refusal.status): \(refusal.words)"
-        switch (refusal.status, identity) {
-        case (401, .client):
-            self = .refused(
-                RegistryError(AccessRefusal.unauthorized(reason: "\(said) (it was asked with your login)")))
-        case (401, _), (403, .node):
-            self = .refused(
-                .denied(
-                    "\(said) (it was asked with this node's login; see [[registry.upstream]] \(repository.registry))"
-                ))
-        case (403, _): self = .refused(.denied(said))
-        case (let status, _): self = .refused(RegistryError(Status(status), refusal.code ?? .unknown, said))
-        }
-    }
-}
-
-extension Descriptor {
-    /// Whether registries have it themselves.
-    fileprivate var isPushed: Bool { urls.isEmpty && !isLeftOut }
-}
-
-extension UpstreamRefusal {
-    private struct Errors: Decodable {
-        struct Entry: Decodable { let code: String? }
-        let errors: [Entry]
-    }
-
-    /// The code of the first error (OCI distribution specification 1.1, "Error Codes").
-    fileprivate var code: RegistryError.Code? {
-        let errors = try? JSONDecoder().decode(Errors.self, from: Data(body)).errors
-        return errors?.first?.code.flatMap { RegistryError.Code(rawValue: $0) }
-    }
-}
-
-extension UpstreamFailure {
-    /// Whether there was no answer.
-    fileprivate var isOfLine: Bool {
-        switch self {
-        case .unreachable, .timeout, .resting, .cutShort, .cancelled: true
-        case .refused, .tooLong, .unusable, .unable: false
-        }
-    }
-
-    /// Whether the registry itself fails at what is pushed, and neither its gateway nor its limit.
-    var isOfPush: Bool {
-        guard case .refused(let refusal) = self else { return false }
-        return ![408, 429, 502, 503, 504].contains(refusal.status)
     }
 }

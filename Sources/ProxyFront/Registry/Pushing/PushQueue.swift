@@ -25,6 +25,8 @@ final class PushQueue: Sendable {
     private static let refusedRest = Duration.seconds(900)
     /// After so many failures of a registry that answers, a push is taken for refused.
     private static let attempts = 10
+    /// How often a lost upload starts again before the waiting client gets an error.
+    private static let uploadRestarts = 3
     /// How often the store is looked through for what came by another way.
     private static let longestWait = Duration.seconds(60)
 
@@ -56,8 +58,19 @@ final class PushQueue: Sendable {
         (self.audit, self.logger) = (audit, logger)
     }
 
-    /// Whether a registry answers at present, as far as is known.
-    func isAsked(_ registry: RegistryHost) -> Bool { source.isAsked(registry) }
+    /// Whether a push may rely on the registry for a blob. False when it lacks the blob or is unreachable.
+    func registryMayHave(_ blob: Descriptor, in repository: Repository, as identity: UpstreamIdentity) async
+        -> Bool
+    {
+        guard source.isAsked(repository.registry) else { return false }
+        do throws(UpstreamFailure) {
+            return try await source.headBlob(blob.digest, of: repository, as: identity)
+                .isOf(blob.digest, size: blob.size)
+        } catch {
+            // The delivery reports a refused login better.
+            return error.isLoginWanted
+        }
+    }
 
     // MARK: what waits
 
@@ -94,12 +107,16 @@ final class PushQueue: Sendable {
     }
 
     /// Whether a tag stands for something that its registry does not have yet: nobody need ask there.
-    func isWaiting(_ name: ReferenceName) async -> Bool {
+    func isWaiting(_ name: ReferenceName) async -> Bool { await latest(name) != nil }
+
+    /// The last queued push of a tag or digest.
+    func latest(_ name: ReferenceName) async -> (digest: Digest, isRefused: Bool)? {
         do { try await load() } catch {
             logger.error("what waits to be pushed cannot be read: \(error)")
         }
         return state.withLock { state in
-            state.slots.contains { $0.push.repository.referenceName(of: $0.push.reference) == name }
+            state.slots.last { $0.push.repository.referenceName(of: $0.push.reference) == name }
+                .map { ($0.push.digest, $0.refusal != nil) }
         }
     }
 
@@ -221,7 +238,7 @@ final class PushQueue: Sendable {
                 identity = .client(credential)
             }
             let push = ImagePush(
-                push: slot.push, connection: connection, source: source, store: store, places: places,
+                push: slot.push, connection: connection, source: source, delivery: delivery, places: places,
                 identity: identity)
             do throws(ImagePush.Failure) {
                 try await push.run()
@@ -231,13 +248,24 @@ final class PushQueue: Sendable {
                 case .refused(let reason): refused(slot, reason)
                 case .away(let failure):
                     if Task.isCancelled { break }
-                    isAway = !failed(slot, failure)
+                    if !reported(failure, of: slot) { isAway = !failed(slot, failure) }
                 }
             }
         }
         state.withLock { _ = $0.working.remove(repository) }
         measure(repository.registry)
         ring()
+    }
+
+    /// Handles a failure that is no outage while a client waits for this repository: that client must not be told
+    /// that its push is queued.
+    /// - Returns: false when nobody waits, or the registry is unreachable.
+    private func reported(_ failure: UpstreamFailure, of slot: Slot) -> Bool {
+        guard let rejection = failure.rejection,
+            let failures = state.withLock({ $0.countWatchedFailure(of: slot.push) })
+        else { return false }
+        if !failure.isLostUpload || failures > Self.uploadRestarts { refused(slot, rejection) }
+        return true
     }
 
     /// - Returns: whether it was given up, so that the next one may be tried.

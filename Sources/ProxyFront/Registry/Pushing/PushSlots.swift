@@ -59,6 +59,16 @@ struct PushSlots: Sendable {
         return (found, next, bell)
     }
 
+    /// Counts a failure of a push if a client waits for any push to the same repository.
+    /// - Returns: the failures of that push so far; nil when nobody waits.
+    mutating func countWatchedFailure(of push: PendingPush) -> Int? {
+        guard slots.contains(where: { $0.push.repository == push.repository && $0.isWatched }),
+            let index = slots.firstIndex(where: { $0.push.name == push.name })
+        else { return nil }
+        slots[index].failures += 1
+        return slots[index].failures
+    }
+
     func first(of repository: Repository, at now: Instant) -> Slot? {
         slots.first { $0.push.repository == repository && $0.due <= now }
     }

@@ -7,9 +7,7 @@ import struct FoundationEssentials.Date
 extension ChunkStore {
     /// What a held manifest lists.
     func listed(by manifest: Digest) async throws -> Set<Digest> {
-        guard let object = try await self.object(manifest) else { return [] }
-        let content = try Manifest(parsing: try await object.wholeBytes(atMost: Manifest.limit))
-        return Set(content.children.map(\.digest))
+        Set(try await parsedManifest(manifest)?.children.map(\.digest) ?? [])
     }
 
     /// Lets go of the blobs that were kept for a push and that no other one waits for.

@@ -1,6 +1,3 @@
-import struct FoundationEssentials.Data
-import class FoundationEssentials.JSONDecoder
-
 /// What a manifest's bytes are, by what upstream says and by what they say themselves. Bytes that can be taken for
 /// two kinds of manifest are taken for none (GHSA-mc8v-mgrf-8f4m: one digest, two meanings).
 enum ManifestType {
@@ -11,10 +8,10 @@ enum ManifestType {
     /// - Parameter told: the answer's `Content-Type`.
     /// - Throws: `Mismatch` for bytes that are no JSON object, or whose own type is another one than was told.
     static func of(_ bytes: [UInt8], told: String?) throws(Mismatch) -> String {
-        guard let wire = try? JSONDecoder().decode(Wire.self, from: Data(bytes)) else {
+        guard let wire = Wire(bytes) else {
             throw Mismatch(description: "it is no JSON object")
         }
-        if wire.manifests != nil, wire.layers != nil || wire.config != nil {
+        if wire.hasManifests, wire.hasLayers || wire.hasConfig {
             throw Mismatch(description: "it is an index and an image at once")
         }
         let told = told.map { essence($0) } ?? ""
@@ -35,22 +32,29 @@ enum ManifestType {
         type.prefix { $0 != ";" }.filter { $0 != " " }.lowercased()
     }
 
-    private struct Wire: Decodable {
-        /// Something, whatever it is.
-        struct Something: Decodable {
-            init(from decoder: any Decoder) throws {}
-        }
-
-        var schemaVersion: Int?
+    private struct Wire {
+        var schemaVersion: Int64?
         var mediaType: String?
-        var manifests: Something?
-        var layers: Something?
-        var config: Something?
+        var (hasManifests, hasLayers, hasConfig) = (false, false, false)
+
+        init?(_ bytes: [UInt8]) {
+            let isObject = JSONGlance.readObject(bytes) { key, value in
+                switch key {
+                case "schemaVersion": schemaVersion = value.integer()
+                case "mediaType": mediaType = value.string()
+                case "manifests": hasManifests = value.kind != .null
+                case "layers": hasLayers = value.kind != .null
+                case "config": hasConfig = value.kind != .null
+                default: break
+                }
+            }
+            guard isObject else { return nil }
+        }
 
         var kind: String? {
             guard schemaVersion == 2 else { return schemaVersion == 1 ? MediaType.dockerSchema1Signed : nil }
-            if manifests != nil { return MediaType.index }
-            return config != nil ? MediaType.manifest : nil
+            if hasManifests { return MediaType.index }
+            return hasConfig ? MediaType.manifest : nil
         }
     }
 }

@@ -144,7 +144,9 @@ public final class RegistryClient: RegistrySource {
         _ reply: RegistryConnection.Reply, _ reference: ManifestReference
     ) async throws(UpstreamFailure) -> (facts: ManifestFacts, bytes: [UInt8]) {
         let upstream = reply.endpoint.upstream.name
-        let bytes = try await reply.answer.body.whole()
+        let body = try await BufferedAnswer(reading: reply.answer, limit: Manifest.limit)
+        defer { body.reservation?.release() }
+        let bytes = body.bytes
         let told = reply.answer.facts.digest.flatMap { try? Digest(parsing: $0) }
         let expected = reference.digest ?? told
         let found = Digest(ofManifest: bytes, expecting: expected)

@@ -15,8 +15,43 @@ extension RegistryConnection {
         return try await sendAsNode(ask, login, at: [endpoint]).0
     }
 
-    /// Throws unless somebody may push to a repository.
-    func provePush(to repository: RepositoryName, as identity: UpstreamIdentity) async throws(UpstreamFailure)
+    /// Throws unless the registry lets a credential push to a repository and refuses the same request without it.
+    func provePush(to repository: RepositoryName, with credential: UpstreamCredential)
+        async throws(UpstreamFailure)
+    {
+        do throws(UpstreamFailure) { try await tryUpload(to: repository, as: .anonymous) } catch {
+            guard error.isDenial else { throw error }
+            return try await tryUpload(to: repository, as: .client(credential))
+        }
+        throw uncheckedLogin
+    }
+
+    /// Throws unless the registry demands a login for `/v2/` and accepts this one.
+    func proveLogin(_ credential: UpstreamCredential) async throws(UpstreamFailure) {
+        guard upstream.passesCredentials, !upstream.wantsCertificate, let endpoint = endpoints.first,
+            let any = try? RepositoryName("any")
+        else { throw uncheckedLogin }
+        var ask = RegistryAsk(kind: .list, repository: any, resource: "", limit: 1 << 20)
+        (ask.isOfRegistry, ask.page) = (true, endpoint.upstream.base.appending("/v2/"))
+        do throws(UpstreamFailure) {
+            // Without answering the challenge: token services give tokens to anonymous clients too.
+            try await get(ask.request(at: endpoint.upstream.base, namespace: nil), from: endpoint).body
+                .cancel()
+        } catch {
+            guard error.status == 401 else { throw error }
+            return try await send(ask, RegistryLogin(credential), to: endpoint).body.cancel()
+        }
+        throw uncheckedLogin
+    }
+
+    /// The verdict on a credential that the registry never looks at.
+    private var uncheckedLogin: UpstreamFailure {
+        .refused(UpstreamRefusal(upstream: upstream.host.text, status: 403))
+    }
+
+    /// Starts an upload and cancels it.
+    private func tryUpload(to repository: RepositoryName, as identity: UpstreamIdentity)
+        async throws(UpstreamFailure)
     {
         var ask = RegistryAsk(
             kind: .push, repository: repository, resource: "blobs/uploads/", limit: 64 << 10)

@@ -1,5 +1,6 @@
 import ChunkStore
 import Content
+import Foundation
 import PeerExchange
 import ProxyFront
 import ServerTesting
@@ -198,6 +199,47 @@ struct HostedCopiesTests {
                 let tag = try await fronts[0].ask("GET", path)
                 #expect(tag.body == image.manifest, "\(path)")
             }
+        }
+    }
+
+    @Test("are not changed by a read of a manifest's digest as a blob, nor by an upload of it as one")
+    func manifestAsBlob() async throws {
+        let image = TestImage("fresh")
+        try await nodes(3) { _, fronts in
+            try await compare(fronts)
+            try await fronts[0].push(image, to: "app", "1")
+            for front in fronts.dropFirst() { front.front.node.clock.advance(seconds: 60) }
+            let read = try await fronts[1].ask("GET", "app/blobs/\(image.digest)")
+            let uploaded = try await fronts[2].push(image.manifest, to: "app")
+            #expect(read.status == 404 && uploaded.status == 201)
+            try await compare(fronts + fronts)
+            for front in fronts {
+                let manifest = try await front.ask("GET", "app/manifests/\(image.digest)")
+                #expect(manifest.body == image.manifest)
+            }
+        }
+    }
+
+    @Test("keep the time of the push when a read fetches them, and a read does not undo a deletion")
+    func readKeepsTime() async throws {
+        let image = TestImage("read", layerSizes: [3000, 4000])
+        try await nodes(2) { _, fronts in
+            try await compare(fronts)
+            try await fronts[0].push(image, to: "app", "1")
+            fronts[1].front.node.clock.advance(seconds: 3600)
+            let read = try await fronts[1].ask("GET", "app/blobs/\(image.layerDigest())")
+            #expect(read.body == image.layers[0])
+            let name = try ReferenceName("oci/site/app@\(image.layerDigest())")
+            let stores = fronts.map(\.front.node.store)
+            try await waitUntil { try await stores[1].reference(name) != nil }
+            let pushed = try #require(try await stores[0].reference(name)).learned
+            let fetched = try #require(try await stores[1].reference(name)).learned
+            #expect(abs(fetched.timeIntervalSince(pushed)) < 1)
+
+            try await compare(fronts)
+            let deleted = try await fronts[1].ask("DELETE", "app/blobs/\(image.layerDigest(1))")
+            let again = try await fronts[1].ask("GET", "app/blobs/\(image.layerDigest(1))")
+            #expect(deleted.status == 202 && again.status == 404)
         }
     }
 

@@ -23,7 +23,7 @@ struct HostedFront: Sendable {
         var access = AccessSettings()
         access.tokens = [AccessToken(secret: secret, name: "ci", role: .viewer)]
         access.challenges = hosted.wantsLogins
-        access.rules = hosted.rule.map { [$0] } ?? []
+        access.lists = [hosted.accessList]
         let rules = try AccessRules(access, logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
         let settings = try RegistryNode.Settings.with { settings in
             settings.upstreams.append(RegistryUpstream(hosting: hosted))

@@ -183,7 +183,11 @@ struct ScriptedAccess: AccessControl {
             return .failure(.forbidden(reason: "\(repository) is kept from everybody"))
         }
         guard let user = request.headers["Authorization"] else { return .success(.anonymous) }
-        if insiders.contains(user) { return .success(Admission(user: user, includesPrivate: true)) }
+        if insiders.contains(user) {
+            var admission = Admission(user: user, includesPrivate: true)
+            admission.mayPush = true
+            return .success(admission)
+        }
         return .success(Admission(foreignCredential: .basic(user: user, password: "secret")))
     }
 }

@@ -7,14 +7,16 @@ import Synchronization
 ///
 /// A task must not wait for a budget while it holds a reservation of the same budget.
 final class MemoryBudget: Sendable {
-    /// For parsing zip directories, go.mod files, version lists and git trees.
+    /// For parsing zip directories, go.mod files, version lists, git trees and stored manifests.
     static let parsing = MemoryBudget(capacity: 128 << 20)
-    /// For go.mod files and version lists while they arrive from an upstream.
+    /// For go.mod files, version lists and manifests while they arrive from an upstream.
     static let downloads = MemoryBudget(capacity: 64 << 20)
     /// For the entry tables of zips that are verified while they arrive.
     static let zipTables = MemoryBudget(capacity: 64 << 20)
+    /// For image manifests while clients push them.
+    static let pushedManifests = MemoryBudget(capacity: 3 * Manifest.limit)
 
-    /// Inputs up to this size need no reservation, so ordinary modules never wait for large ones.
+    /// Inputs up to this size need no reservation, so ordinary ones never wait for large ones.
     static let smallInputSize: Int64 = 256 << 10
     /// Bytes of parsed data for each byte of input, at most.
     private static let expansion: Int64 = 16

@@ -1,0 +1,63 @@
+/// The `pull`, `push` and `delete` lists of a table that accepts pushes: a hosted registry, hosted modules, or an
+/// upstream registry with `push`.
+public struct AccessList: Sendable, Equatable {
+    /// The content that a list is about.
+    enum Scope: Sendable, Equatable {
+        case hostedRegistry(RegistryHost)
+        case pushThrough(RegistryHost)
+        case modules(ModulePatterns)
+    }
+
+    let scope: Scope
+    /// Everybody who may read private content by this list, including those who may push or delete.
+    var readers: [AccessRule.Who]
+    let pushers: [AccessRule.Who]
+    let deleters: [AccessRule.Who]
+
+    /// The table in the configuration, for messages.
+    package var table: String {
+        switch scope {
+        case .hostedRegistry(let host): "[[registry.hosted]] \(host)"
+        case .pushThrough(let host): "[[registry.upstream]] \(host)"
+        case .modules: "[[go.hosted]]"
+        }
+    }
+
+    /// Everybody whom the list names.
+    package var members: [AccessRule.Who] { readers + pushers.filter { !readers.contains($0) } }
+
+    func covers(_ resource: AccessResource) -> Bool {
+        switch (scope, resource) {
+        case (.hostedRegistry(let host), .repository(let repository)),
+            (.pushThrough(let host), .repository(let repository)):
+            repository.registry == host
+        case (.modules(let patterns), .module(let path)): patterns.matches(path)
+        default: false
+        }
+    }
+
+    /// Whether a rule's pattern can match any content of this list.
+    package func overlaps(_ pattern: ContentPattern) -> Bool {
+        switch scope {
+        case .hostedRegistry(let host), .pushThrough(let host):
+            pattern.coverage(ofRegistry: PathPattern(path: host.text)) != .none
+        case .modules(let modules): modules.patterns.contains { pattern.coverage(of: $0) != .none }
+        }
+    }
+
+    /// Keeps `push = ["anyone"]` from opening a registry's private images to anonymous pulls. For registries at
+    /// which the node has a login.
+    package mutating func withholdLogin(at registry: RegistryHost) {
+        if scope == .pushThrough(registry) { readers.removeAll { $0 == .anyone } }
+    }
+
+    /// The read access of this list, written as a rule.
+    var readRule: AccessRule {
+        let patterns: [String] =
+            switch scope {
+            case .hostedRegistry(let host), .pushThrough(let host): ["oci/\(host)"]
+            case .modules(let modules): modules.patterns.map { "go/\($0.text)" }
+            }
+        return AccessRule(patterns.compactMap { try? ContentPattern($0) }, readers, .private)
+    }
+}

@@ -1,0 +1,106 @@
+/// What a caller wants to do with a repository or a module.
+public enum AccessAction: Sendable, CaseIterable {
+    case pull
+    case push
+    /// Delete hosted tags, manifests and blobs.
+    case delete
+    /// Remove cached content.
+    case admin
+}
+
+/// Decides what a caller may do with a repository or a module (docs/access.md, "Who may do what").
+///
+/// This is the only place where rules, lists and roles are combined. It has no side effects.
+struct Authorizer: Sendable {
+    struct Rights: Sendable, Equatable {
+        var mayPull = false
+        var includesPrivate = false
+        var mayPush = false
+        var mayDelete = false
+        var mayAdminister = false
+    }
+
+    private let rules: [AccessRule]
+    private let compiled: CompiledAccess
+    private let lists: [AccessList]
+
+    init(rules: [AccessRule], lists: [AccessList]) {
+        (self.rules, self.lists, compiled) = (rules, lists, CompiledAccess(rules))
+    }
+
+    /// - Parameter principal: nil for a caller that is no user and no token of this node.
+    func rights(of principal: Principal?, on resource: AccessResource) -> Rights {
+        let isOperator = principal.map { $0.role >= .operator } ?? false
+        if rules.isEmpty, lists.isEmpty { return Rights(mayPull: true, mayAdminister: isOperator) }
+        guard let content = CompiledAccess.Content(resource) else { return Rights() }
+        let place = rules.isEmpty ? nil : compiled.firstRule(for: principal, of: content)
+        let grant = place.map { rules[$0].grant } ?? .public
+        var rights = Rights(
+            mayPull: grant.includes(.public), includesPrivate: grant.includes(.private),
+            mayPush: grant.includes(.push), mayDelete: grant.includes(.delete))
+        if grant != .nothing || place.map({ isDefaultDenial($0, principal, content) }) == true {
+            // After a default denial only entries count that name users, tokens or roles.
+            func names(_ who: [AccessRule.Who]) -> Bool {
+                who.contains { $0.includes(principal) && (grant != .nothing || $0 != .anyone) }
+            }
+            var isFirst = true
+            for list in lists where list.covers(resource) {
+                if names(list.readers), !limitsToPublic(place, list, content) {
+                    (rights.mayPull, rights.includesPrivate) = (true, true)
+                }
+                // Of several [[go.hosted]] that match a module, the first one hosts it.
+                guard isFirst else { continue }
+                isFirst = false
+                if names(list.pushers) { (rights.mayPull, rights.mayPush) = (true, true) }
+                if names(list.deleters) { rights.mayDelete = true }
+            }
+        }
+        rights.mayAdminister = rights.mayPull && isOperator
+        return rights
+    }
+
+    /// Whether a denial only closes the node by default (`anyone` gets `nothing` of all images or all modules),
+    /// and no later rule denies this caller or this content in particular.
+    private func isDefaultDenial(
+        _ place: Int, _ principal: Principal?, _ content: CompiledAccess.Content
+    ) -> Bool {
+        func isBlanket(_ place: Int) -> Bool {
+            compiled.coversAll(place, like: content) && rules[place].who.contains(.anyone)
+        }
+        guard principal != nil, isBlanket(place) else { return false }
+        let later = rules.indices[(place + 1)...].first {
+            compiled.matches($0, principal, content) && !isBlanket($0)
+        }
+        return later.map { rules[$0].grant != .nothing } ?? true
+    }
+
+    /// Whether a rule for particular repositories keeps the node's upstream login from this caller.
+    private func limitsToPublic(_ place: Int?, _ list: AccessList, _ content: CompiledAccess.Content) -> Bool
+    {
+        guard let place, case .pushThrough = list.scope else { return false }
+        return rules[place].grant == .public && !compiled.coversAll(place, like: content)
+    }
+
+    /// Rules and lists as one sequence in which the first match decides about pulls. It serves descriptions of
+    /// whole registries and audiences, never the decision on a request.
+    var summary: [AccessRule] {
+        if lists.isEmpty { return rules }
+        func precedesLists(_ rule: AccessRule) -> Bool {
+            let isBlanket = rule.who.contains(.anyone) && rule.content.contains(where: \.isBlanket)
+            return rule.grant != .public && !isBlanket
+        }
+        return rules.filter(precedesLists) + lists.map(\.readRule) + rules.filter { !precedesLists($0) }
+    }
+}
+
+extension AccessRule.Who {
+    func includes(_ principal: Principal?) -> Bool {
+        switch self {
+        case .anyone: true
+        case .users: principal != nil
+        case .role(let least): principal.map { $0.role >= least } ?? false
+        case .user(let name): principal?.kind == .user && principal?.name == name
+        case .token(let name): principal?.kind == .token && principal?.name == name
+        }
+    }
+}

@@ -1,0 +1,109 @@
+import ChunkStore
+import Content
+import HTTPFront
+import PullThrough
+
+/// A repository's link to stored content, together with the fact that a caller may use it.
+///
+/// A digest is no secret and grants nothing. Registry handlers reach stored bytes either by a name in the repository
+/// that the caller was admitted to, or through one of these. Only `RepositoryLinks` can make one.
+struct ReadableLink: Sendable {
+    let reference: Reference
+    private let delivery: Delivery
+
+    fileprivate init(_ reference: Reference, _ delivery: Delivery) {
+        (self.reference, self.delivery) = (reference, delivery)
+    }
+
+    /// The content, to be sent to a client; nil when it was evicted meanwhile.
+    func open() async throws -> StoredObject? { try await delivery.held(reference.digest) }
+
+    /// The content, compared with its digest to the last byte.
+    func openVerified() async throws -> StoredObject? { try await delivery.store.object(reference.digest) }
+}
+
+/// Finds the link through which a caller may reuse content that another repository has.
+struct RepositoryLinks: Sendable {
+    let delivery: Delivery
+    let access: any AccessControl
+
+    /// The most repositories for which a caller's rights are evaluated in one search.
+    private static let sourceLimit = 256
+
+    /// A link to a blob in a repository from which the caller may pull it.
+    /// - Parameters:
+    ///   - source: the repository to look in; nil searches all.
+    ///   - isAllowed: whether the policy lets that repository's blob be served.
+    func mountable(
+        _ digest: Digest, from source: Repository?, by request: Request,
+        where isAllowed: (Repository) async -> Bool
+    ) async throws -> ReadableLink? {
+        for (repository, link) in try await links(to: digest, in: source).prefix(Self.sourceLimit)
+        where !link.isOfManifest {
+            if await mayRead(link, in: repository, request), await isAllowed(repository) {
+                return ReadableLink(link, delivery)
+            }
+        }
+        return nil
+    }
+
+    /// A public link that the caller may read. Such content can join any repository whose manifest lists it.
+    func publicLink(to digest: Digest, for request: Request) async throws -> ReadableLink? {
+        let candidates = try await links(to: digest).filter { $0.link.access == .public }
+        for (repository, link) in candidates.prefix(Self.sourceLimit)
+        where await mayRead(link, in: repository, request) { return ReadableLink(link, delivery) }
+        return nil
+    }
+
+    /// A link whose content the caller gets once the registry that it pulls from confirms having the digest. A
+    /// registry's confirmation does not open another registry's private content: that must be readable by the caller.
+    func confirmable(_ digest: Digest, for admitted: AdmittedRequest) async throws -> ReadableLink? {
+        let candidates = try await links(to: digest)
+        let registry = admitted.repository.registry
+        if let found = candidates.first(where: {
+            $0.link.access == .public || $0.repository.registry == registry
+        }) {
+            return ReadableLink(found.link, delivery)
+        }
+        for (repository, link) in candidates.prefix(Self.sourceLimit)
+        where await mayRead(link, in: repository, admitted.request) { return ReadableLink(link, delivery) }
+        return nil
+    }
+
+    /// The link by which a queued push may send its manifest or one of its blobs: only content of the same
+    /// repository leaves for that repository's registry.
+    static func link(to digest: Digest, of push: PendingPush, in delivery: Delivery) async throws
+        -> ReadableLink?
+    {
+        let names =
+            digest == push.digest
+            ? [push.name] : [push.repository.pushName(of: digest), push.repository.referenceName(of: digest)]
+        for case let name? in names {
+            if let link = try await delivery.store.reference(name), link.digest == digest {
+                return ReadableLink(link, delivery)
+            }
+        }
+        return nil
+    }
+
+    private func links(to digest: Digest, in source: Repository? = nil) async throws
+        -> [(repository: Repository, link: Reference)]
+    {
+        if let source {
+            return try await delivery.store.reference(source.referenceName(of: digest)).map { [(source, $0)] }
+                ?? []
+        }
+        return try await delivery.store.references(to: digest).compactMap { link in
+            guard let place = RepositoryPlace(link.name.text), !place.isTag, let repository = place.value
+            else { return nil }
+            return (repository, link)
+        }
+    }
+
+    private func mayRead(_ link: Reference, in repository: Repository, _ request: Request) async -> Bool {
+        guard
+            case .success(let admission) = await access.admit(request, to: .repository(repository)).verdict()
+        else { return false }
+        return admission.includes(link.access)
+    }
+}

@@ -1,0 +1,31 @@
+import HTTPFront
+import Upstream
+
+/// Decides whether a login succeeds with credentials that belong to no user and no token of this node
+/// (docs/access.md, "Logging in").
+struct LoginCheck: Sendable {
+    /// The registries whose accounts may log in here; nil accepts all credentials without a check.
+    let registries: [RegistryHost]?
+    let connection: @Sendable (RegistryHost) -> RegistryConnection?
+    let proven: ProvenCredentials
+
+    /// Why the login fails; nil when it succeeds.
+    func refusal(of admission: Admission, _ request: Request) async -> AccessRefusal? {
+        guard let registries, let credential = admission.foreignCredential else { return nil }
+        for registry in registries {
+            guard let connection = connection(registry),
+                let key = try? Repository(registry, RepositoryName("login"))
+            else { continue }
+            let isProven = await proven.admits(credential, to: key, client: request.client) {
+                () async throws(UpstreamFailure) in try await connection.proveLogin(credential)
+            }
+            if isProven { return nil }
+        }
+        let names = registries.map(\.text).joined(separator: ", ")
+        return .unauthorized(
+            reason: "these credentials belong to no user or token of this node"
+                + (registries.isEmpty ? "" : ", and \(names) rejected them or is unreachable")
+                + ". Check the user name; accounts of a registry can log in if access.login_registries lists it"
+        )
+    }
+}

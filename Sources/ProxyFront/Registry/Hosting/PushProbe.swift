@@ -1,0 +1,120 @@
+import ChunkStore
+import Content
+import HTTPFront
+import PullThrough
+import Upstream
+
+/// Answers the HEAD requests with which clients decide what they need not push (docs/hosting.md, "Checks before a
+/// push").
+///
+/// A wrong 200 makes the client skip the push and report success, while a wrong 404 only costs an upload. So a cached
+/// tag is no answer here, every doubt is 404, and the pull policy does not apply.
+struct PushProbe: Sendable {
+    let hosted: HostedEndpoint
+    let source: any RegistrySource
+    let manifests: ManifestEndpoint
+    let blobs: BlobEndpoint
+
+    /// Whether a request is such a check rather than part of a pull, which must work offline.
+    static func matches(_ admitted: AdmittedRequest) -> Bool {
+        let request = admitted.request
+        guard request.method == .head, admitted.target.reference != nil,
+            admitted.upstream.hosted != nil || admitted.upstream.push != nil
+        else { return false }
+        if let count = containerdTypeCount(request) { return count == 1 }
+        guard admitted.admission.mayPush || admitted.credential != nil else { return false }
+        let isPull =
+            admitted.asked.namespace != nil || request.headers["Via"] != nil || admitted.admission == .command
+            || request.headers["Authorization"]?.hasPrefix("Bearer \(LoginSeal.pullPrefix)") == true
+        return !isPull
+    }
+
+    /// How many types stand before the `*/*` that ends containerd's `Accept`: one when it pushes, several when it
+    /// resolves a name. It sends no credentials before it is challenged, so nothing else identifies its pushes.
+    private static func containerdTypeCount(_ request: Request) -> Int? {
+        let items = request.headers.values("Accept").flatMap { $0.split(separator: ",") }
+        guard items.count > 1, items.last?.drop(while: { $0 == " " }) == "*/*" else { return nil }
+        return items.count - 1
+    }
+
+    func answer(_ admitted: AdmittedRequest) async throws(RegistryError) -> Response {
+        let admission = admitted.admission
+        if admitted.credential == nil,
+            let refusal = admission.refusal(of: .push, on: .repository(admitted.repository), admitted.request)
+        {
+            // The push would fail anyway. containerd logs in when it gets this.
+            throw RegistryError(refusal)
+        }
+        switch admitted.asked.endpoint {
+        case .manifest(let reference): return try await manifest(reference, admitted)
+        case .blob(let digest):
+            guard admitted.upstream.hosted == nil else {
+                return try await hosted.blob(digest, admitted, blobs)
+            }
+            guard !admitted.upstream.wantsCertificate || admission.includesPrivate else {
+                throw missing(.blobUnknown, admitted)
+            }
+            do throws(RegistryError) { return try await blobs.find(digest, admitted) } catch {
+                throw admission.mayPush ? missing(.blobUnknown, admitted) : error
+            }
+        case .base, .catalog, .tags, .referrers: throw .unknownEndpoint
+        }
+    }
+
+    private func manifest(
+        _ reference: ManifestReference, _ admitted: AdmittedRequest
+    ) async throws(RegistryError) -> Response {
+        let name = admitted.repository.referenceName(of: reference)
+        var expected: Digest?
+        if let registry = admitted.upstream.hosted {
+            // Another replica may have moved the tag a moment ago.
+            if registry.copies > 1, case .tag = reference, Self.containerdTypeCount(admitted.request) == 1 {
+                throw missing(.manifestUnknown, admitted)
+            }
+        } else {
+            guard let queued = await hosted.pushes.latest(name) else {
+                return try await askRegistry(reference, admitted)
+            }
+            guard !queued.isRefused else { throw missing(.manifestUnknown, admitted) }
+            expected = queued.digest
+        }
+        guard let stored = await hosted.manifestStore.manifest(name),
+            admitted.admission.includes(stored.reference.access),
+            expected == nil || expected == stored.reference.digest
+        else { throw missing(.manifestUnknown, admitted) }
+        return await manifests.serve(stored, admitted)
+    }
+
+    private func askRegistry(
+        _ reference: ManifestReference, _ admitted: AdmittedRequest
+    ) async throws(RegistryError) -> Response {
+        let repository = admitted.repository
+        // A parent would answer from its cache.
+        guard admitted.upstream.parents.isEmpty, source.isAsked(repository.registry) else {
+            throw missing(.manifestUnknown, admitted)
+        }
+        let identity: UpstreamIdentity =
+            admitted.admission.includesPrivate ? .node : admitted.credential.map { .client($0) } ?? .anonymous
+        let facts: ManifestFacts
+        do throws(UpstreamFailure) {
+            facts = try await source.head(reference, of: repository, accept: [], as: identity)
+        } catch {
+            let isWrongLogin = !admitted.admission.mayPush && DeliveryFailure.upstream(error).isLoginWanted
+            throw isWrongLogin ? admitted.privacyError : missing(.manifestUnknown, admitted)
+        }
+        // Pushes go to the first endpoint; the others may be mirrors that lag.
+        let origin = hosted.pushes.connection(repository.registry)?.endpoints.first?.upstream.name
+        guard let digest = facts.digest, let size = facts.size, facts.origin == origin else {
+            throw missing(.manifestUnknown, admitted)
+        }
+        var headers = RegistryAnswers.headers(digest, type: facts.mediaType)
+        headers.add("Content-Length", String(size))
+        headers.add("Cache-Control", "no-store")
+        return admitted.given(
+            Response(status: .ok, headers: headers, body: .none, servedFrom: .upstream), as: facts.access)
+    }
+
+    private func missing(_ code: RegistryError.Code, _ admitted: AdmittedRequest) -> RegistryError {
+        RegistryError(.notFound, code, "\(admitted.target.subject) is not known to be in the registry")
+    }
+}

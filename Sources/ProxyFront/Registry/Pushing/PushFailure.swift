@@ -1,0 +1,91 @@
+import HTTPFront
+import Upstream
+
+import struct FoundationEssentials.Data
+import class FoundationEssentials.JSONDecoder
+
+extension ImagePush.Failure {
+    /// What a failure of the registry says of what is pushed. Pages of a firewall or a load balancer are not final:
+    /// a queued push is retried soon, and a client that waits gets `rejection`.
+    init(_ failure: UpstreamFailure, of repository: Repository, as identity: UpstreamIdentity) {
+        guard case .refused(let refusal) = failure, (400..<500).contains(refusal.status),
+            ![408, 416, 425, 429].contains(refusal.status), refusal.isOfRegistry,
+            // An upload that broke off: it begins anew.
+            refusal.code != .blobUploadInvalid, refusal.code != .blobUploadUnknown
+        else {
+            self = .away(failure)
+            return
+        }
+        let said = "\(refusal.upstream) answered \(refusal.status): \(refusal.words)"
+        switch (refusal.status, identity) {
+        case (401, .client):
+            self = .refused(
+                RegistryError(AccessRefusal.unauthorized(reason: "\(said) (it was asked with your login)")))
+        case (401, _), (403, .node):
+            self = .refused(
+                .denied(
+                    "\(said) (it was asked with this node's login; see [[registry.upstream]] \(repository.registry))"
+                ))
+        case (403, _): self = .refused(.denied(said))
+        case (let status, _): self = .refused(RegistryError(Status(status), refusal.code ?? .unknown, said))
+        }
+    }
+}
+
+extension UpstreamRefusal {
+    private struct Errors: Decodable {
+        struct Entry: Decodable { let code: String? }
+        let errors: [Entry]
+    }
+
+    /// The code of the first error (OCI distribution specification 1.1, "Error Codes").
+    fileprivate var code: RegistryError.Code? {
+        let errors = try? JSONDecoder().decode(Errors.self, from: Data(body)).errors
+        return errors?.first?.code.flatMap { RegistryError.Code(rawValue: $0) }
+    }
+}
+
+extension UpstreamFailure {
+    /// Whether there was no answer.
+    var isOfLine: Bool {
+        switch self {
+        case .unreachable, .timeout, .resting, .cutShort, .cancelled: true
+        case .refused, .tooLong, .unusable, .unable: false
+        }
+    }
+
+    /// Whether the registry is unreachable. Only then may a push be queued while its client waits.
+    var isPushOutage: Bool { isOfLine || status.map { [408, 502, 503, 504].contains($0) } ?? false }
+
+    /// Whether the registry lost an upload, which then has to start again.
+    var isLostUpload: Bool {
+        guard case .refused(let refusal) = self else { return false }
+        return refusal.status == 416 || refusal.code == .blobUploadInvalid
+            || refusal.code == .blobUploadUnknown
+    }
+
+    /// What a waiting client is told when the registry, or a gateway before it, answered and did not accept the push.
+    /// Nil during an outage.
+    var rejection: RegistryError? {
+        if isPushOutage { return nil }
+        let remedy = "check the registry's `url`, and any proxy or gateway in front of it"
+        guard case .refused(let refusal) = self else {
+            return RegistryError(.badGateway, .unknown, "the push failed: \(self); \(remedy)")
+        }
+        let detail = refusal.isOfRegistry && !refusal.body.isEmpty ? ": \(refusal.words)" : "; \(remedy)"
+        let message = "\(refusal.upstream) answered \(refusal.status) to the push\(detail)"
+        switch refusal.status {
+        case 401, 403, 407: return .denied(message)
+        case 429:
+            return RegistryError(.tooManyRequests, .tooManyRequests, message, headers: ["Retry-After": "60"])
+        case 400..<500: return RegistryError(Status(refusal.status), refusal.code ?? .unknown, message)
+        default: return RegistryError(.badGateway, .unknown, message)
+        }
+    }
+
+    /// Whether the registry itself fails at what is pushed, and neither its gateway nor its limit.
+    var isOfPush: Bool {
+        guard case .refused(let refusal) = self else { return false }
+        return ![408, 429, 502, 503, 504].contains(refusal.status)
+    }
+}
