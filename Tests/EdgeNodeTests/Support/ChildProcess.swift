@@ -43,8 +43,10 @@ final class ChildProcess: @unchecked Sendable {
 
     var identifier: Int32 { process.processIdentifier }
 
-    /// Waits for the end, at most 180 s.
-    func wait() async throws -> Result { try await Self.offPool { try self.waitHere() } }
+    /// Waits for the end, at most so long.
+    func wait(seconds: Double = 180) async throws -> Result {
+        try await Self.offPool { try self.waitHere(seconds) }
+    }
 
     /// Runs what blocks on a thread that no task is waiting for.
     private static func offPool<Value: Sendable>(
@@ -55,8 +57,8 @@ final class ChildProcess: @unchecked Sendable {
         }
     }
 
-    private func waitHere() throws -> Result {
-        guard ended.wait(timeout: .now() + 180) == .success else {
+    private func waitHere(_ seconds: Double) throws -> Result {
+        guard ended.wait(timeout: .now() + seconds) == .success else {
             kill(process.processIdentifier, SIGKILL)
             throw Overdue(output: output.text, errors: errors.text)
         }

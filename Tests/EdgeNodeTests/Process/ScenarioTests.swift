@@ -1,0 +1,32 @@
+import Foundation
+import Testing
+
+/// Runs a module of Tests/Scenarios, whose tests use the built program through HTTP and its commands only.
+private func runScenarios(_ module: String) async throws {
+    let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path + "/../../Scenarios"
+    var environment = ["PATH": "/usr/bin:/bin", "PYTHONPATH": folder, "EDGENODE": NodeProcess.program]
+    environment["EDGENODE_SOAK"] = ProcessInfo.processInfo.environment["EDGENODE_SOAK"]
+    let python = try ChildProcess(
+        "/usr/bin/python3", ["-B", "-m", "unittest", module], environment: environment)
+    let result = try await python.wait(seconds: 840)
+    #expect(result.status == 0, "\(result.output)\n\(result.errors)")
+    #expect(result.errors.hasSuffix("\nOK\n") && !result.errors.contains("Ran 0 tests"))
+}
+
+@Suite("The access matrix")
+struct AccessMatrixTests {
+    @Test("agrees with the model of the documented rules, for every route, caller and kind of content")
+    func matrix() async throws { try await runScenarios("test_access_matrix") }
+}
+
+@Suite("Pushes and credentials, seen from outside")
+struct PushScenarioTests {
+    @Test("a push through the node arrives, is queued visibly, or fails")
+    func pushThrough() async throws { try await runScenarios("test_push_through") }
+
+    @Test("wrong credentials fail at login, and revocation takes effect")
+    func credentials() async throws { try await runScenarios("test_credentials") }
+
+    @Test("immutable tags and size limits hold")
+    func limits() async throws { try await runScenarios("test_hosted_limits") }
+}

@@ -1,0 +1,105 @@
+"""One row for every route and method of a node, and the list of routes that the sources define."""
+
+import re
+from collections import namedtuple
+
+from harness import ROOT
+from upstreams import digest_of, module_zip
+
+METHODS = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"]
+ABSENT = digest_of(b"absent")
+UPLOAD = "0" * 32
+
+# `route` is the name in the sources. `needs` maps methods to the right that they need; all other methods must be
+# refused. `allowed` has the statuses for callers with that right.
+Row = namedtuple("Row", "route path needs allowed body headers", defaults=(None, None))
+
+
+def reading(right):
+    return {"GET": right, "HEAD": right}
+
+
+def image_rows(repository, image):
+    base, manifest = f"/v2/{repository}", {"Content-Type": image.type}
+    return [
+        Row("manifest", f"{base}/manifests/1", reading("pull"), {200}),
+        Row("manifest", f"{base}/manifests/{image.digest}", reading("pull"), {200}),
+        Row("blob", f"{base}/blobs/{image.layer_digest}", reading("pull"), {200}),
+        Row("tags", f"{base}/tags/list", reading("pull"), {200}),
+        Row("referrers", f"{base}/referrers/{image.digest}", reading("pull"), {200}),
+        Row("begin", f"{base}/blobs/uploads/?digest={image.layer_digest}", {"POST": "push"}, {201}, image.layer),
+        Row("status", f"{base}/blobs/uploads/{UPLOAD}", reading("upload status"), {404}),
+        Row("append", f"{base}/blobs/uploads/{UPLOAD}", {"PATCH": "push"}, {404}),
+        Row("finish", f"{base}/blobs/uploads/{UPLOAD}?digest={ABSENT}", {"PUT": "push"}, {404}),
+        Row("cancel", f"{base}/blobs/uploads/{UPLOAD}", {"DELETE": "push"}, {404}),
+        Row("putManifest", f"{base}/manifests/1", {"PUT": "push"}, {201}, image.manifest, manifest),
+        Row("deleteManifest", f"{base}/manifests/absent", {"DELETE": "delete"}, {404}),
+        Row("deleteManifest", f"{base}/manifests/{ABSENT}", {"DELETE": "delete"}, {404}),
+        Row("deleteBlob", f"{base}/blobs/{ABSENT}", {"DELETE": "delete"}, {404}),
+        *contents_rows(f"{repository}:1"),
+    ]
+
+
+def module_rows(path):
+    return [
+        Row("list", f"/{path}/@v/list", reading("pull"), {200}),
+        Row("latest", f"/{path}/@latest", reading("pull"), {200}),
+        Row("info", f"/{path}/@v/v1.0.0.info", reading("pull"), {200}),
+        Row("mod", f"/{path}/@v/v1.0.0.mod", reading("pull"), {200}),
+        Row("zip", f"/{path}/@v/v1.0.0.zip", reading("pull"), {200}),
+        Row("zip", f"/{path}/@v/v1.0.0.zip", {"PUT": "push"}, {200}, module_zip(path)),
+        Row("sumDB", f"/sumdb/sum.test/lookup/{path}@v1.0.0", reading("nothing"), {404}),
+        *contents_rows(f"{path}@v1.0.0"),
+    ]
+
+
+def contents_rows(name):
+    return [
+        Row("accountPath", f"/api/v1/contents/why?name={name}", reading("why"), {200}),
+        Row("path", f"/api/v1/contents?name={name}&dry_run=true", {"DELETE": "admin"}, {200, 404}),
+    ]
+
+
+NODE_ROWS = [
+    Row('"/"', "/", reading("status"), {200}),
+    Row('"/"', "/?find=app", reading("status"), {200}),
+    Row('"/api/v1/status"', "/api/v1/status", reading("status"), {200}),
+    Row('"/metrics"', "/metrics", reading("status"), {200}),
+    Row('"/healthz"', "/healthz", reading("nothing"), {200}),
+    Row('"/readyz"', "/readyz", reading("nothing"), {200}),
+    Row("path", "/api/v1/contents", reading("status"), {200}),
+    Row(
+        "SeenAlarmsResponder.path",
+        "/api/v1/alarms?until=2000-01-01T00:00:00.000Z",
+        {"DELETE": "operator", "POST": "operator"},
+        {303},
+    ),
+    Row("ClientFacts.path", "/client-config", reading("settings"), {200}),
+    Row('ClientFacts.path + "/"', "/client-config/go", reading("settings"), {200, 404}),
+    Row("NameTable.path", "/api/v1/names", reading("settings"), {200}),
+    Row("base", "/v2/", reading("login"), {200}),
+    Row('"/v2"', "/v2", reading("login"), {200}),
+    Row('"/v2/"', "/v2/token?service=edgenode", reading("token"), {200}),
+    Row('"/v2/"', "/v2/token?scope=repository:a/b:pull", reading("nothing"), {200}),
+    Row("catalog", "/v2/_catalog", reading("status"), {200}),
+    Row('"/sumdb/"', "/sumdb/sum.test/latest", reading("nothing"), {404}),
+    # Only the control socket has these, for the token in the run file.
+    Row("AdminProtocol.prefix", "/api/v1/admin/reload", {}, set()),
+]
+
+
+def routes_in_sources():
+    """Every path that is given to a router, and every case of the requests that the protocols parse."""
+    sources = {path.name: path.read_text() for path in (ROOT / "Sources").rglob("*.swift")}
+    routes = set()
+    for text in sources.values():
+        routes.update(re.findall(r"Route\(\s*\.(?:exact|prefix)\((.+?)\),", text))
+    enums = [
+        ("RegistryRequest.swift", "Endpoint"),
+        ("HostedRequest.swift", "Action"),
+        ("GoRequest.swift", "GoRequest"),
+    ]
+    for file, name in enums:
+        indent, body = re.search(rf"^( *)(?:\w+ )?enum {name}\b(.*?)^\1}}", sources[file], re.M | re.S).groups()
+        routes.update(re.findall(rf"^{indent}    case (\w+)", body, re.M))
+    return routes

@@ -1,0 +1,162 @@
+"""Real nodes on loopback, and an HTTP client for them. EDGENODE names the program."""
+
+import base64
+import hashlib
+import http.client
+import os
+import re
+import subprocess
+import tempfile
+import time
+import unittest
+from collections import namedtuple
+from pathlib import Path
+
+PROGRAM = os.environ["EDGENODE"]
+ROOT = Path(__file__).resolve().parents[2]
+Reply = namedtuple("Reply", "status headers body")
+
+
+def wait_until(condition, what, seconds=120):
+    deadline = time.monotonic() + seconds
+    while not (result := condition()):
+        if time.monotonic() > deadline:
+            raise AssertionError(f"not within {seconds} s: {what}")
+        time.sleep(0.05)
+    return result
+
+
+def basic(user, password):
+    return "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()
+
+
+def token(name):
+    """The Authorization header of the token that `token_table(name)` defines."""
+    return basic("any", f"edgenode_{name}")
+
+
+def token_hash(name):
+    return hashlib.sha256(f"edgenode_{name}".encode()).hexdigest()
+
+
+def token_table(name, role="viewer"):
+    return f'[[access.token]]\nname = "{name}"\nrole = "{role}"\nsha256 = "{token_hash(name)}"\n'
+
+
+class Node:
+    """`edgenode run` with a data directory of its own."""
+
+    def __init__(self, folder):
+        self.folder, self.process, self.port = Path(folder), None, 0
+        self.environment = {
+            "PATH": "/usr/bin:/bin",
+            "HOME": str(folder),
+            "SWIFT_BACKTRACE": "enable=no",
+            "EDGENODE_NODE_LISTEN": "127.0.0.1:0",
+            "EDGENODE_STORE_RESERVED_FREE": "0",
+        }
+
+    def write(self, name, text):
+        """Replaces a file atomically, with mode 0600."""
+        new = self.folder / "new"
+        new.write_text(text)
+        new.chmod(0o600)
+        return new.replace(self.folder / name)
+
+    def configure(self, text):
+        """Never leaves a public upstream configured: `text` may only name stand-ins."""
+        registry = "" if "[registry]" in text else "[registry]\npublic = false\n"
+        go = "" if "[go]" in text else '[go]\nupstreams = "off"\n'
+        self.write("cluster.toml", f"sumdb = []\n{registry}{go}{text}")
+
+    def command(self, *words, stdin=None, check=True):
+        configuration = [] if words[0] == "password" else ["--config", self.folder / "cluster.toml"]
+        result = subprocess.run(
+            [PROGRAM, *words, *configuration],
+            env=self.environment,
+            input=stdin,
+            capture_output=True,
+            text=True,
+            timeout=180,
+            check=False,
+        )
+        assert not check or result.returncode == 0, result.stderr
+        return result
+
+    def start(self):
+        with open(self.folder / "log", "w") as log:
+            self.process = subprocess.Popen(
+                [PROGRAM, "run", "--config", self.folder / "cluster.toml"],
+                env=self.environment,
+                stdout=log,
+                stderr=log,
+            )
+
+        def port():
+            assert self.process.poll() is None, self.log
+            return re.search(r"serving url=http://127.0.0.1:(\d+)\s", self.log)
+
+        self.port = int(wait_until(port, "the node serves")[1])
+
+    def stop(self):
+        if self.process:
+            self.process.kill()
+            self.process.wait()
+
+    @property
+    def log(self):
+        return (self.folder / "log").read_text()
+
+    @property
+    def url(self):
+        return f"http://127.0.0.1:{self.port}"
+
+    @property
+    def peak_memory(self):
+        """In MiB."""
+        return int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{self.process.pid}/status").read_text())[1]) // 1024
+
+    def ask(self, method, path, login=None, body=None, headers=None, source="127.0.0.1"):
+        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=300, source_address=(source, 0))
+        try:
+            connection.request(method, path, body, {**({"Authorization": login} if login else {}), **(headers or {})})
+            response = connection.getresponse()
+            return Reply(response.status, response.headers, response.read())
+        finally:
+            connection.close()
+
+    def upload(self, repository, blob, login=None):
+        digest = "sha256:" + hashlib.sha256(blob).hexdigest()
+        return self.ask("POST", f"/v2/{repository}/blobs/uploads/?digest={digest}", login, blob)
+
+    def put(self, repository, reference, image, login=None):
+        path = f"/v2/{repository}/manifests/{reference}"
+        return self.ask("PUT", path, login, image.manifest, {"Content-Type": image.type})
+
+    def push(self, repository, reference, image, login=None):
+        """Uploads the blobs and the manifest; returns the first failure, or the reply to the manifest."""
+        for blob in image.blobs.values():
+            if (reply := self.upload(repository, blob, login)).status != 201:
+                return reply
+        return self.put(repository, reference, image, login)
+
+
+class Scenario(unittest.TestCase):
+    def node(self, configuration=None):
+        """Starts the node if a configuration is given."""
+        folder = tempfile.TemporaryDirectory(prefix="edgenode-")
+        self.addCleanup(folder.cleanup)
+        node = Node(folder.name)
+        self.addCleanup(node.stop)
+        if configuration is not None:
+            node.configure(configuration)
+            node.start()
+        return node
+
+    def serve(self, server):
+        self.addCleanup(server.close)
+        return server
+
+    def expect(self, reply, *statuses):
+        self.assertIn(reply.status, statuses, reply.body[:600])
+        return reply
