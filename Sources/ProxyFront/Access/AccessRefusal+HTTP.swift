@@ -83,7 +83,9 @@ extension Admission {
         if let user { return .forbidden(reason: "\(subject) is private, and no rule gives it to \(user)") }
         guard request.mayCarrySecrets else {
             return .forbidden(
-                reason: "\(subject) is private, and this node takes credentials over TLS only")
+                reason:
+                    "\(subject) is private, and no access rule of this node gives it to anonymous clients; "
+                    + "add a rule, or log in, which needs TLS")
         }
         if foreignCredential != nil {
             return .unauthorized(reason: "\(subject) is private, and the credentials sent do not open it")

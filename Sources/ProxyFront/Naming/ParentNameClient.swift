@@ -28,7 +28,9 @@ package struct ParentNameClient: Sendable {
             do {
                 return try NameTable(parsing: try await transport.get(request).body.whole())
             } catch UpstreamFailure.refused(let refusal) {
-                if refusal.isNotFound { return nil }
+                // A reverse proxy may pass on content paths only; a node refuses in plain text.
+                let isBlocked = refusal.status == 403 && refusal.contentType?.hasPrefix("text/html") == true
+                if refusal.isNotFound || isBlocked { return nil }
                 guard [401, 403].contains(refusal.status), mayBeAnonymous, request.authorization != .none
                 else { throw UpstreamFailure.unable(upstream: parent.name, reason: refusal.words) }
                 request.authorization = .none

@@ -1,5 +1,6 @@
 import EdgeNode
 import Foundation
+import HTTPFront
 import ProxyFront
 import Testing
 
@@ -62,6 +63,12 @@ struct KnownNamesTests {
         for path in ["site/till", "images.corp.example/till"] {
             #expect(try directory.resolve(path: path, namespace: nil).upstream.freshFor == .seconds(7))
         }
+    }
+
+    @Test("a client without a login is told that a rule is missing, not that its credentials need TLS")
+    func missingRule() {
+        let refusal = Admission.anonymous.refusal(ofPrivate: "site/till", to: Request(target: "/v2/"))
+        #expect(refusal.status.code == 403 && refusal.reason.contains("no access rule"))
     }
 
     @Test("commands take a short name for the registry, and docker.io for Docker Hub")

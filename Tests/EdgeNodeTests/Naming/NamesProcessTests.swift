@@ -12,8 +12,8 @@ struct NamesProcessTests {
         let hub = try await PublicUpstream()
         let office = try NamedNode(hub.tables + NamedNode.hosting)
         let region = try NamedNode(Self.rules, parents: [office.url])
-        // It could reach the public upstreams itself, and its first parent is down.
-        let branch = try NamedNode(hub.tables + Self.rules, parents: ["http://127.0.0.1:1", region.url])
+        // It could reach the public upstreams itself.
+        let branch = try NamedNode(hub.tables + Self.rules, parents: [region.url])
         try await office.start()
         try await office.fill()
         try await region.start()
@@ -93,7 +93,7 @@ struct NamesProcessTests {
     }
 
     @Test(
-        "aliases, rewrites and the default registry are the parent's, and the branch's rules see the result")
+        "aliases, rewrites and the default are those of the first parent that answers, also for rules")
     func aliases() async throws {
         let hub = try await PublicUpstream()
         let office = try NamedNode(
@@ -117,7 +117,7 @@ struct NamesProcessTests {
             action = "deny"
             reason = "not in shops"
 
-            """, parents: [office.url])
+            """, parents: ["http://127.0.0.1:1", office.url])
         try await office.start()
         try await branch.start()
         for name in ["team/app", "corp/team/app", "hub.corp.example/team/app", "corp.example/team/app"] {
@@ -167,10 +167,15 @@ struct NamesProcessTests {
         await hub.stop()
     }
 
-    @Test("a parent of an earlier release is asked what a name means, and its answer is kept")
-    func olderParent() async throws {
+    @Test(
+        "a parent of an earlier release, or behind a filter, is asked name by name, and its answers are kept",
+        arguments: [404, 403])
+    func olderParent(status: Int) async throws {
         let office = try await ScriptedNode { request in
-            guard request.target.hasPrefix("/v2/") else { return .now(.text(.notFound, "not found")) }
+            guard request.target.hasPrefix("/v2/") else {
+                return .now(
+                    Response(status: Status(status), headers: ["Content-Type": "text/html"], body: .none))
+            }
             let named = request.query.map { String($0.dropFirst("ns=".count)) }
             let registry = named ?? (request.target.hasPrefix("/v2/site/") ? "site" : "docker.io")
             var headers: Headers = ["OCI-Namespace": registry, "Edgenode-Class": "public"]
