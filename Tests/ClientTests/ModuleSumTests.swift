@@ -92,7 +92,7 @@ struct ModuleSumTests {
         }
         func sums(through proxy: String) async throws -> [Substring] {
             try await go(["mod", "download", "-json"] + Self.modules.map(\.name), through: proxy)
-                .split(separator: "\n").filter { $0.contains("Sum\":") }
+                .split(separator: "\"").filter { $0.hasPrefix("h1:") }
         }
         let expected = try await sums(through: "direct")
         try #require(expected.count == 2 * Self.modules.count)

@@ -191,7 +191,7 @@ import Testing
                     switch deciding?.give ?? .public {
                     case .nothing: client == nil ? "401" : "403"
                     case .public: "public"
-                    case .private: "private"
+                    case .private, .push, .delete: "private"
                     }
                 #expect(outcome == expected, "\(resource), asked for the \(time) time, seed \(seed)")
             }

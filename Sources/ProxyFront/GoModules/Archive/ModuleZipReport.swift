@@ -10,7 +10,8 @@ public struct ModuleZipReport: Sendable {
     /// The first oddities that were found; a bounded number.
     public let oddities: [ZipOddity]
     /// Whether any oddity, kept or not, is a hostile one: such a zip must never be taken apart.
-    public let isHostile: Bool
+    public var isHostile: Bool { firstHostile != nil }
+    let firstHostile: ZipOddity?
 
     init(module: ModuleIdentity, table: ZipEntryTable, limits: ZipLimits, oddities found: ZipOddities) {
         var oddities = found
@@ -25,7 +26,7 @@ public struct ModuleZipReport: Sendable {
         entryCount = table.count
         unpackedByteCount = unpacked
         self.oddities = oddities.kept
-        isHostile = oddities.isHostile
+        firstHostile = oddities.firstHostile
     }
 }
 

@@ -74,12 +74,11 @@ struct ZipOddities: Sendable {
     static let limit = 32
 
     private(set) var kept: [ZipOddity] = []
-    private(set) var isHostile = false
+    /// Whether or not it is among those kept.
+    private(set) var firstHostile: ZipOddity?
 
     mutating func add(_ oddity: ZipOddity) {
-        // The first hostile oddity is the reason for a refusal, so it is always kept.
-        if oddity.isHostile, !isHostile, kept.count == Self.limit { kept.removeLast() }
-        isHostile = isHostile || oddity.isHostile
+        if firstHostile == nil, oddity.isHostile { firstHostile = oddity }
         if kept.count < Self.limit { kept.append(oddity) }
     }
 }

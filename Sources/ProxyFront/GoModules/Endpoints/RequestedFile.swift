@@ -3,6 +3,7 @@ import Content
 import HTTPFront
 import PeerExchange
 import PullThrough
+import Synchronization
 import Upstream
 
 /// A small file of the module proxy protocol as a client asks for it: a list, what a query stands for, a version's
@@ -13,6 +14,8 @@ struct RequestedFile: NamedResource {
     let sources: ModuleSources
     /// What whoever asks may have of another module; nil = nothing.
     let admit: @Sendable (ModulePath) async -> Admission?
+    /// Covers a large download until it is stored, or until the request ends.
+    private let download = ReservationHolder()
 
     private var delivery: Delivery { sources.delivery }
     private var check: SumCheck { sources.check }
@@ -83,12 +86,12 @@ struct RequestedFile: NamedResource {
             }
             return answer
         }
-        defer { answer.reservation?.release() }
         let origin = Origin.upstream(places[index].member.name)
         let (verified, sum) = try await prove(answer.bytes, from: origin, lookup)
         var content = content(
             answer.bytes, from: .upstream, origin, verified, sum, isPrivate: answer.facts.authenticated)
         content.reference.validator = answer.facts.validator ?? answer.facts.lastModified
+        download.reservation.withLock { $0 = answer.reservation }
         return content
     }
 
@@ -138,6 +141,7 @@ struct RequestedFile: NamedResource {
     }
 
     func stored(_ content: NamedContent, as asker: UpstreamIdentity?) {
+        download.reservation.withLock { $0 = nil }
         if content.reference.verified == .unverified { sources.unverified.add(name) }
     }
 
@@ -270,4 +274,8 @@ struct RequestedFile: NamedResource {
         if sources.isPrivate(statement.access, from: statement.origin) { found.reference.access = .private }
         return found
     }
+}
+
+private final class ReservationHolder: Sendable {
+    let reservation = Mutex<MemoryBudget.Reservation?>(nil)
 }

@@ -96,7 +96,7 @@ final class ModulePublisher: Sendable {
         do {
             return try await ZipDirectory.reading(zip) { directory, read in
                 let report = try directory.verify(as: module, because: "it is published", read: read)
-                if let oddity = report.oddities.first(where: \.isHostile) {
+                if let oddity = report.firstHostile {
                     throw Refusal.unfit("\(module): \(oddity)")
                 }
                 guard let bytes = try directory.contents(of: Array("\(module)/go.mod".utf8), read: read)

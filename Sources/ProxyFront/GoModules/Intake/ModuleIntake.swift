@@ -185,7 +185,8 @@ package struct ModuleIntake: Sendable {
         let record = await sums.held(file.module)
         var (verified, isPinned) = (Verification.notApplicable, false)
         if let sum {
-            (verified, isPinned) = try await prove(file, sum, record: record, held: held, claim: claim)
+            (verified, isPinned) = try await prove(
+                file, sum, digest, record: record, held: held, claim: claim)
         }
         let access = access(of: file, isRecorded: record != nil, claim: claim)
         if var known = held, sum == nil || known.h1 == sum?.description {
@@ -206,13 +207,15 @@ package struct ModuleIntake: Sendable {
 
     /// Holds the file's sum against all that is known of it, and pins it where it is the first one.
     private func prove(
-        _ file: ModuleFile, _ sum: ModuleHash, record: [GoSumLine]?, held: Reference?, claim: ModuleClaim
+        _ file: ModuleFile, _ sum: ModuleHash, _ digest: Digest, record: [GoSumLine]?, held: Reference?,
+        claim: ModuleClaim
     ) async throws -> (Verification, isPinned: Bool) {
         func refused(_ reason: String) -> ModuleRefusal { refusal(file, reason, sum: sum, claim: claim) }
         if let stated = claim.h1, stated != sum.description {
             throw refused("its sum is \(sum), it should be \(stated)")
         }
-        let isOther = held.map { $0.h1 != sum.description } ?? false
+        // A file that peers gave without proof has no sum yet.
+        let isOther = held.map { $0.h1 != sum.description && $0.digest != digest } ?? false
         if let held, isOther, held.verified != .unverified {
             throw refused("its sum is \(sum), what is held here has \(held.h1 ?? "none") and stays")
         }

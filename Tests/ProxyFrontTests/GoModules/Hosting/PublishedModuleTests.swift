@@ -26,7 +26,7 @@ struct PublishedModuleTests {
         let patterns = try ModulePatterns(["corp.test"])
         let hosted = try #require(HostedModules(patterns, push: [.anyone], copies: copies))
         var settings = TestNode.Settings("off")
-        settings.access = try AccessRules.givingAnyone(.private)
+        settings.access = try AccessRules.givingAnyone(.push)
         settings.go = { ($0.hosted, $0.privateModules) = ([hosted], patterns) }
         settings.peers = { _ in mesh.reach(of: number) }
         mesh.change(number) { $0.roles = [.private, .resolver] }
@@ -36,9 +36,8 @@ struct PublishedModuleTests {
         }
     }
 
-    private func publish(at node: TestNode) async throws {
+    private func publish(_ zip: [UInt8] = Self.module.zip, at node: TestNode) async throws {
         let file = try ModuleZipWriter.unnamedFile(in: FileManager.default.temporaryDirectory.path)
-        let zip = Self.module.zip
         try #require(
             zip.withUnsafeBytes { pwrite(file.descriptor, $0.baseAddress, $0.count, 0) } == zip.count)
         let publisher = try #require(node.responder.publisher)
@@ -146,9 +145,16 @@ struct PublishedModuleTests {
     }
 
     @Test("a forbidden name is refused also after many harmless oddities")
-    func lateOddity() throws {
-        let folders = (0..<40).map { TestZip.Entry("example.com/m@v1.0.0/d\($0)/", "", .stored) }
-        let zip = TestZip(folders + [TestZip.Entry("example.com/m@v1.0.0/../x", "x")])
-        #expect(try ZipReading.whole(zip.build().bytes).oddities.contains { $0.isHostile })
+    func lateOddity() async throws {
+        let prefix = "\(try identity())/"
+        let folders = (0..<40).map { TestZip.Entry(prefix + "d\($0)/", "", .stored) }
+        let files = [TestZip.Entry(prefix + "go.mod", Self.module.mod), TestZip.Entry(prefix + "../x", "x")]
+        let zip = TestZip(folders + files).build().bytes
+        try await nodes(1) { nodes in
+            let refusal = await #expect(throws: ModulePublisher.Refusal.self) {
+                try await publish(zip, at: nodes[0])
+            }
+            #expect(refusal?.description.contains("../x") == true)
+        }
     }
 }
