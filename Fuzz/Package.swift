@@ -32,14 +32,18 @@ let package = Package(
             dependencies: [
                 "Content", "CSodium", "CDeflate", "ChunkStore",
             ],
-            // What the store's names of modules need is not here.
+            // These files need PullThrough, which is not built here.
             exclude: [
+                "Archive/ZipDirectory+Reading.swift", "Checksums/GoModFile+Reading.swift",
                 "Checksums/SumVerdict.swift", "Names/ModuleNames.swift", "Names/SumDBNames.swift",
             ].map { "GoModules/\($0)" },
-            sources: ["Archive", "Checksums", "Names", "Patterns", "GoRequest.swift", "GoRequestError.swift"]
-                .map {
-                    "GoModules/\($0)"
-                } + ["Patterns"],
+            sources: [
+                "Archive", "Checksums", "Names", "Patterns", "GoRequest.swift", "GoRequestError.swift",
+                "Lines.swift",
+            ]
+            .map {
+                "GoModules/\($0)"
+            } + ["Patterns"],
             swiftSettings: settings
         ),
         // What other nodes send: gossip and the exchange between peers without their sockets.

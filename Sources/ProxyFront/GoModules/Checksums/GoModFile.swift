@@ -1,5 +1,4 @@
 import Content
-import PullThrough
 
 /// What a go.mod file asks for (golang.org/ref/mod, "go.mod files"): as much of it as choosing what to fetch
 /// needs. Directives that are not known are skipped, as the go command does in a dependency's go.mod.
@@ -98,14 +97,6 @@ public struct GoModFile: Sendable {
             case .directory, nil: break
             }
         }
-    }
-
-    /// The retractions in a dependency's go.mod; none if it cannot be parsed.
-    static func retractions(in file: [UInt8]) async -> [Retraction] {
-        let found = try? await FileBytes.onThread {
-            try GoModFile(parsing: String(decoding: file, as: UTF8.self), isDependency: true).retractions
-        }
-        return found ?? []
     }
 
     /// The modules that building this module needs first of all: its requirements with replacements applied;
