@@ -100,6 +100,6 @@ def routes_in_sources():
         ("GoRequest.swift", "GoRequest"),
     ]
     for file, name in enums:
-        indent, body = re.search(rf"^( *)(?:\w+ )?enum {name}\b(.*?)^\1}}", sources[file], re.M | re.S).groups()
-        routes.update(re.findall(rf"^{indent}    case (\w+)", body, re.M))
+        indent, body = re.search(rf"^( *)(?:\w+ )?enum {name}\b(.*?)^\1}}", sources[file], re.MULTILINE | re.DOTALL).groups()
+        routes.update(re.findall(rf"^{indent}    case (\w+)", body, re.MULTILINE))
     return routes
