@@ -1,6 +1,7 @@
 """Logins fail for wrong credentials, and revocation takes effect whatever else is wrong with the configuration."""
 
 import json
+import signal
 
 from harness import Scenario, basic, token, token_hash, token_table, wait_until
 from upstreams import Image, Registry
@@ -60,9 +61,14 @@ class Revocation(Scenario):
     def test_a_failed_reload_still_revokes(self):
         self.site = self.node(token_table("ci") + token_table("gone") + HOSTED)
         self.expect(self.site.push("site/app", "1", Image("a"), token("gone")), 201)
-        self.site.configure(f'[upstream]\nnetrc_file = "{self.site.folder}/absent"\n' + token_table("ci") + HOSTED)
-        self.assertNotEqual(self.site.command("reload", check=False).returncode, 0)
-        self.assertEqual([self.pulls(token("ci")), self.pulls(token("gone"))], [True, False])
+        for mistake in (f'[upstream]\nnetrc_file = "{self.site.folder}/absent"\n', '[store]\ncapacity = "lots"\n'):
+            self.site.configure(mistake + token_table("ci") + HOSTED)
+            self.site.process.send_signal(signal.SIGHUP)
+            wait_until(lambda: not self.pulls(token("gone")), "the token is revoked", 60)
+            self.assertTrue(self.pulls(token("ci")))
+            self.site.configure(token_table("ci") + token_table("gone") + HOSTED)
+            self.site.command("reload")
+            self.assertTrue(self.pulls(token("gone")))
         self.site.configure(token_table("ci") + HOSTED)
         self.site.command("reload")
         self.assertEqual([self.pulls(token("ci")), self.pulls(token("gone"))], [True, False])

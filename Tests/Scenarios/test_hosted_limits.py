@@ -69,7 +69,12 @@ class Limits(Scenario):
             self.assertEqual(set(pushes), {201})
             pulls = pool.map(lambda n: site.ask("GET", f"/v2/far.test/app{n}/manifests/1").body, range(10))
             self.assertTrue(list(pulls) == [image.manifest for image in images])
-        listed = json.loads(site.ask("GET", f"/v2/site/app0/referrers/{subject.digest}").body)["manifests"]
-        self.assertTrue(listed[0]["annotations"] == annotations)
+        self.expect(site.push("site/app0", "2", images[1]), 201)
+        path, pages = f"/v2/site/app0/referrers/{subject.digest}", []
+        while path:
+            reply = site.ask("GET", path)
+            pages.append([entry["annotations"] == annotations for entry in json.loads(reply.body)["manifests"]])
+            path = reply.headers.get("Link", "").partition(">")[0][1:]
+        self.assertEqual(pages, [[True], [True]])
         print(f"peak memory: {before} MiB before, {site.peak_memory} MiB after")
         self.assertLess(site.peak_memory - before, 350)

@@ -1,6 +1,9 @@
 """A push through the node succeeds only if the image is in the registry, or queued because that is unreachable."""
 
 import json
+import signal
+import threading
+from concurrent.futures import ThreadPoolExecutor
 
 from harness import Scenario, basic, token, token_table, wait_until
 from upstreams import INDEX, MANIFEST, Image, Index, Registry, descriptor, error
@@ -38,7 +41,8 @@ class PushThrough(Scenario):
         self.registry.down = True
         for login, headers in pushers:
             self.expect(self.head("prod", login, headers), 404)
-        for login, headers in [(CI, CONTAINERD_PULL), (self.bearer("pull"), None), (None, None)]:
+        pullers = [(CI, CONTAINERD_PULL), (CI, {"User-Agent": "oras/1.2.0"}), (self.bearer("pull"), None), (None, None)]
+        for login, headers in pullers:
             self.assertEqual(self.head("prod", login, headers).headers["Docker-Content-Digest"], A.digest)
         self.assertIn("queued", self.expect(self.site.push(APP, "prod", A, CI), 201).headers["Warning"])
         self.assertEqual(self.head("prod").headers["Docker-Content-Digest"], A.digest)
@@ -90,8 +94,9 @@ class PushThrough(Scenario):
                 self.expect(self.site.ask("HEAD", path, CI), 404)
                 self.expect(self.site.ask("HEAD", path, None, headers=CONTAINERD_PUSH), 401)
             self.expect(self.site.push(repository, "1", A, CI), 201)
-            for path in paths:
-                self.expect(self.site.ask("HEAD", path, CI), 200)
+            # The digest of a denied tag stays hidden.
+            for path, status in zip(paths, (200, 404), strict=True):
+                self.expect(self.site.ask("HEAD", path, CI), status)
                 self.expect(self.site.ask("GET", path, CI), 403)
         self.expect(self.site.ask("POST", f"/v2/site/other/blobs/uploads/?mount={A.layer_digest}", CI), 202)
 
@@ -134,3 +139,46 @@ class PushThrough(Scenario):
         self.expect(self.site.push("site/app", "1", A, CI), 201)
         self.expect(self.site.put(APP, "1", A, CI), 201)
         self.assertEqual(self.registry.blobs["app", A.layer_digest], A.layer)
+
+    def test_a_push_makes_nothing_public_that_was_private(self):
+        self.start('[[registry.hosted]]\nname = "site"\n')
+        self.registry.add("app", "old", B)
+        self.expect(self.site.ask("GET", f"/v2/{APP}/manifests/old"), 200)
+        self.expect(self.site.push("site/vault", "1", A, CI), 201)
+        self.registry.hook = lambda request: error(403, "DENIED") if request.command == "POST" else None
+        self.expect(self.site.put(APP, "1", A, CI), 403)
+        self.expect(self.site.ask("GET", f"/v2/{APP}/blobs/{A.layer_digest}"), 401, 404)
+        # The repository is closed to anonymous pulls now.
+        self.registry.hook = lambda request: error(401, "UNAUTHORIZED") if request.command in ("GET", "HEAD") else None
+        new = Image("new")
+        self.expect(self.site.push(APP, "new", new, CI), 201)
+        for path in ("manifests/new", f"blobs/{new.layer_digest}"):
+            self.expect(self.site.ask("GET", f"/v2/{APP}/{path}"), 401)
+
+    def test_a_reload_does_not_turn_a_rejection_into_success(self):
+        self.start()
+        arrived, reloaded = threading.Event(), threading.Event()
+
+        def reject(request):
+            if request.command != "POST":
+                return None
+            arrived.set()
+            reloaded.wait(120)
+            return error(403, "DENIED")
+
+        self.registry.hook = reject
+        with ThreadPoolExecutor(1) as pool:
+            push = pool.submit(self.site.push, APP, "1", A, CI)
+            self.assertTrue(arrived.wait(120))
+            self.site.process.send_signal(signal.SIGHUP)
+            wait_until(lambda: "read again" in self.site.log, "the reload")
+            reloaded.set()
+            self.expect(push.result(), 403)
+
+    def test_a_mirror_does_not_let_a_push_be_skipped(self):
+        self.registry = self.serve(Registry())
+        self.site = self.node(self.registry.table("far.test") + token_table("ci"))
+        self.registry.add("app", "prod", A)
+        self.expect(self.head("prod", None, CONTAINERD_PULL), 200)
+        self.expect(self.head("prod", None, CONTAINERD_PUSH), 404)
+        self.expect(self.head("prod", self.bearer("pull%2Cpush")), 404)

@@ -60,7 +60,9 @@ extension Configuration {
             configuration.upstream.systemProxies = system.proxies
             for (name, reason) in system.unusable { reader.warn(.environment(name), "", reason) }
         }
-        guard reader.issues.isEmpty else { throw ConfigurationError(file: file, issues: reader.issues) }
+        guard reader.issues.isEmpty else {
+            throw ConfigurationError(file: file, issues: reader.issues, access: configuration.access)
+        }
         return Parsed(
             configuration: configuration, keys: reader.keys, variables: reader.variables,
             warnings: reader.warnings)

@@ -39,6 +39,8 @@ package struct ConfigurationError: Error, Equatable, Sendable, CustomStringConve
     /// The file's path as the user gave it; nil when there is no file.
     package var file: String?
     package var issues: [ConfigurationIssue]
+    /// The `[access]` section as far as it could be read; nil when the document is no TOML.
+    package var access: AccessSection?
 
     package var description: String { lines.joined(separator: "\n") }
 

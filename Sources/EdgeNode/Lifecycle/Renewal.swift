@@ -94,6 +94,11 @@ final class Renewal: Sendable {
             logger.error(
                 "the configuration is not taken over, and the last one counts on",
                 metadata: ["reason": "\(error)"])
+            if var access = (error as? ConfigurationError)?.access {
+                // A mistyped key must not revoke the whole file.
+                access.credentialsFile = access.credentialsFile ?? parts.configuration.access.credentialsFile
+                unappliedAccess.withLock { [access] in $0 = access }
+            }
             await revokeRemoved()
             throw error
         }

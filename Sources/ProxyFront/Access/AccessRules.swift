@@ -197,8 +197,8 @@ public final class AccessRules: AccessControl {
         {
             return .failure(.unauthorized(reason: "a new token is given for credentials, not for a token"))
         }
-        let isForPulls = RegistryToken.Scopes(of: request) == .pull
-        return .success(logins.seal(header, isForPulls: isForPulls, now: Int64(time(nil))))
+        return .success(
+            logins.seal(header, for: RegistryToken.Scopes(of: request).purpose, now: Int64(time(nil))))
     }
 
     private func identify(_ request: Request, _ header: String) -> Identification {

@@ -84,12 +84,13 @@ struct Authorizer: Sendable {
     /// Rules and lists as one sequence in which the first match decides about pulls. It serves descriptions of
     /// whole registries and audiences, never the decision on a request.
     var summary: [AccessRule] {
-        if lists.isEmpty { return rules }
-        func precedesLists(_ rule: AccessRule) -> Bool {
-            let isBlanket = rule.who.contains(.anyone) && rule.content.contains(where: \.isBlanket)
-            return rule.grant != .public && !isBlanket
+        let lastDenial = rules.lastIndex { rule in
+            rule.grant == .nothing
+                && !(rule.who.contains(.anyone) && rule.content.contains(where: \.isBlanket))
         }
-        return rules.filter(precedesLists) + lists.map(\.readRule) + rules.filter { !precedesLists($0) }
+        var summary = rules
+        summary.insert(contentsOf: lists.map(\.readRule), at: lastDenial.map { $0 + 1 } ?? 0)
+        return summary
     }
 }
 

@@ -20,15 +20,16 @@ enum ClientCredential: Equatable {
             self = .unusable(reason: "the Authorization header is longer than any credential")
         case "basic":
             guard let bytes = Base64.decode(value), let text = String(validating: bytes, as: UTF8.self),
-                let colon = text.firstIndex(of: ":"), !text.utf8.contains(0)
+                let colon = text.utf8.firstIndex(of: UInt8(ascii: ":")), !text.utf8.contains(0)
             else {
                 self = .unusable(reason: "the Basic credentials are not user:password in Base64")
                 return
             }
-            let (user, password) = (text[..<colon], text[text.index(after: colon)...])
+            let user = String(decoding: text.utf8[..<colon], as: UTF8.self)
+            let password = String(decoding: text.utf8[colon...].dropFirst(), as: UTF8.self)
             self =
                 user.isEmpty && password.isEmpty
-                ? .empty : .basic(user: String(user), password: String(password))
+                ? .empty : .basic(user: user, password: password)
         case "bearer":
             guard !value.isEmpty, value.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f && $0 != UInt8(ascii: ",") })
             else {

@@ -8,10 +8,18 @@ import Gossip
 /// decided at each request: whoever changes a password ends its tokens.
 public struct LoginSeal: Sendable {
     static let prefix = AccessToken.prefix + "login_"
-    /// Begins the tokens that were requested for pulls only. It tells a pull's HEAD requests from those of a push,
-    /// and limits nothing. The word is the Base64 form of the nonce's first six bytes, so that nodes which do not
-    /// know it accept these tokens too.
-    static let pullPrefix = prefix + "forpulls"
+
+    /// What a token was requested for. It tells a pull's HEAD requests from those of a push, and limits nothing.
+    ///
+    /// The word follows the token's prefix. It is the Base64 form of the nonce's first six bytes, so that nodes which
+    /// do not know it accept these tokens too.
+    enum Purpose: String {
+        case pull = "forpulls"
+        case push = "topushes"
+
+        var prefix: String { LoginSeal.prefix + rawValue }
+    }
+
     /// In seconds. Some clients ask for no second token before a layer is through.
     static let lifetime: Int64 = 3600
     private static let nonceCount = 24
@@ -29,11 +37,11 @@ public struct LoginSeal: Sendable {
     /// - Parameters:
     ///   - header: empty for a client that sent none.
     ///   - now: seconds since 1970.
-    func seal(_ header: String, isForPulls: Bool = false, now: Int64) -> String {
+    func seal(_ header: String, for purpose: Purpose? = nil, now: Int64) -> String {
         var writer = WireWriter(capacity: 8 + header.utf8.count)
         writer.write(now + Self.lifetime)
         writer.write(header.utf8)
-        let mark = isForPulls ? Base64.decode(Self.pullPrefix.dropFirst(Self.prefix.count)) ?? [] : []
+        let mark = purpose.flatMap { Base64.decode($0.rawValue[...]) } ?? []
         let nonce = mark + Blake2b.random(Self.nonceCount - mark.count)
         var sealed = [UInt8](repeating: 0, count: writer.bytes.count + Self.tagCount)
         _ = crypto_aead_xchacha20poly1305_ietf_encrypt(

@@ -58,8 +58,18 @@ public final class ProvenCredentials: Sendable {
                 refused: ExpiringCache(limit: configuration.limit)))
     }
 
-    /// An empty cache with the same lifetimes, for verdicts on another question.
-    func another() -> ProvenCredentials { ProvenCredentials(configuration, now: now) }
+    enum Question: Hashable { case login, push }
+
+    private let others = Mutex<[Question: ProvenCredentials]>([:])
+
+    /// The cache, with the same lifetimes, for verdicts on another question than pulling.
+    func cache(for question: Question) -> ProvenCredentials {
+        others.withLock { others in
+            let cache = others[question] ?? ProvenCredentials(configuration, now: now)
+            others[question] = cache
+            return cache
+        }
+    }
 
     /// Whether `credential` opens `repository`, by an earlier verdict or by `prove`.
     ///

@@ -43,11 +43,14 @@ public final class RegistryResponder: Responder {
         (self.directory, self.access, self.source, self.audit) = (directory, access, source, audit)
         self.failures = failures
         let connections = source as? any RegistryConnections
+        let uploads = uploads ?? Uploads(in: delivery.store)
         queue = PushQueue(
             source: source, connection: { connections?.connection(to: $0) }, delivery: delivery,
-            logins: PusherLogins(path: settings.pusherLogins), audit: audit, logger: logger)
+            logins: PusherLogins(path: settings.pusherLogins), backlog: uploads.backlog, audit: audit,
+            logger: logger)
         logins = LoginCheck(
-            registries: settings.loginRegistries, connection: queue.connection, proven: proven.another())
+            registries: settings.loginRegistries, connection: queue.connection,
+            proven: proven.cache(for: .login))
         let manifestStore = ManifestStore(delivery: delivery, pushes: queue, logger: logger)
         let rights = RepositoryAccess(
             access: access, policy: policy, proven: proven, manifestStore: manifestStore)
@@ -72,8 +75,9 @@ public final class RegistryResponder: Responder {
         hosted =
             directory.upstreams.contains { $0.taking != nil }
             ? HostedEndpoint(
-                directory: directory, manifestStore: manifestStore, rights: rights, pushers: proven.another(),
-                uploads: uploads ?? Uploads(in: delivery.store), pushes: queue, audit: audit,
+                directory: directory, manifestStore: manifestStore, rights: rights,
+                pushers: proven.cache(for: .push),
+                uploads: uploads, pushes: queue, audit: audit,
                 logger: logger) : nil
     }
 
@@ -191,6 +195,11 @@ public final class RegistryResponder: Responder {
     }
 
     private func answer(_ admitted: AdmittedRequest) -> Answer {
+        if PushProbe.isMisdirected(admitted) {
+            // The client goes on to its PUT, whose refusal has a body that it can show.
+            let error = RegistryError(.notFound, .manifestUnknown, RegistryError.readOnly.message)
+            return .now(finished(error, namespace: admitted.target.namespace))
+        }
         if let hosted, PushProbe.matches(admitted) {
             let probe = PushProbe(hosted: hosted, source: source, manifests: manifests, blobs: blobs)
             return .later {

@@ -13,7 +13,16 @@ enum RegistryToken {
         case login
         /// Only pulls from repositories.
         case pull
+        case push
         case other
+
+        var purpose: LoginSeal.Purpose? {
+            switch self {
+            case .pull: .pull
+            case .push: .push
+            case .login, .other: nil
+            }
+        }
 
         init(of request: Request) {
             let fields = request.query.flatMap { try? RegistryRequest.all(of: $0) }
@@ -22,6 +31,8 @@ enum RegistryToken {
                 .flatMap { $0.1.split { $0 == " " || $0 == "+" } }
             if scopes.isEmpty {
                 self = fields == nil && request.query != nil ? .other : .login
+            } else if scopes.contains(where: { $0.split(separator: ":").last?.contains("push") == true }) {
+                self = .push
             } else {
                 self = scopes.allSatisfy { $0.hasSuffix(":pull") } ? .pull : .other
             }

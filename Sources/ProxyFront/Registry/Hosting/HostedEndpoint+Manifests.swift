@@ -44,7 +44,13 @@ extension HostedEndpoint {
                 "Warning", "299 - \"queued: \(admitted.registry.host) does not have this image yet\"")
         }
         if let subject = content.manifest.subject { response.headers.add("OCI-Subject", "\(subject.digest)") }
-        if case .digest = reference { for tag in tags { response.headers.add("OCI-Tag", "\(tag)") } }
+        if case .digest = reference {
+            // Some clients refuse a response with more than 100 header lines.
+            let names = tags.map(\.text)
+            for value in names.count <= 64 ? names : [names.joined(separator: ", ")] {
+                response.headers.add("OCI-Tag", value)
+            }
+        }
         return response
     }
 

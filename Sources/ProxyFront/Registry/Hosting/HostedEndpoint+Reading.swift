@@ -31,13 +31,7 @@ extension HostedEndpoint {
         case .tags(let page): return try await tags(page, admitted)
         case .referrers(let digest, let types):
             try await rights.obey(.image(repository, tag: nil, digest: digest))
-            let all = await manifestStore.referrers(of: digest, in: repository, for: admitted.admission)
-            var headers = Headers()
-            if !types.isEmpty { headers.add("OCI-Filters-Applied", "artifactType") }
-            let shown = all.filter { types.isEmpty || $0.artifactType.map(types.contains) ?? false }
-            return admitted.given(
-                RegistryAnswers.referrers(shown, headers: headers),
-                as: .private)
+            return try await referrers(of: digest, types: types, admitted)
         case .base, .catalog: throw .unknownEndpoint
         }
     }
@@ -74,6 +68,38 @@ extension HostedEndpoint {
                 includesPrivate: true)
             return admitted.given(response, as: .private)
         }
+    }
+
+    /// A page of referrers ends once its annotations have so many bytes.
+    private static let referrersPageSize = 4 << 20
+
+    private func referrers(
+        of digest: Digest, types: [String], _ admitted: AdmittedRequest
+    ) async throws(RegistryError) -> Response {
+        let fields = try RegistryRequest.all(of: admitted.request.query ?? "")
+        let prefix = admitted.repository.subjectPrefix(digest)
+        let after = fields.first { $0.0 == "last" }.map { prefix + $0.1 } ?? ""
+        var (page, size, headers) = ([Descriptor](), 0, Headers())
+        do {
+            for link in try await store.references(prefix: prefix) where link.name.text > after {
+                if size >= Self.referrersPageSize, let last = page.last {
+                    let query = (fields.filter { $0.0 != "last" } + [("last", "\(last.digest)")])
+                        .map { "\(PercentEncoding.encodeQuery($0.0))=\(PercentEncoding.encodeQuery($0.1))" }
+                    headers.add(
+                        "Link", "<\(admitted.request.target)?\(query.joined(separator: "&"))>; rel=\"next\"")
+                    break
+                }
+                for found in try await store.descriptors(of: [link])
+                where types.isEmpty || found.artifactType.map(types.contains) ?? false {
+                    page.append(found)
+                    size += found.annotations.json.count
+                }
+            }
+        } catch {
+            throw RegistryError(.internalServerError, .unknown, "the referrers cannot be listed: \(error)")
+        }
+        if !types.isEmpty { headers.add("OCI-Filters-Applied", "artifactType") }
+        return admitted.given(RegistryAnswers.referrers(page, headers: headers), as: .private)
     }
 
     private func missing(_ code: RegistryError.Code, _ admitted: AdmittedRequest) -> RegistryError {

@@ -30,22 +30,29 @@ extension HostedEndpoint {
     }
 
     /// The names of a blob that has come. One that is to go to another registry is kept until it is there.
-    func references(to digest: Digest, size: Int64, _ admitted: AdmittedChange) async -> [Reference] {
+    /// - Parameter source: the class of the link that it is mounted from; private content stays private.
+    func references(
+        to digest: Digest, size: Int64, source: AccessClass, _ admitted: AdmittedChange
+    ) async -> [Reference] {
         var link = reference(to: digest, size: size, in: admitted.repository)
         guard admitted.registry.isElsewhere, let name = admitted.repository.pushName(of: digest) else {
             return [link]
         }
         var kept = link
         (kept.name, kept.origin) = (name, .imported)
-        link.access = await accessClass(of: admitted.repository)
+        if source == .public { link.access = await accessClass(of: admitted.repository) }
         return [link, kept]
     }
 
-    /// What is pushed to a repository that is open to anybody is so too.
+    /// What is pushed to a public repository is public too, so that it can be pulled while it is queued. Unless the
+    /// registry is unreachable, it has to confirm that the repository is still public.
     private func accessClass(of repository: Repository) async -> AccessClass {
         let links = try? await store.references(
             prefix: "\(Repository.prefix)\(repository)@", after: "", limit: 200)
-        return links?.contains { $0.isOfManifest && $0.access == .public } ?? false ? .public : .private
+        guard let link = links?.first(where: { $0.isOfManifest && $0.access == .public }),
+            !rights.isClosed(repository)
+        else { return .private }
+        return await pushes.registryWithholds(link.digest, in: repository) ? .private : .public
     }
 
     /// Makes sure that every blob of a manifest can reach the registry: it is protected from eviction here, or is

@@ -55,7 +55,8 @@ extension HostedEndpoint {
         }
         guard let link else { return false }
         do {
-            try await linking(digest, size: link.reference.size, admitted) { references in
+            try await linking(digest, size: link.reference.size, source: link.reference.access, admitted) {
+                references in
                 for reference in references { try await store.setReference(reference) }
             }
         } catch StoreError.unknownDigest {
@@ -67,10 +68,10 @@ extension HostedEndpoint {
     /// Calls `body` with the references that a blob is to be stored under. If the repository has a manifest with the
     /// same digest, its link stays as it is.
     private func linking<Value: Sendable>(
-        _ digest: Digest, size: Int64, _ admitted: AdmittedChange,
+        _ digest: Digest, size: Int64, source: AccessClass = .public, _ admitted: AdmittedChange,
         _ body: ([Reference]) async throws -> Value
     ) async throws -> Value {
-        let references = await references(to: digest, size: size, admitted)
+        let references = await references(to: digest, size: size, source: source, admitted)
         // Larger blobs are no manifests, and take long to be synced.
         guard size <= Manifest.limit else { return try await body(references) }
         return try await alone(admitted.repository) { () async throws(any Error) -> Value in

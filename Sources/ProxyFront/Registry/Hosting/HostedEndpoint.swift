@@ -28,8 +28,6 @@ final class HostedEndpoint: Sendable {
     let logger: Logger
     /// Those registries that other nodes are to have copies of, once they are compared.
     private let copies = Mutex<[HostedCopies]>([])
-    /// Held while something is decided by what a repository has and then changed there.
-    private let turns = (0..<32).map { _ in Gate() }
 
     var store: ChunkStore { delivery.store }
 
@@ -74,6 +72,7 @@ final class HostedEndpoint: Sendable {
     func alone<Value: Sendable, Failure>(
         _ repository: Repository, _ body: () async throws(Failure) -> Value
     ) async throws(Failure) -> Value {
+        let turns = uploads.repositoryLocks
         let turn = turns[Int(UInt(bitPattern: repository.hashValue) % UInt(turns.count))]
         let outcome: Result<Value, Failure> = await turn.locked {
             do throws(Failure) { return .success(try await body()) } catch { return .failure(error) }

@@ -8,7 +8,7 @@ import Upstream
 /// push").
 ///
 /// A wrong 200 makes the client skip the push and report success, while a wrong 404 only costs an upload. So a cached
-/// tag is no answer here, every doubt is 404, and the pull policy does not apply.
+/// tag is no answer here, every doubt is 404, and the pull policy never yields 403.
 struct PushProbe: Sendable {
     let hosted: HostedEndpoint
     let source: any RegistrySource
@@ -23,10 +23,27 @@ struct PushProbe: Sendable {
         else { return false }
         if let count = containerdTypeCount(request) { return count == 1 }
         guard admitted.admission.mayPush || admitted.credential != nil else { return false }
+        // Clients built on ORAS answer a Basic challenge without a token, and check only digests before a push.
+        if case .manifest(.tag) = admitted.asked.endpoint, let agent = request.headers["User-Agent"],
+            ["oras", "Helm/", "notation/"].contains(where: agent.hasPrefix)
+        {
+            return false
+        }
         let isPull =
             admitted.asked.namespace != nil || request.headers["Via"] != nil || admitted.admission == .command
-            || request.headers["Authorization"]?.hasPrefix("Bearer \(LoginSeal.pullPrefix)") == true
+            || request.headers["Authorization"]?.hasPrefix("Bearer \(LoginSeal.Purpose.pull.prefix)") == true
         return !isPull
+    }
+
+    /// Whether a client is about to push a manifest to a registry that accepts no pushes here. If it were told that the
+    /// cache has the manifest, it would report success.
+    static func isMisdirected(_ admitted: AdmittedRequest) -> Bool {
+        let request = admitted.request
+        guard request.method == .head, case .manifest = admitted.asked.endpoint,
+            admitted.upstream.hosted == nil, admitted.upstream.push == nil
+        else { return false }
+        if let count = containerdTypeCount(request) { return count == 1 }
+        return request.headers["Authorization"]?.hasPrefix("Bearer \(LoginSeal.Purpose.push.prefix)") == true
     }
 
     /// How many types stand before the `*/*` that ends containerd's `Accept`: one when it pushes, several when it
@@ -82,7 +99,19 @@ struct PushProbe: Sendable {
             admitted.admission.includes(stored.reference.access),
             expected == nil || expected == stored.reference.digest
         else { throw missing(.manifestUnknown, admitted) }
+        try checkPolicy(reference, stored.reference.digest, admitted)
         return await manifests.serve(stored, admitted)
+    }
+
+    /// Hides the digest of a denied tag: rules on tags do not apply to a pull by digest, which could follow. A tag
+    /// on which a webhook has not decided yet counts as denied.
+    private func checkPolicy(
+        _ reference: ManifestReference, _ digest: Digest, _ admitted: AdmittedRequest
+    ) throws(RegistryError) {
+        guard case .tag(let tag) = reference,
+            !hosted.rights.isAllowedNow(.image(admitted.repository, tag: tag, digest: digest))
+        else { return }
+        throw missing(.manifestUnknown, admitted)
     }
 
     private func askRegistry(
@@ -107,6 +136,7 @@ struct PushProbe: Sendable {
         guard let digest = facts.digest, let size = facts.size, facts.origin == origin else {
             throw missing(.manifestUnknown, admitted)
         }
+        try checkPolicy(reference, digest, admitted)
         var headers = RegistryAnswers.headers(digest, type: facts.mediaType)
         headers.add("Content-Length", String(size))
         headers.add("Cache-Control", "no-store")

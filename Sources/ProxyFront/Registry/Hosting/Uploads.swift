@@ -9,6 +9,10 @@ public final class Uploads: Sendable {
     /// How long an upload, or a blob without a manifest, is waited for.
     static let lifetime = Duration.seconds(86400)
 
+    let backlog = PushBacklog()
+    /// The write locks of repositories, shared by requests that began under different configurations.
+    let repositoryLocks = (0..<32).map { _ in Gate() }
+
     private let store: ChunkStore
     private let sessions = Mutex<[UploadID: UploadSession]>([:])
     private let openings = Gate()

@@ -25,6 +25,8 @@ final class PushQueue: Sendable {
     private static let refusedRest = Duration.seconds(900)
     /// After so many failures of a registry that answers, a push is taken for refused.
     private static let attempts = 10
+    /// How long a reload may take to start the next run.
+    private static let handover = Duration.seconds(3)
     /// How often a lost upload starts again before the waiting client gets an error.
     private static let uploadRestarts = 3
     /// How often the store is looked through for what came by another way.
@@ -38,49 +40,34 @@ final class PushQueue: Sendable {
 
     private typealias Slot = PushSlots.Slot
 
-    private let source: any RegistrySource
+    let source: any RegistrySource
     let connection: @Sendable (RegistryHost) -> RegistryConnection?
     private let delivery: Delivery
     let logins: PusherLogins
-    private let places = UploadPlaces()
     private let audit: any AuditLog
     private let logger: Logger
-    private let loading = Gate()
-    private let state = Mutex(PushSlots())
+    private let backlog: PushBacklog
 
     private var store: ChunkStore { delivery.store }
 
     init(
         source: any RegistrySource, connection: @escaping @Sendable (RegistryHost) -> RegistryConnection?,
-        delivery: Delivery, logins: PusherLogins, audit: any AuditLog, logger: Logger
+        delivery: Delivery, logins: PusherLogins, backlog: PushBacklog = PushBacklog(), audit: any AuditLog,
+        logger: Logger
     ) {
         (self.source, self.connection, self.delivery, self.logins) = (source, connection, delivery, logins)
-        (self.audit, self.logger) = (audit, logger)
-    }
-
-    /// Whether a push may rely on the registry for a blob. False when it lacks the blob or is unreachable.
-    func registryMayHave(_ blob: Descriptor, in repository: Repository, as identity: UpstreamIdentity) async
-        -> Bool
-    {
-        guard source.isAsked(repository.registry) else { return false }
-        do throws(UpstreamFailure) {
-            return try await source.headBlob(blob.digest, of: repository, as: identity)
-                .isOf(blob.digest, size: blob.size)
-        } catch {
-            // The delivery reports a refused login better.
-            return error.isLoginWanted
-        }
+        (self.backlog, self.audit, self.logger) = (backlog, audit, logger)
     }
 
     // MARK: what waits
 
     /// Finds what earlier runs, and those with another configuration, left.
     private func load(again: Bool = false) async throws {
-        if !again, state.withLock({ $0.isLoaded }) { return }
-        try await loading.locked {
-            if !again, state.withLock({ $0.isLoaded }) { return }
+        if !again, backlog.slots.withLock({ $0.isLoaded }) { return }
+        try await backlog.loading.locked {
+            if !again, backlog.slots.withLock({ $0.isLoaded }) { return }
             let found = try await store.references(prefix: PendingPush.prefix).compactMap { PendingPush($0) }
-            let new = state.withLock { state -> [PendingPush] in
+            let new = backlog.slots.withLock { state -> [PendingPush] in
                 let known = Set(state.slots.map(\.push.name))
                 let new = found.filter { !known.contains($0.name) }
                 state.slots = (state.slots + new.map { Slot(push: $0) }).sorted {
@@ -90,14 +77,14 @@ final class PushQueue: Sendable {
             }
             // After a crash the names may be lacking under which clients here get it.
             for push in new { try await show(push) }
-            state.withLock { $0.isLoaded = true }
+            backlog.slots.withLock { $0.isLoaded = true }
         }
     }
 
     /// Has a tag stand here for what was pushed, unless a later push of it waits.
     func show(_ push: PendingPush) async throws {
         guard case .tag(let tag) = push.reference else { return }
-        if state.withLock({ $0.slots.contains { $0.push.overtakes(push) } }) { return }
+        if backlog.slots.withLock({ $0.slots.contains { $0.push.overtakes(push) } }) { return }
         let link = push.repository.referenceName(of: push.digest)
         guard var reference = try await store.reference(link) else { return }
         reference.name = push.repository.referenceName(of: tag)
@@ -114,7 +101,7 @@ final class PushQueue: Sendable {
         do { try await load() } catch {
             logger.error("what waits to be pushed cannot be read: \(error)")
         }
-        return state.withLock { state in
+        return backlog.slots.withLock { state in
             state.slots.last { $0.push.repository.referenceName(of: $0.push.reference) == name }
                 .map { ($0.push.digest, $0.refusal != nil) }
         }
@@ -124,7 +111,7 @@ final class PushQueue: Sendable {
     func nextNumber() async throws -> Int64 {
         try await load()
         let now = delivery.clock.now.milliseconds
-        return state.withLock { state in
+        return backlog.slots.withLock { state in
             let newest = state.slots.last.flatMap { slot in
                 Int64(slot.push.name.text.dropFirst(PendingPush.prefix.count).prefix { $0 != "/" })
             }
@@ -137,7 +124,7 @@ final class PushQueue: Sendable {
     /// same repository: in that order it goes there.
     func add(_ references: [Reference]) -> [Waiting] {
         let pushes = references.compactMap { PendingPush($0) }
-        let waiting = state.withLock { state in
+        let waiting = backlog.slots.withLock { state in
             pushes.map { Waiting(push: $0, outcome: state.watch($0)) }
         }
         ring()
@@ -155,7 +142,7 @@ final class PushQueue: Sendable {
             guard case .delivered = last else { break }
         }
         let names = Set(pushes.map(\.name))
-        state.withLock { state in
+        backlog.slots.withLock { state in
             for index in state.slots.indices where names.contains(state.slots[index].push.name) {
                 state.slots[index].isWatched = false
             }
@@ -169,8 +156,8 @@ final class PushQueue: Sendable {
     private func drop(_ push: PendingPush) async {
         do {
             // Whoever looks through the store meanwhile would find it again.
-            try await loading.locked {
-                state.withLock { $0.slots.removeAll { $0.push.name == push.name } }
+            try await backlog.loading.locked {
+                backlog.slots.withLock { $0.slots.removeAll { $0.push.name == push.name } }
                 try await store.removeReference(push.name)
             }
             if push.login != nil { try await logins.tidy(store) }
@@ -181,19 +168,20 @@ final class PushQueue: Sendable {
 
     /// Tells the metrics how a registry's pushes stand.
     private func measure(_ registry: RegistryHost, delivered: Int = 0) {
-        let (waiting, refused) = state.withLock { state in
+        let (waiting, refused) = backlog.slots.withLock { state in
             let slots = state.slots.filter { $0.push.repository.registry == registry }
             return (slots.count, slots.count { $0.refusal != nil })
         }
         connection(registry)?.metrics.notePushes(waiting: waiting, refused: refused, delivered: delivered)
     }
 
-    private func ring() { state.withLock { $0.bell }.fulfil(()) }
+    private func ring() { backlog.slots.withLock { $0.bell }.fulfil(()) }
 
     // MARK: work
 
     /// Until the task is cancelled.
     func run() async {
+        let number = backlog.slots.withLock { $0.beginRun() }
         await withDiscardingTaskGroup { group in
             var (isFirst, nextSweep) = (true, ContinuousClock.now)
             while !Task.isCancelled {
@@ -207,7 +195,7 @@ final class PushQueue: Sendable {
                 }
                 let looked = ContinuousClock.now
                 while !Task.isCancelled, looked.duration(to: .now) < Self.longestWait {
-                    let (repositories, next, bell) = state.withLock { $0.takeDue(at: .now) }
+                    let (repositories, next, bell) = backlog.slots.withLock { $0.takeDue(at: .now) }
                     for repository in repositories { group.addTask { await self.work(on: repository) } }
                     let left = next.map { $0 - ContinuousClock.now } ?? Self.longestWait
                     let pause = min(max(left, .milliseconds(10)), Self.longestWait)
@@ -215,14 +203,18 @@ final class PushQueue: Sendable {
                 }
             }
         }
-        // The next run takes them there: nobody has to wait for that.
-        for slot in state.withLock({ $0.slots }) { slot.outcome.fulfil(.kept) }
+        // After a reload the next run answers the waiting clients. If the node is stopping, they need not wait for that.
+        Task { [backlog] in
+            try? await Task.sleep(for: Self.handover)
+            let abandoned = backlog.slots.withLock { $0.runs == number ? $0.slots : [] }
+            for slot in abandoned { slot.outcome.fulfil(.kept) }
+        }
     }
 
     private func work(on repository: Repository) async {
         var isAway = false
         while !isAway, !Task.isCancelled,
-            let slot = state.withLock({ $0.first(of: repository, at: .now) })
+            let slot = backlog.slots.withLock({ $0.first(of: repository, at: .now) })
         {
             guard let connection = connection(repository.registry) else {
                 refused(
@@ -238,7 +230,8 @@ final class PushQueue: Sendable {
                 identity = .client(credential)
             }
             let push = ImagePush(
-                push: slot.push, connection: connection, source: source, delivery: delivery, places: places,
+                push: slot.push, connection: connection, source: source, delivery: delivery,
+                places: backlog.places,
                 identity: identity)
             do throws(ImagePush.Failure) {
                 try await push.run()
@@ -252,7 +245,7 @@ final class PushQueue: Sendable {
                 }
             }
         }
-        state.withLock { _ = $0.working.remove(repository) }
+        backlog.slots.withLock { _ = $0.working.remove(repository) }
         measure(repository.registry)
         ring()
     }
@@ -262,7 +255,7 @@ final class PushQueue: Sendable {
     /// - Returns: false when nobody waits, or the registry is unreachable.
     private func reported(_ failure: UpstreamFailure, of slot: Slot) -> Bool {
         guard let rejection = failure.rejection,
-            let failures = state.withLock({ $0.countWatchedFailure(of: slot.push) })
+            let failures = backlog.slots.withLock({ $0.countWatchedFailure(of: slot.push) })
         else { return false }
         if !failure.isLostUpload || failures > Self.uploadRestarts { refused(slot, rejection) }
         return true
@@ -271,7 +264,7 @@ final class PushQueue: Sendable {
     /// - Returns: whether it was given up, so that the next one may be tried.
     private func failed(_ slot: Slot, _ failure: UpstreamFailure) -> Bool {
         let repository = slot.push.repository
-        let (isNew, isSpent, watched) = state.withLock { state -> (Bool, Bool, [OneShot<Outcome>]) in
+        let (isNew, isSpent, watched) = backlog.slots.withLock { state -> (Bool, Bool, [OneShot<Outcome>]) in
             let pause = min((state.rests[repository]?.pause ?? Self.rest.first / 2) * 2, Self.rest.longest)
             state.rests[repository] = (.now + pause, pause)
             let isNew = state.failures.updateValue("\(failure)", forKey: repository.registry) == nil
@@ -296,7 +289,7 @@ final class PushQueue: Sendable {
     }
 
     private func refused(_ slot: Slot, _ reason: RegistryError) {
-        let (isWatched, isNew) = state.withLock { state -> (Bool, Bool) in
+        let (isWatched, isNew) = backlog.slots.withLock { state -> (Bool, Bool) in
             guard let index = state.slots.firstIndex(where: { $0.push.name == slot.push.name }) else {
                 return (true, false)
             }
@@ -317,9 +310,9 @@ final class PushQueue: Sendable {
     private func delivered(_ slot: Slot) async {
         let push = slot.push
         do {
-            let done = try await loading.locked {
+            let done = try await backlog.loading.locked {
                 // What was refused of the same tag before has been overtaken.
-                let done = state.withLock { state -> [PendingPush] in
+                let done = backlog.slots.withLock { state -> [PendingPush] in
                     let done = state.slots.filter {
                         $0.push.name == push.name || $0.refusal != nil && push.overtakes($0.push)
                     }
@@ -336,7 +329,9 @@ final class PushQueue: Sendable {
                 for push in done { try await store.removeReference(push.name) }
                 return done
             }
-            let others = state.withLock { $0.slots.map(\.push).filter { $0.repository == push.repository } }
+            let others = backlog.slots.withLock {
+                $0.slots.map(\.push).filter { $0.repository == push.repository }
+            }
             try await store.releaseBlobs(of: push, butThoseOf: others)
             if done.contains(where: { $0.login != nil }) { try await logins.tidy(store) }
         } catch {
@@ -351,7 +346,7 @@ final class PushQueue: Sendable {
     func sweep(after age: Duration) async {
         do {
             try await load()
-            let waiting = Set(state.withLock { $0.slots.map(\.push.repository) })
+            let waiting = Set(backlog.slots.withLock { $0.slots.map(\.push.repository) })
             let end = delivery.clock.now.addingTimeInterval(-Double(age.components.seconds))
             try await store.releaseBlobs(from: end, butThoseOf: waiting)
         } catch {
@@ -365,6 +360,6 @@ final class PushQueue: Sendable {
     /// What waits, by registry.
     var states: [String: NodeStatus.Registry.Pushes] {
         let now = delivery.clock.now
-        return state.withLock { $0.told(at: now) }
+        return backlog.slots.withLock { $0.told(at: now) }
     }
 }

@@ -25,6 +25,17 @@ struct PushSlots: Sendable {
     var failures: [RegistryHost: String] = [:]
     var bell = OneShot<Void>()
     var last: Int64 = 0
+    private(set) var runs = 0
+
+    /// Makes every push due at once: the new configuration may have fixed what made it fail.
+    /// - Returns: the number of this run.
+    mutating func beginRun() -> Int {
+        for index in slots.indices where !slots[index].isWatched {
+            (slots[index].due, slots[index].failures) = (.now, 0)
+        }
+        (rests, runs) = ([:], runs + 1)
+        return runs
+    }
 
     /// Puts a push behind all others, unless it is there.
     /// - Returns: what becomes of it, for whoever pushed it.

@@ -47,7 +47,12 @@ extension RegistryConnection {
             guard lacksReferrers(error) else { throw error }
             return try await fallback(of: digest, in: repository, as: identity)
         }
-        let found = try await pages(of: ask, from: reply) { Self.index($0)?.manifests }
+        // All pages together get the limit of one: they are kept in memory as one list.
+        var left = Self.pageLimit
+        let found = try await pages(of: ask, from: reply) { bytes -> [Descriptor]? in
+            left -= Int64(bytes.count)
+            return left < 0 ? nil : Self.index(bytes)?.manifests
+        }
         return RegistryList(found, access: reply.access, origin: reply.endpoint.upstream.name)
     }
 
