@@ -10,6 +10,7 @@ import Synchronization
 final class StoreMaintenance: Sendable {
     let chunkIndexer: ChunkIndexer
     let folder: Deduplicator
+    let coldBlobs: ColdBlobScanner
     let rehydrator: Rehydrator
     let evictor: Evictor
     let pinResolver: PinResolver
@@ -47,12 +48,6 @@ final class StoreMaintenance: Sendable {
         var indexedRebuilds: Int?
         /// The blob rows that the current pass has not yet processed.
         var unsettled: ArraySlice<Int64> = []
-        /// The last cold blob processed, or nil if a new pass over the cold blobs is due.
-        var lastCold: BlobRow?
-        /// Cold blobs that were open when the pass reached them. The set is bounded.
-        var postponed: Set<Digest> = []
-        /// When the pass over the cold blobs began, in milliseconds since 1970.
-        var coldWalkBegan: Int64 = 0
         var isStopped = false
 
         mutating func enqueue(published digest: Digest) {
@@ -68,9 +63,6 @@ final class StoreMaintenance: Sendable {
         }
     }
     private static let queueLimit = 4096
-    /// The minimum time between two checks of a cold blob that stayed whole, in milliseconds. Similar blobs
-    /// may have arrived, but checking reads the whole blob.
-    private static let coldWalkInterval: Int64 = 86_400_000
 
     init(
         environment: StoreEnvironment, index: StoreIndex, blobReader: BlobReader, blobWriter: BlobWriter,
@@ -109,6 +101,10 @@ final class StoreMaintenance: Sendable {
         folder = Deduplicator(
             environment: environment, index: index, blobReader: blobReader, blobWriter: blobWriter,
             chunkReader: chunkReader, chunkIndexer: chunkIndexer, thread: indexingPool, faults: faults)
+        coldBlobs = ColdBlobScanner(
+            environment: environment, index: index, blobReader: blobReader, blobWriter: blobWriter,
+            chunkIndexer: chunkIndexer, deduplicator: folder, thread: indexingPool,
+            throttle: indexingRateLimit)
         rehydrator = Rehydrator(
             environment: environment, index: index, blobReader: blobReader, blobWriter: blobWriter,
             chunkReader: chunkReader, ingests: ingests, thread: indexingPool, throttle: indexingRateLimit)
@@ -223,7 +219,7 @@ final class StoreMaintenance: Sendable {
             await attempt("remove expired content") { _ = try await expiry.dropUnused() }
         }
         await unfoldHot()
-        await attempt("deduplicate") { try await deduplicateCold() }
+        await attempt("deduplicate") { try await coldBlobs.deduplicateNextBatch() }
         await evictor.trim()
         await attempt("compact packs") { _ = try await packRewriter.rewritePacks(sealing: false) }
     }
@@ -343,81 +339,6 @@ final class StoreMaintenance: Sendable {
                 }
             }
         }
-    }
-
-    /// Deduplicates the next batch of whole blobs that have not been read for a long time.
-    private func deduplicateCold() async throws {
-        for row in try await nextCold() where !indexingRateLimit.isStopped {
-            state.withLock { $0.lastCold = row }
-            try await deduplicateOrPostpone(row)
-        }
-        // Retry postponed blobs now: the next pass starts only after a day, but most files are closed within
-        // moments.
-        for digest in state.withLock({ $0.postponed }) where !indexingRateLimit.isStopped {
-            state.withLock { _ = $0.postponed.remove(digest) }
-            guard let row = try await index.readers.read({ try $0.blob(digest) }), row.location == .file,
-                row.used < coldBefore
-            else { continue }
-            try await deduplicateOrPostpone(row)
-        }
-    }
-
-    private func deduplicateOrPostpone(_ row: BlobRow) async throws {
-        let isOpen = blobReader.isInUse(row.digest)
-        state.withLock { state in
-            state.postponed.remove(row.digest)
-            if isOpen, state.postponed.count < Self.queueLimit { state.postponed.insert(row.digest) }
-        }
-        if !isOpen { _ = try await indexingRateLimit.behind.locked { try await deduplicate(row) } }
-    }
-
-    private func nextCold() async throws -> [BlobRow] {
-        let now = environment.clock.milliseconds()
-        let before = coldBefore
-        let last = state.withLock { $0.lastCold }
-        let cold = try await index.readers.read { try $0.coldFiles(after: last, before: before, limit: 256) }
-        state.withLock { state in
-            if last == nil {
-                state.coldWalkBegan = now
-            } else if cold.isEmpty, now - state.coldWalkBegan >= Self.coldWalkInterval {
-                state.lastCold = nil
-            }
-        }
-        return cold
-    }
-
-    /// Deduplicates a blob if that saves a sixteenth of its size, or if similar blobs will make it
-    /// worthwhile.
-    func deduplicate(_ row: BlobRow) async throws -> DeduplicationOutcome {
-        let pace = indexingRateLimit
-        let choice = DeduplicationPolicy(
-            index: index, blobReader: blobReader, chunkIndexer: chunkIndexer, thread: indexingPool,
-            coldBefore: coldBefore,
-            pace: { pace.spend($0) })
-        guard try await chunkIndexer.indexingOutcome(of: row.digest) == .cut,
-            let leastSaving = try await choice.leastSaving(row)
-        else { return .notWorthwhile }
-        do {
-            let outcome = try await folder.deduplicate(
-                row.digest, leastSaving: leastSaving, pace: { pace.spend($0) })
-            switch outcome {
-            case .deduplicated: try await chunkIndexer.recordDeduplicated(row.digest)
-            case .refused(.irreproducible(let reason)):
-                try await chunkIndexer.record(ChunkIndexingOutcome(reason), of: row.digest)
-                blobWriter.events.send(.irreproducible(row.digest, reason))
-            default: break
-            }
-            return outcome
-        } catch StoreError.damaged(_, let what) {
-            try await blobWriter.dropDamaged(row.digest, what)
-            return .notAFile
-        }
-    }
-
-    /// Blobs last read before this time are cold. In milliseconds since 1970.
-    private var coldBefore: Int64 {
-        environment.clock.milliseconds()
-            - Int64(clamping: environment.configuration.deduplicateAfter.nanoseconds / 1_000_000)
     }
 
     // MARK: Scrub
