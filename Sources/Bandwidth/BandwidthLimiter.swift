@@ -61,7 +61,7 @@ public final class BandwidthLimiter: Sendable {
         return ThrottledStream(id: id, flow: flow, bandwidth: self)
     }
 
-    fileprivate func turn(_ id: UInt64, _ flow: Flow) async {
+    fileprivate func waitForBandwidth(_ id: UInt64, _ flow: Flow) async {
         let isFree = state.withLock { state in
             let now = ContinuousClock.now
             lookUpRate(&state, now)
@@ -161,9 +161,9 @@ public final class ThrottledStream: Sendable {
     deinit { bandwidth.end(id, flow) }
 
     /// Waits until more bytes may be read. Returns immediately if the task is cancelled.
-    public func turn() async {
+    public func waitForBandwidth() async {
         let start = ContinuousClock.now
-        await bandwidth.turn(id, flow)
+        await bandwidth.waitForBandwidth(id, flow)
         if hasBegun.load(ordering: .relaxed), ContinuousClock.now - start > .seconds(5) {
             heldBack.store(true, ordering: .relaxed)
         }

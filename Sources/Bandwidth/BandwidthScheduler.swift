@@ -54,7 +54,7 @@ package struct BandwidthScheduler: Sendable {
         var credit: Int64 = 0
         var received: Int64 = 0
         /// The stream's position in the request order, or nil while it is not waiting.
-        var location: UInt64?
+        var queuePosition: UInt64?
     }
 
     /// The maximum idle time that is compensated, because waiters wake up slightly late. A longer idle period
@@ -74,7 +74,7 @@ package struct BandwidthScheduler: Sendable {
     private var shares: [UInt64: Share] = [:]
     private var streams: [UInt64: Stream] = [:]
     private var next: UInt64 = 0
-    private var locations: UInt64 = 0
+    private var lastQueuePosition: UInt64 = 0
     /// The virtual time of the most recently granted flow in the `rest` stage.
     private var level: Int64 = 0
     /// The virtual time of each stage, and that of the most recently granted stage.
@@ -127,14 +127,14 @@ package struct BandwidthScheduler: Sendable {
     /// Queues the stream. It may read once `grant` returns its ID.
     package mutating func ask(_ id: UInt64) {
         guard let flow = streams[id]?.flow, let had = shares[flow]?.past.had else { return }
-        locations += 1
-        streams[id]?.location = locations
+        lastQueuePosition += 1
+        streams[id]?.queuePosition = lastQueuePosition
         // An idle flow does not accumulate credit.
         shares[flow]?.past.had = max(had, level)
     }
 
     /// Removes the stream from the queue.
-    package mutating func withdraw(_ id: UInt64) { streams[id]?.location = nil }
+    package mutating func withdraw(_ id: UInt64) { streams[id]?.queuePosition = nil }
 
     /// Records that the stream received `count` bytes.
     package mutating func took(_ count: Int64, _ id: UInt64, now: Instant) {
@@ -174,7 +174,7 @@ package struct BandwidthScheduler: Sendable {
     package mutating func grant(now: Instant) -> UInt64? {
         guard let (id, stream, share) = first(now: now), rate == 0 || stream.credit > 0 || free <= now
         else { return nil }
-        streams[id]?.location = nil
+        streams[id]?.queuePosition = nil
         if share.priority == .client { clients = now }
         guard rate > 0, stream.credit == 0 else { return id }
         let bytes = stream.received > 0 ? grain : min(stream.expected ?? Int64(usual), grain)
@@ -196,7 +196,7 @@ package struct BandwidthScheduler: Sendable {
 
     /// Returns when to call `grant` again, or nil if no stream is waiting.
     package func due(now: Instant) -> Instant? {
-        guard streams.values.contains(where: { $0.location != nil }) else { return nil }
+        guard streams.values.contains(where: { $0.queuePosition != nil }) else { return nil }
         guard first(now: now) != nil else { return clients.map { $0 + Self.quiet } ?? now }
         return rate == 0 ? now : free
     }
@@ -204,7 +204,7 @@ package struct BandwidthScheduler: Sendable {
     private func first(now: Instant) -> (UInt64, Stream, Share)? {
         let isQuiet = clients.map { now - $0 >= Self.quiet } ?? true
         var best: (id: UInt64, stream: Stream, share: Share)?
-        for (id, stream) in streams where stream.location != nil {
+        for (id, stream) in streams where stream.queuePosition != nil {
             guard let share = shares[stream.flow], isQuiet || share.priority != .ahead else { continue }
             if let best, order(of: stream, share) >= order(of: best.stream, best.share) { continue }
             best = (id, stream, share)
@@ -218,7 +218,7 @@ package struct BandwidthScheduler: Sendable {
         return (
             share.priority == .ahead ? 1 : 0, stream.credit > 0 ? 0 : 1,
             max(stages[stage.rawValue], stageLevel), stage.rawValue, stage == .rest ? share.past.had : 0,
-            stream.location ?? 0
+            stream.queuePosition ?? 0
         )
     }
 

@@ -7,7 +7,7 @@ extension ChunkStore {
     /// read.
     /// - Throws: the error from reading the index. Nothing is cached then, and the next lookup retries.
     public func lookAhead(_ names: [ReferenceName], _ digest: Digest) async throws {
-        if index.doubt != nil { return }
+        if index.suspectReason != nil { return }
         let names = names.filter { !cache.knows($0) }.map { (name: $0, version: cache.version(of: $0)) }
         let version = cache.knows(digest) ? nil : cache.version(of: digest)
         guard !names.isEmpty || version != nil else { return }

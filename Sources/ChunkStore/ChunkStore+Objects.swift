@@ -8,7 +8,7 @@ extension ChunkStore {
     }
 
     /// Marks a blob's file as suspect, so that it is verified before it is served again. Never blocks.
-    public func doubt(_ digest: Digest) { cache.doubt(digest) }
+    public func markSuspect(_ digest: Digest) { cache.markSuspect(digest) }
 
     /// Returns the object, or nil if it is not stored. Its bytes match the digest: small objects are verified
     /// on every read from disk, and files if they were not verified within `VerifiedFile.lifetime`.
@@ -19,7 +19,7 @@ extension ChunkStore {
     public func object(_ digest: Digest, comparedUpTo limit: Int64? = .max) async throws -> StoredObject? {
         if let hot = cache.object(digest) { return hot }
         if cache.isAbsent(digest) { return nil }
-        let isSuspected = index.doubt != nil
+        let isSuspected = index.suspectReason != nil
         for _ in 0..<3 {
             let version = cache.version(of: digest)
             let found = try await index.readers.read { try self.blobReader.load(digest, with: $0) }

@@ -25,7 +25,7 @@ extension ChunkStore {
         if let (hot, _) = cache.reference(name) { return hot }
         if cache.isAbsent(name) { return nil }
         let version = cache.version(of: name)
-        if index.doubt != nil { return try await index.readers.read { try $0.reference(name) } }
+        if index.suspectReason != nil { return try await index.readers.read { try $0.reference(name) } }
         guard let (found, location) = try await index.readers.read({ try $0.placedReference(name) }) else {
             cache.fill(absent: name, version: version)
             return nil

@@ -87,7 +87,7 @@ public final class ChunkStore: Sendable {
         await flushTouches()
         do {
             try await index.writer.transaction { stage in
-                try stage.settleUnlinks()
+                try stage.synchronizeUnlinks()
                 try self.usage.ages.keep(in: stage.connection)
                 try stage.connection.setLeftState(.closed)
             } visible: { _ in

@@ -44,7 +44,7 @@ extension StoreOpener {
             logger.critical(
                 "failed to write a new index; the store is read-only and uses the old index until writes succeed"
             )
-            databases.doubt(layout.index, because: refusal)
+            databases.markSuspect(layout.index, because: refusal)
             return OpenedIndex(connection: index, wasClean: false, isCopied: false)
         }
     }
@@ -91,9 +91,9 @@ extension StoreOpener {
         try rebuild.undo()
         let reason: String
         do {
-            let (opened, doubt) = try usableIndex(databases)
+            let (opened, rebuildReason) = try usableIndex(databases)
             if let opened { return opened }
-            reason = doubt
+            reason = rebuildReason
         } catch let error as StoreError {
             // Code 1 is SQLITE_ERROR: the database does not have the index's tables.
             guard case .database(let code, _, _) = error, error.isDamagedDatabase || code == 1 else {
@@ -108,7 +108,7 @@ extension StoreOpener {
     /// Opens the index, or returns the reason why it is suspect.
     private func usableIndex(
         _ databases: DatabaseFiles
-    ) throws -> (opened: (SQLiteConnection, isCopied: Bool)?, doubt: String) {
+    ) throws -> (opened: (SQLiteConnection, isCopied: Bool)?, rebuildReason: String) {
         let isUsed =
             try !files.list(layout.packs).isEmpty || !files.list(layout.blobs).isEmpty
             || files.size(at: layout.catalog) != nil

@@ -78,7 +78,7 @@ struct StoreOpener {
                 index.connection.setWatch(nil)
                 let store = try assemble(index, of: databases, packs: packs, ingests: parked, lock: lock)
                 let sweeper = store.maintenance.sweeper
-                if index.wasClean || store.index.doubt != nil {
+                if index.wasClean || store.index.suspectReason != nil {
                     sweeper.swept.fire()
                 } else {
                     pool.submit { sweeper.sweep() }
@@ -183,7 +183,7 @@ struct StoreOpener {
     ) {
         let rows = try index.packs()
         let known = Set(rows.map(\.id))
-        let isSuspected = index.doubt != nil
+        let isSuspected = index.suspectReason != nil
         var next = (rows.map(\.id).max() ?? 0) + 1
         for name in try files.list(layout.packs) {
             guard let id = StoreLayout.number(in: name, suffix: ".pack") else { continue }
@@ -217,7 +217,7 @@ struct StoreOpener {
     private func recoverIngests(_ index: SQLiteConnection) throws -> IngestRegistry {
         var registry = IngestRegistry()
         let names = try files.list(layout.ingest)
-        let isSuspected = index.doubt != nil
+        let isSuspected = index.suspectReason != nil
         for name in names.sorted() {
             if let id = StoreLayout.number(in: name, suffix: ".part") {
                 registry.nextID = max(registry.nextID, id + 1)

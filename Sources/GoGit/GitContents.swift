@@ -30,7 +30,7 @@ final class GitContents: Sendable {
     private let inFlight = SingleFlight<Need, Result<Void, GitFailure>>()
     /// Serializes the fetches that clients wait for, because a commit shares most of its files with the
     /// previous one.
-    private let turns = AsyncMutex()
+    private let fetchLock = AsyncMutex()
     private let provided = Mutex<Set<Need>>([])
     private let isWithheld = Atomic(false)
 
@@ -71,7 +71,7 @@ final class GitContents: Sendable {
         do {
             (result, _) = try await inFlight.run(need, within: timeout) { [self] in
                 guard isUrgent else { return await fetch(need, pace) }
-                return await turns.locked { await fetch(need, pace) }
+                return await fetchLock.locked { await fetch(need, pace) }
             }
         } catch {
             throw .slow("files of \(remote) are still being fetched")

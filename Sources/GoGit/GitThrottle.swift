@@ -35,7 +35,7 @@ final class GitThrottle: Sendable {
         }
         guard isNew else { return false }
         Task {
-            await stream.turn()
+            await stream.waitForBandwidth()
             state.withLock { $0.isWaiting = false }
         }
         return true

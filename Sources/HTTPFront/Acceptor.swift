@@ -23,7 +23,7 @@ final class Acceptor {
     /// acceptors in a busy loop.
     private static let pause = TimeAmount.milliseconds(500)
 
-    private let front: HTTPServerContext
+    private let serverContext: HTTPServerContext
     private let listeners: [Listener]
     private let loops: EventLoops
     private let poll: CInt
@@ -43,7 +43,7 @@ final class Acceptor {
         timeout: TimeAmount
     ) {
         (self.listeners, self.loops, self.answers, self.end) = (listeners, loops, answers, end)
-        front = loops.front
+        serverContext = loops.serverContext
         self.timeout = timeout
         poll = epoll_create1(CInt(EPOLL_CLOEXEC))
     }
@@ -116,16 +116,17 @@ final class Acceptor {
             return
         }
         let address = SocketAddress(storage)
-        front.metrics.connections.add()
-        front.metrics.accepted.add()
+        serverContext.metrics.connections.add()
+        serverContext.metrics.accepted.add()
         let arrival = AcceptedConnection(
-            descriptor: descriptor, address: address, verdict: front.counter.enter(address), came: .now(),
+            descriptor: descriptor, address: address, verdict: serverContext.counter.enter(address),
+            came: .now(),
             reader: answers.reader(port: listener.port))
         switch arrival.verdict {
         case .admitted where !loops.isSecure: receive(arrival, isWatched: false)
         case .admitted, .refusedConnections: handOver(arrival, isWatched: false)
         case .dropped:
-            front.metrics.refusedConnections.add()
+            serverContext.metrics.refusedConnections.add()
             end(arrival)
         }
     }
@@ -164,12 +165,12 @@ final class Acceptor {
 
     private func handOver(_ arrival: AcceptedConnection, isWatched: Bool) {
         if isWatched { _ = linux_unwatch(poll, arrival.descriptor) }
-        loops.take(arrival, front)
+        loops.take(arrival, serverContext)
     }
 
     private func end(_ arrival: AcceptedConnection) {
         close(arrival.descriptor)
-        front.metrics.connections.subtract()
-        front.counter.leave(arrival.address, arrival.verdict)
+        serverContext.metrics.connections.subtract()
+        serverContext.counter.leave(arrival.address, arrival.verdict)
     }
 }

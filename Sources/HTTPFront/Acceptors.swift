@@ -26,10 +26,10 @@ final class Acceptors: Sendable {
         threads.start()
         let end = eventfd(0, CInt(EFD_CLOEXEC))
         self.end = end
-        let room = loops.front.limits.answerBytes / 3 / count
+        let room = loops.serverContext.limits.answerBytes / 3 / count
         for index in loops.count..<loops.count + count {
             threads.submit { _ in
-                let answers = FirstRequestHandler(loops.front, index: index, room: room)
+                let answers = FirstRequestHandler(loops.serverContext, index: index, room: room)
                 Acceptor(listeners, to: loops, answers, end: end, timeout: TimeAmount(timeout)).run()
             }
         }
@@ -50,18 +50,18 @@ final class Acceptors: Sendable {
 final class EventLoops: Sendable {
     let isSecure: Bool
     /// The context shared by new connections.
-    let front: HTTPServerContext
+    let serverContext: HTTPServerContext
     private let loops: [NIOLoopBound<LoopState>]
     private let next = Atomic(0)
 
-    init(_ loops: [NIOLoopBound<LoopState>], _ front: HTTPServerContext, isSecure: Bool) {
-        (self.loops, self.isSecure, self.front) = (loops, isSecure, front)
+    init(_ loops: [NIOLoopBound<LoopState>], _ serverContext: HTTPServerContext, isSecure: Bool) {
+        (self.loops, self.isSecure, self.serverContext) = (loops, isSecure, serverContext)
     }
 
     var count: Int { loops.count }
 
     /// Creates a channel for a connection handed over by an acceptor.
-    func take(_ arrival: AcceptedConnection, _ front: HTTPServerContext) {
+    func take(_ arrival: AcceptedConnection, _ serverContext: HTTPServerContext) {
         let turn = next.wrappingAdd(1, ordering: .relaxed).newValue
         let loop = loops[Int(UInt(bitPattern: turn) % UInt(loops.count))]
         // If the channel cannot be created, the socket is closed.
@@ -75,7 +75,7 @@ final class EventLoops: Sendable {
                     let secure = loop.value.tls.map { NIOSSLServerHandler(context: $0) }
                     if let secure { try channel.pipeline.syncOperations.addHandler(secure) }
                     try channel.pipeline.syncOperations.addHandler(
-                        HTTPConnection(front: front, loop: loop.value, tls: secure, arrival))
+                        HTTPConnection(serverContext: serverContext, loop: loop.value, tls: secure, arrival))
                 }
             }
             .withConnectedSocket(arrival.descriptor)

@@ -33,7 +33,7 @@ final class BodySender {
 
     let exchange: Exchange
     private let client: ClientChannel
-    private let front: HTTPServerContext
+    private let serverContext: HTTPServerContext
     private let framing: PreparedResponse.Framing
     private(set) var state = State.going
     private var parts: Deque<BodyPart>
@@ -57,11 +57,11 @@ final class BodySender {
     init(
         _ exchange: consuming Exchange, _ framing: PreparedResponse.Framing, _ parts: [BodyPart],
         _ producer: (any BodyProducer)?, from offset: Int64?, to client: ClientChannel,
-        _ front: HTTPServerContext
+        _ serverContext: HTTPServerContext
     ) {
         self.exchange = exchange
         self.client = client
-        self.front = front
+        self.serverContext = serverContext
         self.framing = framing
         self.parts = Deque(parts)
         self.producer = producer
@@ -235,7 +235,7 @@ final class BodySender {
             return endChunk()
         }
         let isCopied = client.isSecure || cursor.range.count <= FileCursor.copied
-        guard let window = ready(cursor, atMost: isCopied ? FileCursor.block : client.turn) else {
+        guard let window = ready(cursor, atMost: isCopied ? FileCursor.block : client.bytesPerTurn) else {
             state = .waiting(.disk)
             return
         }
@@ -301,11 +301,11 @@ final class BodySender {
 
     /// Loads a range of a file into the page cache on a disk thread.
     private func fill(_ window: Range<Int64>, of file: OpenFile) {
-        front.metrics.coldReads.add()
+        serverContext.metrics.coldReads.add()
         self.file?.fills(to: window.upperBound)
         let eventLoop = client.loop.eventLoop
         let bound = NIOLoopBound(self, eventLoop: eventLoop)
-        front.disk.submit { pool in
+        serverContext.disk.submit { pool in
             let isRead = pool == .active && PageCache.fill(window, of: file)
             eventLoop.execute { bound.value.filled(isRead) }
         }

@@ -61,9 +61,9 @@ final class ClientChannel {
     /// The number of body bytes written before yielding to the event loop's other connections. Turns of 2 MiB
     /// cost 2 to 5% of throughput; a turn of 16 MiB delays the others by 2 to 4 ms. Encryption takes about
     /// ten times as long as passing cached pages to the socket.
-    var turn: Int64 { isSecure ? 1 << 20 : 16 << 20 }
+    var bytesPerTurn: Int64 { isSecure ? 1 << 20 : 16 << 20 }
 
-    func renewTurn() { turnLeft = turn }
+    func renewTurn() { turnLeft = bytesPerTurn }
 
     /// Resumes the connection after an event that its response was waiting for.
     func proceed() { connection?.proceed() }

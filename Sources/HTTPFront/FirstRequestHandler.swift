@@ -14,7 +14,7 @@ final class FirstRequestHandler {
     /// the minimum IPv6 MTU.
     private static let firstFlight = 12_000
 
-    private let front: HTTPServerContext
+    private let serverContext: HTTPServerContext
     private var nextRequest: UInt64
     private var date = LoopState.DateLine()
     /// The header lines of the previous request. The next client probably sends the same ones.
@@ -27,8 +27,8 @@ final class FirstRequestHandler {
     /// - Parameters:
     ///   - index: A number unique among event loops and acceptors, which keeps their request IDs distinct.
     ///   - room: The capacity of the response cache in bytes.
-    init(_ front: HTTPServerContext, index: Int, room: Int) {
-        self.front = front
+    init(_ serverContext: HTTPServerContext, index: Int, room: Int) {
+        self.serverContext = serverContext
         nextRequest = UInt64(index) << 48
         recent = ResponseCache(room: room)
     }
@@ -42,7 +42,7 @@ final class FirstRequestHandler {
 
     /// Returns a request reader for a new connection.
     func reader(port: Int?) -> RequestReader {
-        var reader = RequestReader(limits: front.parserLimits)
+        var reader = RequestReader(limits: serverContext.parserLimits)
         reader.port = port
         if let lines { reader.expect(lines) }
         return reader
@@ -53,8 +53,8 @@ final class FirstRequestHandler {
     func give(_ arrival: inout AcceptedConnection) -> Next? {
         let isLoopback = arrival.address?.isLoopback ?? false
         var again: ResponseCache.Key?
-        if front.accessLog == nil {
-            let version = front.responder.version
+        if serverContext.accessLog == nil {
+            let version = serverContext.responder.version
             if version != responderVersion { recent.forget() }
             responderVersion = version
             let found = arrival.reader.findAgain(in: recent, isSecure: false, isLoopback: isLoopback)
@@ -74,7 +74,7 @@ final class FirstRequestHandler {
         exchange.request.remoteAddress = arrival.address
         exchange.request.isLoopback = isLoopback
         exchange.request.wantsReuse = again != nil
-        if front.accessLog != nil { exchange.started = .now() }
+        if serverContext.accessLog != nil { exchange.started = .now() }
         return answer(&exchange, &arrival, again: again)
     }
 
@@ -83,13 +83,13 @@ final class FirstRequestHandler {
     )
         -> Next
     {
-        let answer = front.responder.value.respond(to: exchange.request)
+        let answer = serverContext.responder.value.respond(to: exchange.request)
         guard case .now(let response) = answer, response.body.isInlined else {
             arrival.begun = .answer(exchange, answer)
             return .continues
         }
-        let outgoing = PreparedResponse(response, for: exchange, boundary: front.boundary)
-        exchange.closes = exchange.closes || front.limits.requestsPerConnection <= 1
+        let outgoing = PreparedResponse(response, for: exchange, boundary: serverContext.boundary)
+        exchange.closes = exchange.closes || serverContext.limits.requestsPerConnection <= 1
         date.renew(Int64(time(nil)))
         sent.clear()
         var length = 0
@@ -115,7 +115,7 @@ final class FirstRequestHandler {
                     again, bytes: Array(sent.readableBytesView), closes: closes, date: date, nil, count, reuse
                 ))
         }
-        front.accessLog?(AccessRecord(exchange, .complete, bytes: Int64(length)))
+        serverContext.accessLog?(AccessRecord(exchange, .complete, bytes: Int64(length)))
         return sent.withUnsafeReadableBytes { send($0, closes, count, &arrival) }
     }
 
@@ -143,7 +143,7 @@ final class FirstRequestHandler {
         // MSG_MORE lets the FIN go out with the last segment.
         let flags = CInt(MSG_NOSIGNAL) | (closes ? CInt(MSG_MORE) : 0)
         let taken = Glibc.send(descriptor, bytes.baseAddress, bytes.count, flags)
-        front.metrics.count(count)
+        serverContext.metrics.count(count)
         arrival.served = 1
         guard taken == bytes.count else {
             arrival.begun = .rest(ByteBuffer(bytes: bytes[max(0, taken)...]), closes: closes)

@@ -10,11 +10,11 @@ extension HTTPConnection {
         _ response: Response, _ exchange: consuming Exchange, again: ResponseCache.Key? = nil
     ) {
         let start = loop.scratch.readableBytes
-        let outgoing = PreparedResponse(response, for: exchange, boundary: front.boundary)
+        let outgoing = PreparedResponse(response, for: exchange, boundary: serverContext.boundary)
         outgoing.unneeded?.cancelled()
         exchange.closes =
             exchange.closes || loop.isDraining || (reader.hasEnded && reader.isDry)
-            || served + 1 >= front.limits.requestsPerConnection || outgoing.framing == .untilClose
+            || served + 1 >= serverContext.limits.requestsPerConnection || outgoing.framing == .untilClose
         exchange.status = outgoing.status.code
         exchange.servedFrom = response.servedFrom
         let closes = exchange.closes
@@ -56,10 +56,10 @@ extension HTTPConnection {
         _ exchange: consuming Exchange, _ framing: PreparedResponse.Framing, _ parts: [BodyPart],
         _ producer: (any BodyProducer)?, from offset: Int64? = nil
     ) {
-        front.metrics.requestsInFlight.add()
+        serverContext.metrics.requestsInFlight.add()
         deadlines.bodyBegins()
         // Set the state first: if the write finds the client gone, the response is aborted like any other.
-        state.send(BodySender(exchange, framing, parts, producer, from: offset, to: client, front))
+        state.send(BodySender(exchange, framing, parts, producer, from: offset, to: client, serverContext))
         if case .file(let slice)? = parts.first, slice.count > FileCursor.copied, !client.isSecure {
             client.sendAnswers(isFollowed: true)
         } else {
@@ -70,8 +70,8 @@ extension HTTPConnection {
     /// Whether the response cache may be used: there is no access log, and the connection stays open after
     /// the next response unless the request itself closes it.
     var mayAnswerAgain: Bool {
-        front.accessLog == nil && !reader.hasEnded && !loop.isDraining
-            && served + 1 < front.limits.requestsPerConnection
+        serverContext.accessLog == nil && !reader.hasEnded && !loop.isDraining
+            && served + 1 < serverContext.limits.requestsPerConnection
     }
 
     /// Sends the cached response to an identical earlier request, if it is still valid.
@@ -103,7 +103,7 @@ extension HTTPConnection {
 
     /// Records a completed response.
     func conclude(_ answer: ResponseCount) {
-        front.metrics.count(answer)
+        serverContext.metrics.count(answer)
         served += 1
     }
 
@@ -117,7 +117,7 @@ extension HTTPConnection {
         _ exchange: borrowing Exchange, _ outcome: AccessRecord.Outcome, bytes: Int64,
         uncounted: Int64? = nil
     ) {
-        front.metrics.requestsInFlight.subtract()
+        serverContext.metrics.requestsInFlight.subtract()
         conclude(exchange, outcome, bytes: bytes, uncounted: uncounted)
     }
 
@@ -126,14 +126,14 @@ extension HTTPConnection {
         _ exchange: borrowing Exchange, _ outcome: AccessRecord.Outcome, bytes: Int64,
         uncounted: Int64? = nil
     ) {
-        front.metrics.count(ResponseCount(exchange, uncounted ?? bytes))
-        if let log = front.accessLog { log(AccessRecord(copy exchange, outcome, bytes: bytes)) }
+        serverContext.metrics.count(ResponseCount(exchange, uncounted ?? bytes))
+        if let log = serverContext.accessLog { log(AccessRecord(copy exchange, outcome, bytes: bytes)) }
         switch outcome {
         case .complete:
             served += 1
             if exchange.closes { finish(lingers: true) }
-        case .aborted: front.metrics.aborted.add()
-        case .truncated: front.metrics.truncated.add()
+        case .aborted: serverContext.metrics.aborted.add()
+        case .truncated: serverContext.metrics.truncated.add()
         }
     }
 

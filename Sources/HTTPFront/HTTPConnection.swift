@@ -9,7 +9,7 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
     package typealias OutboundIn = Never
     package typealias OutboundOut = IOData
 
-    let front: HTTPServerContext
+    let serverContext: HTTPServerContext
     let loop: LoopState
     let client: ClientChannel
     var state = ConnectionState.reading
@@ -32,19 +32,20 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
     var begun: AcceptedConnection.Begun?
     let wasAccepted: Bool
 
-    package init(front: HTTPServerContext, loop: LoopState, tls: NIOSSLServerHandler?) {
-        self.front = front
+    package init(serverContext: HTTPServerContext, loop: LoopState, tls: NIOSSLServerHandler?) {
+        self.serverContext = serverContext
         self.loop = loop
         client = ClientChannel(loop: loop, tls: tls)
-        reader = RequestReader(limits: front.parserLimits)
+        reader = RequestReader(limits: serverContext.parserLimits)
         wasAccepted = false
     }
 
     /// Takes over a connection from an acceptor.
     package init(
-        front: HTTPServerContext, loop: LoopState, tls: NIOSSLServerHandler?, _ arrival: AcceptedConnection
+        serverContext: HTTPServerContext, loop: LoopState, tls: NIOSSLServerHandler?,
+        _ arrival: AcceptedConnection
     ) {
-        self.front = front
+        self.serverContext = serverContext
         self.loop = loop
         client = ClientChannel(loop: loop, tls: tls)
         (reader, address, verdict) = (arrival.reader, arrival.address, arrival.verdict)
@@ -56,8 +57,8 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
         client.open(context, for: self)
         loop.add(self)
         if !wasAccepted {
-            front.metrics.connections.add()
-            front.metrics.accepted.add()
+            serverContext.metrics.connections.add()
+            serverContext.metrics.accepted.add()
         }
         expect(.request)
         if context.channel.isActive { start(context) }
@@ -74,9 +75,9 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
         addressName = address?.ipAddress
         isLoopback = address.map(\.isLoopback) ?? false
         if loop.isDraining { return cut() }
-        if !wasAccepted { verdict = front.counter.enter(address) }
+        if !wasAccepted { verdict = serverContext.counter.enter(address) }
         guard verdict != .admitted else { return endWhatWasBegun() }
-        front.metrics.refusedConnections.add()
+        serverContext.metrics.refusedConnections.add()
         guard verdict == .refusedConnections else { return cut() }
         refuse(
             .text(
@@ -159,8 +160,8 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
         }
         deadlines.disarm()
         loop.remove(self)
-        front.metrics.connections.subtract()
-        front.counter.leave(address, verdict)
+        serverContext.metrics.connections.subtract()
+        serverContext.counter.leave(address, verdict)
     }
 
     // MARK: request handling
@@ -245,10 +246,10 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
         exchange.request.isLoopback = isLoopback
         exchange.request.isSecure = client.isSecure
         exchange.request.id = loop.nextRequestID()
-        if front.accessLog != nil { exchange.started = .now() }
+        if serverContext.accessLog != nil { exchange.started = .now() }
         let answer =
             if let responder = loop.responder { responder.respond(to: exchange.request) } else {
-                front.responder.value.respond(to: exchange.request)
+                serverContext.responder.value.respond(to: exchange.request)
             }
         begin(answer, exchange, again: again)
     }
@@ -262,7 +263,7 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
             client.sendAnswers()
             guard case .reading = state else { return }
             deadlines.disarm()
-            front.metrics.requestsInFlight.add()
+            serverContext.metrics.requestsInFlight.add()
             exchange.started = .now()
             let (bound, eventLoop) = (NIOLoopBound(self, eventLoop: loop.eventLoop), loop.eventLoop)
             let task = Task {
@@ -279,8 +280,8 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
             if case .stream(_, let producer) = response.body { producer.cancelled() }
             return
         }
-        front.metrics.requestsInFlight.subtract()
-        front.metrics.waits.observe(Duration(.now() - exchange.started))
+        serverContext.metrics.requestsInFlight.subtract()
+        serverContext.metrics.waits.observe(Duration(.now() - exchange.started))
         if !endUpload() { exchange.closes = true }
         begin(response, exchange)
         proceed()
@@ -288,7 +289,7 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
 
     /// Rejects an invalid request and closes the connection.
     func reject(_ rejection: RequestRejection) {
-        front.metrics.rejected.add(rejection.reason)
+        serverContext.metrics.rejected.add(rejection.reason)
         var response = Response.text(rejection.status, rejection.explanation)
         if rejection.status.code == 405 { response.headers["Allow"] = "GET, HEAD" }
         refuse(response)
@@ -346,7 +347,7 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
     // MARK: deadlines
 
     func expect(_ awaited: Deadlines.Awaited) {
-        deadlines.expect(awaited, from: loop.now, front.timeout)
+        deadlines.expect(awaited, from: loop.now, serverContext.timeout)
     }
 
     /// Sets the deadline after all buffered requests are served: for the next request, the rest of one, or
@@ -370,10 +371,10 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
         var handedOver: Int64?
         if case .sending(let sender) = state {
             handedOver = sender.handedOver
-            sender.count(in: front.metrics)
+            sender.count(in: serverContext.metrics)
         }
         if handedOver != nil || deadlines.awaited == .progress {
-            deadlines.look(waiting: client.waiting, handedOver: handedOver, at: now, front.timeout)
+            deadlines.look(waiting: client.waiting, handedOver: handedOver, at: now, serverContext.timeout)
         }
         switch deadlines.missed(at: now) {
         case .head: reject(RequestRejection(408, .timeout, "Timed out reading the request headers."))

@@ -9,7 +9,7 @@ public enum HTTPFuzzDriver {
         let whole = RequestTrace(input)
         let step = input.reduce(0) { $0 + Int($1) } % 61 + 1
         let cut = RequestTrace(input, cuts: stride(from: step, to: input.count, by: step))
-        precondition(whole == cut, "the parser says the same wherever its input is cut")
+        precondition(whole == cut, "the parse result must not depend on where the input is split")
         var small = RequestParser.Limits()
         (small.requestLine, small.headerBytes, small.headerLines, small.body) = (64, 128, 4, 32)
         let bounded = RequestTrace(input, limits: small)

@@ -51,15 +51,16 @@ public final class HTTPServer: Sendable {
     private let group: MultiThreadedEventLoopGroup
     private let disk: NIOThreadPool
     private let loops: [NIOLoopBound<LoopState>]
-    private let front: HTTPServerContext
+    private let serverContext: HTTPServerContext
     private let isSecure: Bool
 
     private init(
         listeners: [any Channel], acceptors: Acceptors, group: MultiThreadedEventLoopGroup,
-        disk: NIOThreadPool, loops: [NIOLoopBound<LoopState>], front: HTTPServerContext, isSecure: Bool
+        disk: NIOThreadPool, loops: [NIOLoopBound<LoopState>], serverContext: HTTPServerContext,
+        isSecure: Bool
     ) {
         self.acceptors = acceptors
-        self.front = front
+        self.serverContext = serverContext
         self.isSecure = isSecure
         self.listeners = listeners
         self.group = group
@@ -84,7 +85,7 @@ public final class HTTPServer: Sendable {
         var loops: [NIOLoopBound<LoopState>] = []
         do {
             let tls = try await disk.runIfActive { try configuration.tls?.context() }
-            let front = HTTPServerContext(
+            let serverContext = HTTPServerContext(
                 responder: responder, limits: configuration.limits, timeouts: configuration.timeouts,
                 metrics: metrics, accessLog: accessLog, disk: disk)
             for (index, eventLoop) in group.makeIterator().enumerated() {
@@ -127,11 +128,11 @@ public final class HTTPServer: Sendable {
             var sockets: [Acceptor.Listener] = []
             for listener in listeners { sockets.append(try await Self.socket(of: listener)) }
             let acceptors = Acceptors(
-                sockets, to: EventLoops(loops, front, isSecure: tls != nil),
+                sockets, to: EventLoops(loops, serverContext, isSecure: tls != nil),
                 timeout: configuration.timeouts.resolution)
             return HTTPServer(
                 listeners: listeners, acceptors: acceptors, group: group, disk: disk, loops: loops,
-                front: front, isSecure: tls != nil)
+                serverContext: serverContext, isSecure: tls != nil)
         } catch {
             for listener in listeners { try? await listener.close() }
             await Self.stop(loops, group, disk)
@@ -165,19 +166,19 @@ public final class HTTPServer: Sendable {
 
     /// Replaces the responder for new requests. Requests in progress finish with the previous responder.
     public func replace(_ responder: any Responder) {
-        front.responder.replace(responder)
+        serverContext.responder.replace(responder)
         for bound in loops { bound.eventLoop.execute { bound.value.replace(responder) } }
     }
 
     /// Applies new connection limits. Existing connections stay open.
-    public func limitConnections(by limits: HTTPServerLimits) { front.counter.limit(limits) }
+    public func limitConnections(by limits: HTTPServerLimits) { serverContext.counter.limit(limits) }
 
     /// Reloads the certificate and key for new connections. Open connections are not affected.
     ///
     /// - Throws: `TLSSettingsError`, naming the file and the fix. The previous certificate stays in use.
     /// - Precondition: The server uses HTTPS.
     public func renew(_ tls: TLSSettings) async throws {
-        precondition(isSecure, "whoever speaks to a plain server would not be understood")
+        precondition(isSecure, "only an HTTPS server can reload its certificate")
         let context = try await disk.runIfActive { try tls.context() }
         for bound in loops { bound.eventLoop.execute { bound.value.replace(context) } }
     }

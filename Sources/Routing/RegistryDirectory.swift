@@ -274,7 +274,7 @@ public enum RegistryDirectoryError: Error, Equatable, CustomStringConvertible {
         switch self {
         case .name(let error): "\(error)"
         case .unknown(let host):
-            // Child nodes match the first clause (`UpstreamErrorResponse.isExcuse`), so it must not change.
+            // Child nodes match the first clause (`UpstreamErrorResponse.isTemporaryNotFound`), so it must not change.
             "\(host) is not among the registries of this node; add a [[registry.upstream]] with that name"
         case .elsewhere(let host):
             "\(host) is hosted by another node, and this node does not fetch from it: pull from that node, add the same "

@@ -21,13 +21,13 @@ package final class DownloadSlots: Sendable {
     /// A slot that is held while a body is downloaded. Releasing the object frees the slot.
     final class DownloadSlot: Sendable {
         private let origin: UpstreamOrigin
-        private let turns: DownloadSlots
+        private let slots: DownloadSlots
 
-        fileprivate init(at origin: UpstreamOrigin, of turns: DownloadSlots) {
-            (self.origin, self.turns) = (origin, turns)
+        fileprivate init(at origin: UpstreamOrigin, of slots: DownloadSlots) {
+            (self.origin, self.slots) = (origin, slots)
         }
 
-        deinit { turns.end(at: origin) }
+        deinit { slots.end(at: origin) }
     }
 
     private struct Waiter {
@@ -64,7 +64,7 @@ package final class DownloadSlots: Sendable {
 
     /// Waits for a slot, without a timeout.
     /// - Throws: Only `.cancelled`.
-    func turn(at origin: UpstreamOrigin) async throws(UpstreamFailure) -> DownloadSlot {
+    func acquire(at origin: UpstreamOrigin) async throws(UpstreamFailure) -> DownloadSlot {
         let waiter = Waiter(overdue: clock.now + limits.timeout)
         change(origin) { $0.waiting.append(waiter) }
         do {

@@ -316,7 +316,7 @@ public final class HTTPUpstreamClient: UpstreamTransport {
                         guard await handover?.offer(part) ?? false else { return }
                         guard let bandwidth, received != expected else { continue }
                         handover?.hold()
-                        await bandwidth.turn()
+                        await bandwidth.waitForBandwidth()
                         handover?.proceed()
                     }
                     handover?.finish(.success(()))

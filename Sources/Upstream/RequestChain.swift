@@ -22,7 +22,7 @@ public struct RequestChain: Sendable, Equatable {
     /// A longer hierarchy of parents is a misconfiguration.
     private static let longest = 16
 
-    package private(set) var stations: [Hop] = []
+    package private(set) var hops: [Hop] = []
 
     package init() {}
 
@@ -34,25 +34,25 @@ public struct RequestChain: Sendable, Equatable {
             let parts = words.dropFirst(Self.mark.count).split(separator: " ", maxSplits: 1)
             let name = parts.dropFirst().first?.filter { !"()".contains($0) }.prefix(63)
             if let id = parts.first?.prefix(64) {
-                stations.append(Hop(id: String(id), name: name.map { String($0) }))
+                hops.append(Hop(id: String(id), name: name.map { String($0) }))
             }
         }
     }
 
-    /// Returns the `Via` value for a request that `station` forwards.
-    package func via(_ station: Hop) -> String {
-        (stations + [station]).map { "\(Self.mark)\($0.id)" + ($0.name.map { " (\($0))" } ?? "") }
+    /// Returns the `Via` value for a request that `hop` forwards.
+    package func via(_ hop: Hop) -> String {
+        (hops + [hop]).map { "\(Self.mark)\($0.id)" + ($0.name.map { " (\($0))" } ?? "") }
             .joined(separator: ", ")
     }
 
-    /// Returns the reason why `station` must not forward this request to its parent, or nil if it may.
-    package func rejectionReason(at station: Hop) -> String? {
-        if let start = stations.firstIndex(where: { $0.id == station.id }) {
-            let names = (stations[start...] + [station]).map { $0.name ?? $0.id }
+    /// Returns the reason why `hop` must not forward this request to its parent, or nil if it may.
+    package func rejectionReason(at hop: Hop) -> String? {
+        if let start = hops.firstIndex(where: { $0.id == hop.id }) {
+            let names = (hops[start...] + [hop]).map { $0.name ?? $0.id }
             return
                 "parent loop: \(names.joined(separator: " -> ")); remove upstream.parent from one of these nodes"
         }
-        guard stations.count >= Self.longest else { return nil }
+        guard hops.count >= Self.longest else { return nil }
         return "the chain of parents is longer than \(Self.longest) nodes"
     }
 
@@ -61,7 +61,7 @@ public struct RequestChain: Sendable, Equatable {
         _ work: @escaping @Sendable () async -> Result
     ) -> @Sendable () async -> Result {
         let (chain, isPrefetch) = (current, Flow.isPrefetch)
-        if chain.stations.isEmpty, !isPrefetch { return work }
+        if chain.hops.isEmpty, !isPrefetch { return work }
         return {
             await $current.withValue(chain) { await Flow.$isPrefetch.withValue(isPrefetch) { await work() } }
         }

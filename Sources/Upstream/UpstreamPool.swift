@@ -52,39 +52,40 @@ public final class UpstreamPool: Sendable {
 
     public let transport: any UpstreamTransport
     /// This node's identity in requests to parents.
-    package let station: RequestChain.Hop?
-    package let timeout: UpstreamRetryPolicy
+    package let localHop: RequestChain.Hop?
+    package let retryPolicy: UpstreamRetryPolicy
     private let configuration: CircuitBreaker.Configuration
     private let metrics: UpstreamMetricsFamily
     private let bandwidth: BandwidthLimiter
-    private let turns: DownloadSlots
+    private let slots: DownloadSlots
     private let logger: Logger
     private let entries = Mutex<[Upstream: Entry]>([:])
 
     /// - Parameter bandwidth: The limiter that all downloads pass through.
     public convenience init(
         transport: any UpstreamTransport, breaker: CircuitBreaker.Configuration = .init(),
-        timeout: UpstreamRetryPolicy = .init(), metrics: UpstreamMetricsFamily,
+        retryPolicy: UpstreamRetryPolicy = .init(), metrics: UpstreamMetricsFamily,
         bandwidth: BandwidthLimiter = BandwidthLimiter(),
         logger: Logger
     ) {
         self.init(
-            transport: transport, breaker: breaker, timeout: timeout, station: nil, metrics: metrics,
+            transport: transport, breaker: breaker, retryPolicy: retryPolicy, localHop: nil, metrics: metrics,
             bandwidth: bandwidth,
             logger: logger)
     }
 
     package init(
         transport: any UpstreamTransport, breaker: CircuitBreaker.Configuration = .init(),
-        timeout: UpstreamRetryPolicy = .init(), station: RequestChain.Hop?, metrics: UpstreamMetricsFamily,
+        retryPolicy: UpstreamRetryPolicy = .init(), localHop: RequestChain.Hop?,
+        metrics: UpstreamMetricsFamily,
         bandwidth: BandwidthLimiter = BandwidthLimiter(), bodies: DownloadSlots.Limits = .init(),
         logger: Logger
     ) {
-        self.station = station
-        turns = DownloadSlots(bodies)
+        self.localHop = localHop
+        slots = DownloadSlots(bodies)
         self.bandwidth = bandwidth
         self.transport = transport
-        self.timeout = timeout
+        self.retryPolicy = retryPolicy
         self.configuration = breaker
         self.metrics = metrics
         self.logger = logger
@@ -142,17 +143,17 @@ public final class UpstreamPool: Sendable {
         _ request: UpstreamRequest, from upstream: Upstream
     ) async throws(UpstreamFailure) -> UpstreamResponse {
         let asked = ContinuousClock.now
-        let turn = request.mayBeLong ? try await turns.turn(at: request.url.origin) : nil
+        let slot = request.mayBeLong ? try await slots.acquire(at: request.url.origin) : nil
         try await admit(to: upstream, until: request.restDeadline.map { $0 + (.now - asked) })
         let measured = metrics[upstream.name]
         measured.requests.add()
         var request = request
         request.tls = upstream.tls
-        if upstream.isParent { request.via = station.map(RequestChain.current.via) }
+        if upstream.isParent { request.via = localHop.map(RequestChain.current.via) }
         let stream = bandwidth.stream(expecting: request.firstBytes)
         request.bandwidth = stream
         // Downloads from cluster members are throttled part by part instead.
-        if request.url.origin != .cluster { await stream.turn() }
+        if request.url.origin != .cluster { await stream.waitForBandwidth() }
         let start = ContinuousClock.now
         let silence = request.silence ?? Self.silence
         let watch = Task {
@@ -168,7 +169,7 @@ public final class UpstreamPool: Sendable {
             return UpstreamResponse(
                 metadata: upstream.isParent ? classified(answer.metadata, by: upstream) : answer.metadata,
                 body: WatchedBody(
-                    body: answer.body, upstream: upstream, bandwidth: stream, turn: turn, pool: self)
+                    body: answer.body, upstream: upstream, bandwidth: stream, slot: slot, pool: self)
             )
         } catch {
             failed(error, at: upstream, since: start)
@@ -238,7 +239,7 @@ public final class UpstreamPool: Sendable {
                 rest = left
             case .probe, .probing:
                 guard let probe else { continue }
-                let isLong = outage(of: upstream).map { $0 > self.timeout.outage } ?? false
+                let isLong = outage(of: upstream).map { $0 > self.retryPolicy.outage } ?? false
                 let left = deadline.map { $0 - .now } ?? .zero
                 let timeout = max(isLong ? min(left, Self.lateTimeout) : left, Self.probeTimeout)
                 if await Self.succeeds(probe, within: timeout) { return }
@@ -246,7 +247,7 @@ public final class UpstreamPool: Sendable {
                 // Early in an outage the upstream may just be restarting. Later, one failed probe is
                 // conclusive.
                 if let deadline, deadline > ContinuousClock.now,
-                    outage(of: upstream).map({ $0 < self.timeout.outage }) ?? true
+                    outage(of: upstream).map({ $0 < self.retryPolicy.outage }) ?? true
                 {
                     continue
                 }
@@ -338,7 +339,7 @@ private struct WatchedBody: UpstreamBody {
     let upstream: Upstream
     let bandwidth: ThrottledStream
     /// The slot is freed when the body is released.
-    let turn: DownloadSlots.DownloadSlot?
+    let slot: DownloadSlots.DownloadSlot?
     let pool: UpstreamPool
 
     func next() async throws(UpstreamFailure) -> ByteBuffer? {

@@ -20,21 +20,21 @@ public struct UpstreamRetryPolicy: Sendable, Equatable {
 
     /// A policy that never retries and never waits for an unreachable upstream.
     package static var none: UpstreamRetryPolicy {
-        var timeout = UpstreamRetryPolicy()
-        (timeout.pauses, timeout.outage) = ([], .zero)
-        return timeout
+        var retryPolicy = UpstreamRetryPolicy()
+        (retryPolicy.pauses, retryPolicy.outage) = ([], .zero)
+        return retryPolicy
     }
 }
 
 /// A pure value that decides whether and when a failed request is retried.
 package struct Retries: Sendable {
-    private let timeout: UpstreamRetryPolicy
+    private let retryPolicy: UpstreamRetryPolicy
     private var pauses: ArraySlice<Duration>
     private let start: ContinuousClock.Instant
 
-    package init(_ timeout: UpstreamRetryPolicy, now: ContinuousClock.Instant) {
-        (self.timeout, start) = (timeout, now)
-        pauses = timeout.pauses[...]
+    package init(_ retryPolicy: UpstreamRetryPolicy, now: ContinuousClock.Instant) {
+        (self.retryPolicy, start) = (retryPolicy, now)
+        pauses = retryPolicy.pauses[...]
     }
 
     /// Returns the delay before the next attempt, or nil if the request should not be retried.
@@ -42,20 +42,20 @@ package struct Retries: Sendable {
         switch failure {
         case .refused(let refusal) where [429, 502, 503, 504].contains(refusal.status):
             let asked = refusal.retryPause(now: HTTPDate(seconds: Int64(time(nil)))) ?? .zero
-            guard asked <= timeout.longestPause, let pause = pauses.popFirst() else { return nil }
+            guard asked <= retryPolicy.longestPause, let pause = pauses.popFirst() else { return nil }
             return max(pause, asked)
         // Retry only once: 500 is also returned for content that cannot be built, which is permanent.
         case .refused(let refusal) where refusal.status == 500: return once()
         case .unusable: return once()
         case .unreachable, .timeout(_, .connecting, _):
-            return now - start < timeout.outage ? once() : nil
+            return now - start < retryPolicy.outage ? once() : nil
         case .cutShort, .timeout(_, .receiving, _): return pauses.popFirst()
         case .refused, .backingOff, .tooLong, .unable, .cancelled, .timeout(_, .waiting, _): return nil
         }
     }
 
     private mutating func once() -> Duration? {
-        guard pauses.count == timeout.pauses.count else { return nil }
+        guard pauses.count == retryPolicy.pauses.count else { return nil }
         return pauses.popFirst()
     }
 }
@@ -97,13 +97,13 @@ extension UpstreamPool {
     }
 
     /// The deadline until which a request that starts now waits for an open circuit breaker.
-    package var restDeadline: ContinuousClock.Instant { .now + timeout.outage }
+    package var restDeadline: ContinuousClock.Instant { .now + retryPolicy.outage }
 
     /// Runs `ask`, retrying transient failures.
     package func withRetries<Success>(
         _ ask: () async throws(UpstreamFailure) -> Success
     ) async throws(UpstreamFailure) -> Success {
-        var retries = Retries(timeout, now: .now)
+        var retries = Retries(retryPolicy, now: .now)
         while true {
             do throws(UpstreamFailure) { return try await ask() } catch {
                 guard let pause = retries.pause(after: error, now: .now) else { throw error }

@@ -99,7 +99,7 @@ struct RefusedWritesTests {
         try await fill(store)
         let digest = Digest(of: Self.large)
         try rot("\(directory.path)/blobs/sha256/\(digest.hex.prefix(2))/\(digest.hex)", at: 100_000)
-        store.doubt(digest)
+        store.markSuspect(digest)
         let used = store.usedBytes
         disk.refuse(with: ENOSPC)
         #expect(try await store.object(digest) == nil)

@@ -43,11 +43,11 @@ struct EmbeddedFront {
         let connection =
             if let begun {
                 HTTPConnection(
-                    front: front, loop: state, tls: nil,
+                    serverContext: front, loop: state, tls: nil,
                     AcceptedConnection(
                         descriptor: -1, address: nil, verdict: .admitted, came: loop.now,
                         reader: RequestReader(limits: .init()), begun: begun))
-            } else { HTTPConnection(front: front, loop: state, tls: nil) }
+            } else { HTTPConnection(serverContext: front, loop: state, tls: nil) }
         try channel.pipeline.syncOperations.addHandler(connection)
         channel.connect(to: try SocketAddress(ipAddress: "127.0.0.1", port: 1), promise: nil)
         return channel

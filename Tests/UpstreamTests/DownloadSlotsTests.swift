@@ -24,7 +24,7 @@ struct DownloadSlotsTests {
             let client = try HTTPUpstreamClient(
                 configuration, group: MultiThreadedEventLoopGroup.singleton, logger: Logger(label: "test"))
             let pool = UpstreamPool(
-                transport: client, station: nil, metrics: UpstreamMetricsFamily(), bodies: .only(1),
+                transport: client, localHop: nil, metrics: UpstreamMetricsFamily(), bodies: .only(1),
                 logger: Logger(label: "test"))
             func get(_ name: String, limit: Int64 = 1 << 40) async throws -> String {
                 let request = UpstreamRequest(url.appending(name), limit: limit)
@@ -58,14 +58,14 @@ struct DownloadSlotsTests {
         /// Returns once the request is queued. The task's result keeps its turn.
         func enqueue() async throws -> Task<DownloadSlots.DownloadSlot, any Error> {
             let request = Task {
-                let turn = try await turns.turn(at: origin)
+                let turn = try await turns.acquire(at: origin)
                 admitted.add()
                 return turn
             }
             try await clock.waitForSleeper(dueIn: .seconds(60))
             return request
         }
-        var cached = [try await turns.turn(at: origin)]
+        var cached = [try await turns.acquire(at: origin)]
         let second = try await enqueue()
         clock.advance(by: .seconds(60))
         try await waitUntil { admitted.value == 1 }

@@ -14,9 +14,9 @@ struct RequestChainTests {
         let first = RequestChain().via(ship)
         let second = RequestChain(via: "1.1 squid (cache), \(first),HTTP/1.1 nginx").via(oslo)
         let chain = RequestChain(via: second)
-        #expect(chain.stations == [ship, oslo])
+        #expect(chain.hops == [ship, oslo])
         #expect(chain.rejectionReason(at: hq) == nil)
-        #expect(RequestChain(via: "1.0 fred, 1.1 p.example.net, ,1.1 edgenode-").stations == [])
+        #expect(RequestChain(via: "1.0 fred, 1.1 p.example.net, ,1.1 edgenode-").hops == [])
     }
 
     @Test("names the nodes of a circle, and ends somewhere")

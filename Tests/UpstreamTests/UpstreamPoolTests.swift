@@ -37,7 +37,7 @@ import Upstream
         var logger = Logger(label: "test")
         logger.logLevel = .critical
         return UpstreamPool(
-            transport: Scripted(answer: answer), breaker: breaker, timeout: timeout,
+            transport: Scripted(answer: answer), breaker: breaker, retryPolicy: timeout,
             metrics: UpstreamMetricsFamily(), logger: logger)
     }
 

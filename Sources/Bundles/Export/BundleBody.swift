@@ -73,7 +73,7 @@ package final class BundleBody: BodyProducer {
 
     private func damaged(_ digest: Digest) async throws -> CommandFailure {
         // Have the store verify the object itself and notify the observers of disk errors.
-        store.doubt(digest)
+        store.markSuspect(digest)
         if try await store.object(digest) != nil {
             try await store.remove(digest, because: "an export found that the stored object is corrupt")
         }

@@ -26,7 +26,7 @@ final class BlobWriter: Sendable {
     /// Removes a corrupt or missing blob and notifies event observers.
     func dropDamaged(_ digest: Digest, _ what: String) async throws {
         // If the index is suspect, the blob may be intact at another location.
-        if index.doubt != nil { return }
+        if index.suspectReason != nil { return }
         await tell(digest, isDamaged: what)
         // If a crash undoes this removal, the corruption is detected again.
         try await remove(digest, because: what, frees: true)
@@ -98,15 +98,15 @@ final class BlobWriter: Sendable {
         index.writer.enqueue(
             cost: put.record.count, delay: environment.configuration.groupCommitDelay,
             prepare: { try put.prepare($0) }, apply: { try put.apply($0, $1) },
-            visible: { put.visible($0) }, finish: { self.settle(put, $0) })
+            visible: { put.visible($0) }, finish: { self.finishPut(put, $0) })
     }
 
-    private func settle(_ put: SmallPut, _ result: Result<RecordLocation?, any Error>) {
+    private func finishPut(_ put: SmallPut, _ result: Result<RecordLocation?, any Error>) {
         var failure: (any Error)?
         if case .failure(let error) = result { failure = error }
         if failure is IndexWriter.StartOver { return submitLater(put) }
         pendingWrites.give(put.record.count)
-        cache.settle(put.object.digest, put.references.map(\.name))
+        cache.endPendingWrite(put.object.digest, put.references.map(\.name))
         if let failure {
             health.refused(failure, size: put.object.size)
             environment.logger.log(

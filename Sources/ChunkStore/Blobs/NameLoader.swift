@@ -37,7 +37,7 @@ final class NameLoader: Sendable {
     /// Loads the next batch of names from the index into memory. Blocks.
     /// - Returns: the name to continue after, or nil if all names are loaded or the cache is full.
     func loadNames(after name: String) throws -> String? {
-        if index.doubt != nil { return nil }
+        if index.suspectReason != nil { return nil }
         let versions = cache.names.versions
         let found = try index.readers.readHere(isStep: true) {
             try $0.placedReferences(after: name, limit: Self.stepNames)

@@ -61,7 +61,7 @@ final class Deduplicator: Sendable {
         isClosing: () -> Bool = { true }
     ) async throws -> DeduplicationOutcome {
         try await gate.locked {
-            if let refusal = index.doubt { throw refusal }
+            if let refusal = index.suspectReason { throw refusal }
             for _ in 0..<3 {
                 let attempt: DeduplicationOutcome?
                 do {
@@ -209,7 +209,7 @@ final class Deduplicator: Sendable {
         _ pace: @escaping @Sendable (Int) -> Bool
     ) async throws -> Bool {
         var rebuilt: Digest?
-        var doubt: String?
+        var damage: String?
         do {
             rebuilt = try await thread.run {
                 try self.index.readers.readHere {
@@ -220,17 +220,17 @@ final class Deduplicator: Sendable {
             if rebuilt == recipe.blob { return true }
             if rebuilt == nil { throw CancellationError() }
         } catch StoreError.damaged(_, let what) {
-            doubt = what
+            damage = what
         }
         let actual = try await thread.run { try source.actualDigest { _ in true } }
         if actual != recipe.blob {
             throw StoreError.damaged(recipe.blob, what: "the file does not match its digest")
         }
-        if let doubt {
+        if let damage {
             // Wait until the blobs that use the corrupt chunk, and the chunk itself, are removed.
             await blobReader.recipes.opener?.damageIsDropped()
             environment.logger.info(
-                "retrying deduplication", metadata: ["blob": "\(recipe.blob)", "reason": "\(doubt)"])
+                "retrying deduplication", metadata: ["blob": "\(recipe.blob)", "reason": "\(damage)"])
             return false
         }
         environment.logger.error(

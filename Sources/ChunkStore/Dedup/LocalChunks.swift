@@ -139,7 +139,7 @@ package final class UncompressedLayer: Sendable {
     private let workers: BlockingPool
     private let read: @Sendable (Range<Int64>) throws -> [UInt8]
     /// Serializes readers, so that one does not rewind the stream in the middle of another's ranges.
-    private let turn = Mutex(())
+    private let readLock = Mutex(())
 
     init(_ workers: BlockingPool, _ read: @escaping @Sendable (Range<Int64>) throws -> [UInt8]) {
         (self.workers, self.read) = (workers, read)
@@ -148,7 +148,7 @@ package final class UncompressedLayer: Sendable {
     /// Returns the bytes of each range. Bytes that overlap the previous range are read and stored once.
     package func read(_ ranges: [Range<Int64>]) async throws -> [ArraySlice<UInt8>] {
         try await workers.run {
-            try self.turn.withLock { _ in
+            try self.readLock.withLock { _ in
                 var slices: [ArraySlice<UInt8>] = []
                 for run in ranges.joinedRuns {
                     let bytes = run.range.isEmpty ? [] : try self.read(run.range)

@@ -89,7 +89,7 @@ extension Evictor {
     /// Whether files can be deleted. A read-only disk, unlike a full one, also refuses to open a file for
     /// writing. Nothing is deleted while the index is suspect.
     func canDelete() async throws -> Bool {
-        if index.doubt != nil { return false }
+        if index.suspectReason != nil { return false }
         return try await environment.pool.run {
             (try? self.environment.files.open(self.environment.layout.version, .readWrite)) != nil
         }

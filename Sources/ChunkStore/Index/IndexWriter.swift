@@ -173,7 +173,7 @@ package final class IndexWriter: Sendable {
     /// that must be durable require writing it back to disk first. While the index is suspect, only its
     /// replacement runs.
     private static func admitted(_ group: [Operation], to connection: SQLiteConnection) -> [Operation] {
-        if let refusal = connection.doubt {
+        if let refusal = connection.suspectReason {
             for operation in group where !operation.rebuilds { operation.finish(.failure(refusal)) }
             return group.filter(\.rebuilds)
         }

@@ -21,5 +21,5 @@ package final class StoreIndex: Sendable {
     /// Set while the index is suspect: the reason why a corrupt or outdated index cannot be rebuilt now.
     /// Until it is rebuilt, its results are served but are neither cached nor acted on. Nil if the index is
     /// trusted.
-    var doubt: StoreError? { databases.doubt(of: layout.index) }
+    var suspectReason: StoreError? { databases.suspectReason(of: layout.index) }
 }

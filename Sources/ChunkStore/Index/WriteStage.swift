@@ -190,7 +190,7 @@ package final class WriteStage {
     }
 
     /// Syncs the unlinks, so that the index can be marked as cleanly closed.
-    func settleUnlinks() throws(StoreError) {
+    func synchronizeUnlinks() throws(StoreError) {
         try storing { () throws(FileError) in
             for directory in unsyncedUnlinks.sorted() { try files.synchronizeDirectory(directory) }
         }

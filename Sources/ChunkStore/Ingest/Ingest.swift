@@ -254,7 +254,7 @@ public final class Ingest: Sendable {
             hashed.hasher.update(bytes)
             hashed.count = offset + Int64(bytes.count)
         }
-        do { try observer?.front(advanced: bytes, at: offset) } catch {
+        do { try observer?.observe(bytes, at: offset) } catch {
             fail(error)
             return
         }

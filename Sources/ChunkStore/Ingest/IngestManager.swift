@@ -56,7 +56,7 @@ final class IngestManager: Sendable {
     /// Deletes the parked partials whose blobs have since been stored in another way.
     func discardNeedlessPartials() async throws {
         let parked = registry.withLock { $0.parked.keys.sorted() }
-        if parked.isEmpty || index.doubt != nil { return }
+        if parked.isEmpty || index.suspectReason != nil { return }
         let cached = try await index.readers.read { connection in
             try parked.filter { try connection.blob($0) != nil }
         }

@@ -2,7 +2,7 @@
 public protocol PrefixObserver: AnyObject, Sendable {
     /// Called on the ingest's hashing queue, never concurrently. `bytes` is valid only during the call.
     /// - Throws: an error to fail the ingest with.
-    func front(advanced bytes: UnsafeRawBufferPointer, at offset: Int64) throws
+    func observe(_ bytes: UnsafeRawBufferPointer, at offset: Int64) throws
     /// Whether the observer is never slower than hashing, for any input. If so, a small ingest is hashed on
     /// the writer's thread.
     var isQuick: Bool { get }

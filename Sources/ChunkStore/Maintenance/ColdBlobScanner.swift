@@ -84,7 +84,7 @@ final class ColdBlobScanner: Sendable {
 
     /// Deduplicates a blob if that saves a sixteenth of its size, or if similar blobs will make it
     /// worthwhile.
-    func deduplicate(_ row: BlobRow) async throws -> DeduplicationOutcome {
+    private func deduplicate(_ row: BlobRow) async throws -> DeduplicationOutcome {
         let pace = throttle
         let choice = DeduplicationPolicy(
             index: index, blobReader: blobReader, chunkIndexer: chunkIndexer, thread: thread,

@@ -47,7 +47,7 @@ final class StoreMaintenance: Sendable {
         /// is due.
         var indexedRebuilds: Int?
         /// The blob rows that the current pass has not yet processed.
-        var unsettled: ArraySlice<Int64> = []
+        var unindexed: ArraySlice<Int64> = []
         var isStopped = false
 
         mutating func enqueue(published digest: Digest) {
@@ -136,7 +136,7 @@ final class StoreMaintenance: Sendable {
         let catalog = index.catalog
         blobWriter.events.add { catalog.note($0) }
         let rounds = Task { await self.rounds() }
-        let news = Task { await self.settleNews() }
+        let news = Task { await self.indexNewBlobs() }
         let scrub = Task { await self.scrub() }
         let copies = Task { await catalog.follow() }
         state.withLock { $0.tasks = [rounds, news, scrub, copies] }
@@ -182,7 +182,7 @@ final class StoreMaintenance: Sendable {
             if state.hot.count < Self.queueLimit { state.hot.append(digest) }
             return !state.tasks.isEmpty && !state.isStopped
         }
-        if isRunning { Task { await self.unfoldHot() } }
+        if isRunning { Task { await self.rehydrateHot() } }
     }
 
     // MARK: Rounds
@@ -218,7 +218,7 @@ final class StoreMaintenance: Sendable {
         if await expiry.areAgesDue() {
             await attempt("remove expired content") { _ = try await expiry.dropUnused() }
         }
-        await unfoldHot()
+        await rehydrateHot()
         await attempt("deduplicate") { try await coldBlobs.deduplicateNextBatch() }
         await evictor.trim()
         await attempt("compact packs") { _ = try await packRewriter.rewritePacks(sealing: false) }
@@ -240,14 +240,14 @@ final class StoreMaintenance: Sendable {
         while !indexingRateLimit.isStopped {
             let some = state.withLock { state in
                 // Release the slice's storage.
-                if state.unsettled.isEmpty { state.unsettled = [] }
-                return state.unsettled.prefix(256)
+                if state.unindexed.isEmpty { state.unindexed = [] }
+                return state.unindexed.prefix(256)
             }
             if some.isEmpty { return }
             let cached = try await index.readers.read { connection in
                 try some.compactMap { try connection.blob(id: $0) }.filter { $0.location == .file }
             }
-            state.withLock { $0.unsettled = $0.unsettled.dropFirst(some.count) }
+            state.withLock { $0.unindexed = $0.unindexed.dropFirst(some.count) }
             try await indexChunks(cached.map(\.digest))
         }
     }
@@ -259,7 +259,7 @@ final class StoreMaintenance: Sendable {
         try await chunkIndexer.reconcile { pace.isStopped }
         try await chunkIndexer.listDeduplicated { pace.isStopped }
         let cached = try await index.readers.read { try $0.blobsInFiles() }
-        state.withLock { $0.unsettled = cached[...] }
+        state.withLock { $0.unindexed = cached[...] }
     }
 
     private func lookAgain() { state.withLock { $0.indexedRebuilds = nil } }
@@ -286,7 +286,7 @@ final class StoreMaintenance: Sendable {
 
     /// Indexes new blobs without waiting for the next round, because other builds of a layer are cheaper to
     /// fetch once it is indexed.
-    private func settleNews() async {
+    private func indexNewBlobs() async {
         await sweeper.swept.wait()
         let quietTime = quietTime
         for await _ in arrivals {
@@ -325,7 +325,7 @@ final class StoreMaintenance: Sendable {
         }
     }
 
-    private func unfoldHot() async {
+    private func rehydrateHot() async {
         let hot = state.withLock { state in
             defer { state.hot.removeAll() }
             return state.hot

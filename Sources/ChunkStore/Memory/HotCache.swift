@@ -108,14 +108,14 @@ final class HotCache: Sendable {
         case .bytes(let object): return object
         case .file(let file):
             if file.isSound(at: now) { return file.object }
-            doubt(file.object.digest)
+            markSuspect(file.object.digest)
             return nil
         }
     }
 
     /// Marks a blob's file for verification before it is served again, whether or not it is open in this
     /// cache.
-    func doubt(_ digest: Digest) {
+    func markSuspect(_ digest: Digest) {
         let dropped = state.withLock { state in
             changes.raise(digest)
             state.comparisons.forget(digest)
@@ -277,7 +277,7 @@ final class HotCache: Sendable {
         withExtendedLifetime(dropped) {}
     }
 
-    /// Makes a pending write visible before its commit. Must be followed by `settle`.
+    /// Makes a pending write visible before its commit. Must be followed by `endPendingWrite`.
     func promise(_ object: StoredObject, _ references: [Reference]) {
         state.withLock { state in
             state.pendingObjects[object.digest, default: (object, 0)].uses += 1
@@ -290,7 +290,7 @@ final class HotCache: Sendable {
     }
 
     /// Ends a pending write, whether it was committed or failed.
-    func settle(_ digest: Digest, _ names: [ReferenceName]) {
+    func endPendingWrite(_ digest: Digest, _ names: [ReferenceName]) {
         state.withLock { state in
             if let pending = state.pendingObjects[digest] {
                 state.pendingObjects[digest] = pending.uses > 1 ? (pending.object, pending.uses - 1) : nil

@@ -13,7 +13,7 @@ extension IndexRecovery {
     func checkIndex(
         on thread: BlockingPool, until interruption: QueryInterrupter = QueryInterrupter()
     ) async throws -> String? {
-        if let refusal = index.doubt { throw refusal }
+        if let refusal = index.suspectReason { throw refusal }
         let seen = index.readers.indexRepair.times
         do {
             let tables = try await thread.run { try self.index.readers.readHere { try $0.tables() } }

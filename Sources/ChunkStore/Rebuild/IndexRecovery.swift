@@ -31,11 +31,11 @@ struct IndexRecovery: Sendable {
     /// Rebuilds an index that has been suspect since startup, if the disk now accepts writes.
     /// - Throws: the reason why it cannot be rebuilt.
     func rebuildSuspectIndex() async throws {
-        guard let refusal = index.doubt else { return }
-        let doubt = StoreError.database(
+        guard let refusal = index.suspectReason else { return }
+        let damage = StoreError.database(
             code: 11, message: "the rebuild failed", doing: "opening the store")
         let indexRepair = index.readers.indexRepair
-        guard try await indexRepair.repair(doubt, since: indexRepair.times) else { throw refusal }
+        guard try await indexRepair.repair(damage, since: indexRepair.times) else { throw refusal }
     }
 
     /// Opens the new index and marks it as in use. If the disk rejects that write, the log is kept in memory.

@@ -8,8 +8,8 @@ import Support
 enum DatabaseLocation: Sendable {
     /// In the file that each connection opened.
     case opened
-    /// In the opened file, which must not be written. `doubt` is the value of `DatabaseFiles.doubt(of:)`.
-    case frozen(doubt: StoreError?)
+    /// In the opened file, which must not be written. `suspectReason` is the value of `DatabaseFiles.suspectReason(of:)`.
+    case frozen(suspectReason: StoreError?)
     /// In memory.
     case memory(OpenFile)
     /// In the file, which was reopened for all connections.
@@ -26,13 +26,13 @@ extension DatabaseFiles {
 
     /// Returns why a corrupt or outdated detached database could not be replaced, or nil if the database is
     /// trusted. A suspect database may be read, but nothing may be changed based on its content.
-    func doubt(of path: String) -> StoreError? {
-        if case .frozen(let doubt) = sharedFile(path).location { doubt } else { nil }
+    func suspectReason(of path: String) -> StoreError? {
+        if case .frozen(let suspectReason) = sharedFile(path).location { suspectReason } else { nil }
     }
 
     /// Marks a detached database as suspect until it is replaced.
-    func doubt(_ path: String, because refusal: StoreError) {
-        sharedFile(path).location = .frozen(doubt: refusal)
+    func markSuspect(_ path: String, because refusal: StoreError) {
+        sharedFile(path).location = .frozen(suspectReason: refusal)
     }
 
     /// Moves the log of the database at `path` into memory. No writes may be in progress.
@@ -45,7 +45,7 @@ extension DatabaseFiles {
             try Self.copy(try files.open(log, .read), files, to: memory, PosixFileSystem())
         }
         sharedFile(log).location = .memory(memory)
-        sharedFile(path).location = .frozen(doubt: nil)
+        sharedFile(path).location = .frozen(suspectReason: nil)
     }
 
     /// Writes the log back to disk. It extends the log that is there, so a crash during the copy leaves an
@@ -98,7 +98,7 @@ extension DatabaseFiles {
 extension SQLiteConnection {
     /// Whether commits are kept in memory only.
     var isDetached: Bool { files.isDetached(path) }
-    var doubt: StoreError? { files.doubt(of: path) }
+    var suspectReason: StoreError? { files.suspectReason(of: path) }
     func detach() throws(StoreError) { try storing { () throws(FileError) in try files.detach(path) } }
     func attach() throws(StoreError) { try storing { () throws(FileError) in try files.attach(path) } }
 }

@@ -22,7 +22,7 @@ final class FileVerifier: Sendable {
     }
 
     /// Bytes read per step before the thread is yielded to other work.
-    private static let turn: Int64 = 4 << 20
+    private static let stepSize: Int64 = 4 << 20
 
     /// Starts verifying a blob's file, or joins a running verification. An intact file is then cached, and a
     /// corrupt one is removed.
@@ -77,7 +77,7 @@ final class FileVerifier: Sendable {
         var offset: Int64 = 0
         while offset < source.size {
             if ingests.registry.withLock({ $0.isClosed }) { throw StoreError.closed }
-            let (before, range) = (hasher, offset..<min(source.size, offset + Self.turn))
+            let (before, range) = (hasher, offset..<min(source.size, offset + Self.stepSize))
             hasher = try await environment.workers.run {
                 var hasher = before
                 _ = try source.hash(range, into: &hasher)

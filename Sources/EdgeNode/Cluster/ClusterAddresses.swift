@@ -66,7 +66,7 @@ package struct ClusterAddresses: Sendable {
 
     /// Reports address changes to the gossip service until the task is cancelled.
     mutating func follow(_ gossip: GossipService, logger: Logger) async {
-        var told = (own: gossip.card.record.endpoints, seeds: known)
+        var told = (own: gossip.certifiedRecord.record.endpoints, seeds: known)
         func tell(_ addresses: ClusterAddresses) {
             let own = addresses.own(told: told.own)
             let now = (own: own.isEmpty ? told.own : own, seeds: addresses.known)

@@ -130,7 +130,8 @@ package final class ClusterRuntime: Sendable {
         limits.streamsAtOnce = settings.uploadStreams
         let counters = ExchangeCounters()
         let identity = SessionIdentity(
-            credentials: credentials, card: { gossip.card }, admit: { await gossip.admit($0) })
+            credentials: credentials, certifiedRecord: { gossip.certifiedRecord },
+            admit: { await gossip.admit($0) })
         let connections = PeerConnections(
             identity: identity, limits: limits, counters: counters, group: group, logger: logger
         ) { node in gossip.members.first { $0.node == node && $0.state != .left }?.endpoint }

@@ -106,7 +106,8 @@ extension ClusterRuntime: ClusterAdministration {
         let counters = gossip.counters
         let credentials = gossip.credentials
         return ClusterSummary(
-            cluster: "\(credentials.cluster)", node: "\(credentials.id)", name: gossip.card.record.name,
+            cluster: "\(credentials.cluster)", node: "\(credentials.id)",
+            name: gossip.certifiedRecord.record.name,
             address: "\(gossip.endpoint)",
             zone: credentials.zone.text, roles: gossip.roles.names, holds: gossip.inventoryCount,
             revocationList: gossip.revocationNumber, datagramsIn: counters.datagramsIn,
@@ -161,11 +162,13 @@ extension ClusterRuntime: ClusterAdministration {
 
     /// The expiry of this node's certificate in seconds since 1970, or nil for a member listed in the
     /// configuration.
-    var certificateEnd: Int? { gossip.card.certificate.map { Int($0.expires.timeIntervalSince1970) } }
+    var certificateEnd: Int? {
+        gossip.certifiedRecord.certificate.map { Int($0.expires.timeIntervalSince1970) }
+    }
 
     package func certificate(of node: String) async -> Data? {
         guard let node = try? NodeID(parsing: node) else { return nil }
-        return await gossip.card(of: node)?.certificate.map { Data($0.encoded) }
+        return await gossip.certifiedRecord(of: node)?.certificate.map { Data($0.encoded) }
     }
 
     package func take(certificate: Data) async -> Bool {

@@ -54,6 +54,6 @@ package struct NodeAddressOptions: ParsableArguments {
     package init() {}
 
     func client() throws -> NodeClient {
-        try url.map { try NodeClient(url: $0) } ?? NodeClient.front(of: try options.load().configuration)
+        try url.map { try NodeClient(url: $0) } ?? NodeClient.forNode(of: try options.load().configuration)
     }
 }

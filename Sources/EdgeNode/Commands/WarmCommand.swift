@@ -103,7 +103,7 @@ package struct WarmCommand: AsyncParsableCommand {
         if pin, let file = try RunFile.read(from: DataDirectory(configuration.node.dataDirectory).runFile) {
             return NodeClient(file)
         }
-        return try NodeClient.front(of: configuration)
+        return try NodeClient.forNode(of: configuration)
     }
 
     /// Reports what the node has cached. Only the node's own user can query that, so other users see what was
@@ -149,7 +149,7 @@ package struct WarmCommand: AsyncParsableCommand {
 
 extension NodeClient {
     /// Returns a client for the configured node, using its run file or else its listen address.
-    static func front(of configuration: NodeConfiguration) throws -> NodeClient {
+    static func forNode(of configuration: NodeConfiguration) throws -> NodeClient {
         let path = DataDirectory(configuration.node.dataDirectory).runFile
         do {
             if let file = try RunFile.read(from: path) { return NodeClient(file) }

@@ -140,7 +140,7 @@ final class NodeComponents: Sendable {
         let logger = persistent.output.logger("peers")
         let front = TunnelServer(secret: persistent.commandSecret) { [weak self] in self?.presentFront }
         let content = StoreContent(
-            persistent.coordinator, names: .all, front: configuration.cluster.isParent ? front : nil,
+            persistent.coordinator, names: .all, tunnelServer: configuration.cluster.isParent ? front : nil,
             logger: logger
         )
         try await cluster.serve(content, inventory: cluster.inventory(of: persistent.store, logger: logger))

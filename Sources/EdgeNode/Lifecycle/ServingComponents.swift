@@ -117,7 +117,7 @@ struct ServingComponents: Sendable {
             clients.transport, network: persistent.cluster?.network,
             timeout: configuration.upstream.firstByteTimeout, bandwidth: persistent.bandwidth)
         let pool = UpstreamPool(
-            transport: transport, station: persistent.names.station,
+            transport: transport, localHop: persistent.names.localHop,
             metrics: persistent.metrics.upstreams, bandwidth: persistent.bandwidth,
             logger: output.logger("upstream"))
         let databases = try configuration.sumDatabases(secrets.credentials)

@@ -25,7 +25,7 @@ final class NameLearner: NameChecker {
         cold: Duration.seconds(2), busy: Duration.seconds(10), idle: Duration.seconds(60)
     )
     /// How long after startup cache misses wait for the node to find its peers.
-    private static let meetingTime = Duration.milliseconds(1500)
+    private static let seedContactTimeout = Duration.milliseconds(1500)
 
     private struct State {
         /// The names known at the last `update`.
@@ -39,7 +39,7 @@ final class NameLearner: NameChecker {
         var server: Server?
     }
 
-    let station: RequestChain.Hop
+    let localHop: RequestChain.Hop
     let salt: UInt32
     private let path: String
     private let cluster: ClusterRuntime?
@@ -66,16 +66,16 @@ final class NameLearner: NameChecker {
         if !ClusterDirectory(folder).isJoined, configuration.cluster.members.isEmpty { known.members = [:] }
         return NameLearner(
             State(known: known, applied: stored, stored: stored), path: folder.names,
-            station: RequestChain.Hop(id: key.short, name: configuration.node.shownName),
+            localHop: RequestChain.Hop(id: key.short, name: configuration.node.shownName),
             salt: cluster?.nameSalt ?? HashedNames.salt(of: key), cluster: cluster, logger: logger)
     }
 
     private init(
-        _ state: State, path: String, station: RequestChain.Hop, salt: UInt32, cluster: ClusterRuntime?,
+        _ state: State, path: String, localHop: RequestChain.Hop, salt: UInt32, cluster: ClusterRuntime?,
         logger: Logger
     ) {
         self.state = Mutex(state)
-        (self.path, self.station, self.salt) = (path, station, salt)
+        (self.path, self.localHop, self.salt) = (path, localHop, salt)
         (self.cluster, self.logger) = (cluster, logger)
     }
 
@@ -94,7 +94,7 @@ final class NameLearner: NameChecker {
                 pollers.first { $0.parent == parent }
                     ?? ParentNamePoller(
                         parent, client: client, table: known.parents[parent.base.description],
-                        station: station, logger: logger)
+                        localHop: localHop, logger: logger)
             }
         }
         for warning in configuration.unknownNameWarnings { logger.warning("\(warning)") }
@@ -129,7 +129,7 @@ final class NameLearner: NameChecker {
 
     // MARK: NameChecker
 
-    var mayWait: Bool { isMeetingCluster || state.withLock { !$0.pollers.isEmpty } }
+    var mayWait: Bool { isContactingSeeds || state.withLock { !$0.pollers.isEmpty } }
 
     var failure: String { state.withLock { $0.pollers }.map(\.failure).joined(separator: "; ") }
 
@@ -138,7 +138,7 @@ final class NameLearner: NameChecker {
     }
 
     func check(_ check: NameCheck, against table: NameTable) async -> (any Responder)? {
-        while isMeetingCluster, !Task.isCancelled { try? await Task.sleep(for: .milliseconds(50)) }
+        while isContactingSeeds, !Task.isCancelled { try? await Task.sleep(for: .milliseconds(50)) }
         let pollers = state.withLock { $0.pollers }
         await withDiscardingTaskGroup { group in
             for poller in pollers { group.addTask { await poller.check(check) } }
@@ -147,8 +147,8 @@ final class NameLearner: NameChecker {
         return state.withLock { $0.server }?.successor(table)
     }
 
-    private var isMeetingCluster: Bool {
-        guard let cluster, cluster.hasSeeds, .now - started < Self.meetingTime else { return false }
+    private var isContactingSeeds: Bool {
+        guard let cluster, cluster.hasSeeds, .now - started < Self.seedContactTimeout else { return false }
         return cluster.gossip.members.isEmpty
     }
 

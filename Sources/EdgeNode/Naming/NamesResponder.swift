@@ -41,7 +41,7 @@ struct NamesResponder: Responder {
     /// Checks with the node's own parents first, so that a new name passes a chain of nodes within one request.
     private func successor(for request: Request) async -> (any Responder)? {
         let chain = RequestChain(via: request.headers["Via"] ?? "")
-        guard chain.rejectionReason(at: learner.station) == nil else { return nil }
+        guard chain.rejectionReason(at: learner.localHop) == nil else { return nil }
         let segments = QueryFields(request.query).values("image").prefix(Self.segmentLimit)
             .compactMap { try? RegistryHost($0) }.filter(\.isShort)
         return await RequestChain.$current.withValue(chain) {

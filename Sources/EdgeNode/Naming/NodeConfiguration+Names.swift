@@ -133,7 +133,7 @@ extension NodeConfiguration {
 
     /// Calls `withNames` on the node of this configuration, if that node has parents.
     func withCurrentNames(for subjects: [String]) async -> NodeConfiguration {
-        guard !upstream.parents.isEmpty, let client = try? NodeClient.front(of: self) else { return self }
+        guard !upstream.parents.isEmpty, let client = try? NodeClient.forNode(of: self) else { return self }
         return await withNames(of: client, for: subjects)
     }
 }

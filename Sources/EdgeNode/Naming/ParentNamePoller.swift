@@ -33,17 +33,17 @@ final class ParentNamePoller: Sendable {
     }
 
     let parent: Upstream
-    private let station: RequestChain.Hop
+    private let localHop: RequestChain.Hop
     private let logger: Logger
     private let state: Mutex<State>
     private let inFlight = SingleFlight<Query, Bool>()
 
     /// - Parameter table: the stored table.
     init(
-        _ parent: Upstream, client: ParentNameClient, table: NameTable?, station: RequestChain.Hop,
+        _ parent: Upstream, client: ParentNameClient, table: NameTable?, localHop: RequestChain.Hop,
         logger: Logger
     ) {
-        (self.parent, self.station, self.logger) = (parent, station, logger)
+        (self.parent, self.localHop, self.logger) = (parent, localHop, logger)
         state = Mutex(State(client: client, table: table))
     }
 
@@ -65,7 +65,7 @@ final class ParentNamePoller: Sendable {
     func poll(every interval: Duration) {
         guard state.withLock({ $0.lastPoll.map { .now - $0 >= interval } ?? true }) else { return }
         let question = Query(segments: [], isPartial: false)
-        inFlight.start(question) { await self.ask(question, via: RequestChain().via(self.station)) }
+        inFlight.start(question) { await self.ask(question, via: RequestChain().via(self.localHop)) }
     }
 
     /// Queries the parent and waits a bounded time for its response.
@@ -75,7 +75,7 @@ final class ParentNamePoller: Sendable {
         }
         guard !isRecent || check.isRequired else { return }
         let question = Query(segments: check.segments, isPartial: !check.segments.isEmpty)
-        let via = RequestChain.current.via(station)
+        let via = RequestChain.current.via(localHop)
         let work: @Sendable () async -> Bool = { await self.ask(question, via: via) }
         guard !isSlow || check.isRequired else { return inFlight.start(question, work) }
         do {

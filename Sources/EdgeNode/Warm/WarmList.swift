@@ -214,7 +214,7 @@ package struct WarmList: Sendable, Equatable {
     }
 
     /// Adds the zips of the selected versions. Call it once no `.graph` item is in flight.
-    package mutating func settle() {
+    package mutating func addSelectedZips() {
         for index in roots.indices {
             for (path, version) in (roots[index].selected ?? roots[index].untidied ?? [:]).sorted(by: {
                 $0.key < $1.key

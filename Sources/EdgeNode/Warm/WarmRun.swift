@@ -137,7 +137,7 @@ struct WarmRun: Sendable {
                     // all modules.
                     if !isSettled {
                         isSettled = true
-                        modules.settle()
+                        modules.addSelectedZips()
                     } else if let databases = asked {
                         asked = nil
                         for database in try await served(among: databases) { modules.addSums(in: database) }

@@ -40,20 +40,20 @@ public struct SumDBCache: Sendable {
 
     /// Returns the tiles that must be cached before `head` can be served, in the order in which to fetch
     /// them.
-    public func missingTiles(for head: SignedTreeHead, sumStore: TileStore) -> [Tile] {
+    public func missingTiles(for head: SignedTreeHead, tileStore: TileStore) -> [Tile] {
         let reachable = records.filter { $0 < head.size }.sorted()
         let sizes = servedSizes + (served.map { [$0.size] } ?? [])
         return Self.tiles(for: head.head, records: reachable, olderSizes: sizes).filter {
-            !sumStore.holds($0)
+            !tileStore.holds($0)
         }
     }
 
     /// Starts serving the waiting head if its tiles are all cached and it covers every record.
     ///
     /// - Returns: whether the served head changed. If so, the caller persists `served` and `servedSizes`.
-    public mutating func advance(sumStore: TileStore) -> Bool {
+    public mutating func advance(tileStore: TileStore) -> Bool {
         guard let next = waiting, records.allSatisfy({ $0 < next.size }),
-            missingTiles(for: next, sumStore: sumStore).isEmpty
+            missingTiles(for: next, tileStore: tileStore).isEmpty
         else { return false }
         if let served { servedSizes = Array((servedSizes + [served.size]).suffix(Self.rememberedHeadCount)) }
         served = next
@@ -63,10 +63,10 @@ public struct SumDBCache: Sendable {
 
     /// Returns the response for a cached lookup with the served head. Returns nil if that head does not cover
     /// the record, or if tiles needed to verify it are missing.
-    public func answer(_ lookup: SumDBLookup, sumStore: TileStore) -> [UInt8]? {
+    public func answer(_ lookup: SumDBLookup, tileStore: TileStore) -> [UInt8]? {
         guard let served, lookup.record < served.size else { return nil }
         let tiles = Self.tiles(for: served.head, records: [lookup.record], olderSizes: [])
-        return tiles.allSatisfy(sumStore.holds) ? lookup.answer(with: served) : nil
+        return tiles.allSatisfy(tileStore.holds) ? lookup.answer(with: served) : nil
     }
 
     /// Returns the tiles that a client needs to verify `records` under `head`, if it knows either no head or

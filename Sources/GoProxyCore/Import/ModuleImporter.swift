@@ -98,7 +98,7 @@ package struct ModuleImporter: Sendable {
             let block = try await object.read(offset..<min(object.size, offset + 1 << 20))
             let start = offset
             try await FileBytes.onThread {
-                try block.withUnsafeBytes { try reading.front(advanced: $0, at: start) }
+                try block.withUnsafeBytes { try reading.observe($0, at: start) }
             }
             offset += Int64(block.count)
         }

@@ -27,7 +27,7 @@ package final class ModuleZipReader: PrefixObserver {
         state = Mutex(State(verifier: ZipVerifier(module: module)))
     }
 
-    package func front(advanced bytes: UnsafeRawBufferPointer, at offset: Int64) throws {
+    package func observe(_ bytes: UnsafeRawBufferPointer, at offset: Int64) throws {
         state.withLock { state in
             state.verifier.receive(bytes)
             guard let budget else { return }

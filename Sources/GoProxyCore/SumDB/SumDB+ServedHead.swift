@@ -34,7 +34,7 @@ extension SumDB {
         while let waiting = cache.withLock({ $0.waiting }) {
             do {
                 try await listRecords()
-                let missing = cache.withLock { $0 }.missingTiles(for: waiting, sumStore: sumStore.tiles)
+                let missing = cache.withLock { $0 }.missingTiles(for: waiting, tileStore: sumStore.tiles)
                 try await client.prefetch(missing, of: waiting)
                 if try await !serve(), cache.withLock({ $0.waiting }) == waiting {
                     return postpone(
@@ -51,7 +51,7 @@ extension SumDB {
     private func serve() async throws -> Bool {
         try await listRecords()
         let tiles = sumStore.tiles
-        guard cache.withLock({ $0.advance(sumStore: tiles) }) else { return false }
+        guard cache.withLock({ $0.advance(tileStore: tiles) }) else { return false }
         while true {
             let now = cache.withLock { $0 }
             guard let head = now.served else { return true }

@@ -170,7 +170,7 @@ package final class SumDB: Sendable {
     /// yet.
     package func answer(_ lookup: SumDBLookup) -> [UInt8]? {
         let tiles = sumStore.tiles
-        return cache.withLock { $0.answer(lookup, sumStore: tiles) }
+        return cache.withLock { $0.answer(lookup, tileStore: tiles) }
     }
 
     /// Like `answer(_:)`, but also looks in the store for tiles from earlier runs.

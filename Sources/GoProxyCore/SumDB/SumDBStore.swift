@@ -20,7 +20,7 @@ final class SumDBStore: Sendable {
     private let isTold: Bool
     private let logger: Logger
     /// The index of the tiles known to be cached.
-    private let sumStore = Mutex(TileStore())
+    private let tileStore = Mutex(TileStore())
     private let isListed = Mutex(false)
 
     init(_ configuration: SumDBConfiguration, store: ChunkStore, clock: StoreClock, logger: Logger) {
@@ -42,7 +42,7 @@ final class SumDBStore: Sendable {
     }
 
     /// A snapshot of the tiles known to be cached.
-    var tiles: TileStore { sumStore.withLock { $0 } }
+    var tiles: TileStore { tileStore.withLock { $0 } }
 
     // MARK: names
 
@@ -79,7 +79,7 @@ final class SumDBStore: Sendable {
     func find(_ tiles: [Tile]) async {
         for tile in tiles where !isListed.withLock({ $0 }) {
             let location = TileStore.Location(tile)
-            guard !sumStore.withLock({ $0.holds(location) }),
+            guard !tileStore.withLock({ $0.holds(location) }),
                 let name = try? ReferenceName("sumdb/\(name)/\(location.path)"),
                 let reference = try? await store.reference(name)
             else { continue }
@@ -120,29 +120,29 @@ final class SumDBStore: Sendable {
                 height: full.height, level: full.level, number: full.number,
                 width: Int(reference.size) / TreeHash.byteCount)
         }
-        sumStore.withLock { sumStore in for tile in tiles { sumStore.keep(tile) } }
+        tileStore.withLock { tileStore in for tile in tiles { tileStore.keep(tile) } }
     }
 
     /// Returns the hashes of a tile that is cached, or is part of a wider cached tile.
     func tile(_ tile: Tile) async -> [UInt8]? {
         let location = TileStore.Location(tile)
         await find([tile])
-        guard sumStore.withLock({ $0.holds(tile) }) else { return nil }
+        guard tileStore.withLock({ $0.holds(tile) }) else { return nil }
         if let bytes = try? await bytes(location.path), let cut = TileStore.cut(tile, from: bytes) {
             return cut
         }
         // The tile was evicted or is corrupt. It is fetched again when needed.
-        sumStore.withLock { $0.remove(location) }
+        tileStore.withLock { $0.remove(location) }
         return nil
     }
 
     /// Stores verified tiles, skipping those that are not wider than the cached ones.
     func keep(_ tiles: [(tile: Tile, hashes: [UInt8])]) async {
         await find(tiles.map(\.tile))
-        for (tile, hashes) in tiles where sumStore.withLock({ $0.holder(of: tile) == nil }) {
+        for (tile, hashes) in tiles where tileStore.withLock({ $0.holder(of: tile) == nil }) {
             do {
                 try await keep(TileStore.Location(tile).path, hashes, sync: false)
-                sumStore.withLock { _ = $0.keep(tile) }
+                tileStore.withLock { _ = $0.keep(tile) }
             } catch {
                 logger.log(level: .ofUnstored(error), "\(name): failed to store \(tile): \(error)")
             }

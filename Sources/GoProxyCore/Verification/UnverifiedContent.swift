@@ -83,7 +83,7 @@ public final class UnverifiedContent: Sendable {
             let verdict = try await check.judge(
                 record, file.resource, file.module, found: sum, origin: reference.origin)
             if verdict != .unverified {
-                try await settle(reference, verdict)
+                try await recordVerdict(reference, verdict)
             } else if record == nil {
                 return postpone(name)
             }
@@ -93,7 +93,7 @@ public final class UnverifiedContent: Sendable {
         forget(name)
     }
 
-    private func settle(_ reference: Reference, _ verdict: Verification) async throws {
+    private func recordVerdict(_ reference: Reference, _ verdict: Verification) async throws {
         var checked = reference
         checked.verified = verdict
         try await store.setReference(checked)

@@ -3,9 +3,9 @@ import struct FoundationEssentials.Date
 /// Accessors for the data path and for status output.
 extension GossipCore {
     public var id: NodeID { cluster.own.id }
-    package var card: CertifiedMemberRecord { cluster.own.card }
+    package var certifiedRecord: CertifiedMemberRecord { cluster.own.certifiedRecord }
     /// Returns the latest known certified record of another node.
-    func card(of node: NodeID) -> CertifiedMemberRecord? { cluster.card(of: node) }
+    func certifiedRecord(of node: NodeID) -> CertifiedMemberRecord? { cluster.certifiedRecord(of: node) }
     package var ownRecord: MemberRecord { cluster.own.record }
     package var health: Int { prober.health }
     /// Counts of dropped datagrams.
@@ -44,9 +44,9 @@ extension GossipCore {
     }
 
     /// Decides whether this node may communicate with an authenticated node.
-    package mutating func admit(_ card: CertifiedMemberRecord, wall: Date) -> Result<
+    package mutating func admit(_ certifiedRecord: CertifiedMemberRecord, wall: Date) -> Result<
         Trust.Admission, TrustError
     > {
-        cluster.admit(card, now: max(wall, clock.floor))
+        cluster.admit(certifiedRecord, now: max(wall, clock.floor))
     }
 }

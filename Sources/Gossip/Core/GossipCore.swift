@@ -13,7 +13,7 @@ public struct GossipCore: Sendable {
     package var cluster: ClusterView
     private(set) var prober: Prober
     package var suspicions = Suspicions()
-    private var meetings: MembershipSync
+    private var membershipSync: MembershipSync
     package var inventories = InventorySync()
     package var owners: OwnerQueries
     private var connectivityProbes = ConnectivityProbes()
@@ -44,11 +44,11 @@ public struct GossipCore: Sendable {
             now: now, trusted: clock.now(wall, at: now), random: rng)
         owners = OwnerQueries(lastNumber: UInt32(truncatingIfNeeded: rng.next()))
         prober = Prober(firstProbe: now + .seconds(Double.random(in: 0..<1, using: &rng)))
-        meetings = MembershipSync(configuration, now: now)
+        membershipSync = MembershipSync(configuration, now: now)
         nextPersist = now
         kept.restoreTrust(into: &cluster.trust)
-        for card in kept.cards { cluster.learn(card, spreads: false) }
-        meetings.addSeeds(cluster.members.filter { $0.status != .left }, now: now)
+        for certifiedRecord in kept.certifiedRecords { cluster.learn(certifiedRecord, spreads: false) }
+        membershipSync.addSeeds(cluster.members.filter { $0.status != .left }, now: now)
         // Restored members count as dead until they are heard from.
         for position in cluster.members.indices.reversed() where cluster.members[position].status != .left {
             cluster.set(.dead, of: position)
@@ -62,7 +62,7 @@ public struct GossipCore: Sendable {
     public var nextWake: GossipTime {
         if isLeaving { return .distantFuture }
         return min(
-            prober.nextWake, cluster.nextWake, cluster.own.nextWake, meetings.nextWake, owners.nextWake,
+            prober.nextWake, cluster.nextWake, cluster.own.nextWake, membershipSync.nextWake, owners.nextWake,
             connectivityProbes.nextWake, cluster.hasUnsavedChanges ? nextPersist : .distantFuture)
     }
 
@@ -108,7 +108,7 @@ public struct GossipCore: Sendable {
             // Send the certificate to its node first; that node's next record carries it to all other
             // members.
             if cluster.take(certificate), let position = cluster.position(of: certificate.node) {
-                cluster.send([.card(cluster[position].card)], to: position)
+                cluster.send([.certifiedRecord(cluster[position].certifiedRecord)], to: position)
             }
         case .addresses(let endpoints, let seeds): move(to: endpoints, seeds: seeds)
         case .names(let names): announce(names)
@@ -126,11 +126,11 @@ public struct GossipCore: Sendable {
         if cluster.hasNewRevocations {
             cluster.hasNewRevocations = false
             nextPersist = cluster.now
-            meetings.spreadRevocations(now: cluster.now)
+            membershipSync.spreadRevocations(now: cluster.now)
         }
         refute()
         switch prober.follow(&cluster) {
-        case .unmet(let position): meetings.meet(position, &cluster)
+        case .unmet(let position): membershipSync.startSync(position, &cluster)
         case .unanswered(let position): suspicions.suspectUnanswered(position, &cluster)
         case nil: break
         }
@@ -142,7 +142,7 @@ public struct GossipCore: Sendable {
         for token in cluster.exchanges.overdue(now: cluster.now) {
             finishExchange(token, .failure(ExchangeFailure("no response")))
         }
-        meetings.tick(&cluster)
+        membershipSync.tick(&cluster)
         owners.tick(&cluster)
         inventories.pull(&cluster)
         cluster.gossip()
@@ -184,13 +184,13 @@ public struct GossipCore: Sendable {
     /// Applies new addresses and seeds. A machine may get its addresses late, or change them while the node
     /// runs.
     private mutating func move(to endpoints: [Endpoint], seeds: [GossipConfiguration.Seed]) {
-        meetings.replaceSeeds(cluster.configuration.seeds, by: seeds, now: cluster.now)
+        membershipSync.replaceSeeds(cluster.configuration.seeds, by: seeds, now: cluster.now)
         cluster.configuration.seeds = seeds
         guard !endpoints.isEmpty, endpoints != cluster.configuration.endpoints, !isLeaving else { return }
         cluster.configuration.endpoints = endpoints
         for position in cluster.members.indices { cluster[position].look(from: endpoints) }
         cluster.renewOwnRecord(cluster.own.record.incarnation.next)
-        meetings.retryAll(now: cluster.now)
+        membershipSync.retryAll(now: cluster.now)
     }
 
     private mutating func announce(_ names: [UInt8]) {
@@ -203,7 +203,7 @@ public struct GossipCore: Sendable {
         guard !isLeaving else { return }
         cluster.renewOwnRecord(cluster.own.record.incarnation.next, isLeaving: true)
         for position in cluster.pick(max(8, cluster.configuration.fanout)) {
-            cluster.send([.card(cluster.own.card)], to: position)
+            cluster.send([.certifiedRecord(cluster.own.certifiedRecord)], to: position)
         }
         cluster.effects.append(.persist(stateToKeep))
     }
@@ -216,18 +216,18 @@ public struct GossipCore: Sendable {
         var reader = WireReader(bytes)
         do throws(WireError) {
             switch ExchangeKind(rawValue: try reader.read()) {
-            case .meeting:
+            case .membershipSync:
                 let limit = cluster.configuration.memberLimit
                 let request = try MembershipSyncRequest(from: &reader, memberLimit: limit)
-                guard request.card.record.node == node else { return [] }
-                return meetings.answer(request, &cluster)?.encoded ?? []
+                guard request.certifiedRecord.record.node == node else { return [] }
+                return membershipSync.answer(request, &cluster)?.encoded ?? []
             case .snapshot:
                 guard let position = cluster.position(of: node), cluster.isAdmitted(position) else {
                     return []
                 }
                 let request = try InventoryPageRequest(from: &reader)
                 return inventories.page(request, &cluster)?.encoded ?? []
-            case .meetingReply, .page, nil: return []
+            case .membershipSyncReply, .page, nil: return []
             }
         } catch { return [] }
     }
@@ -236,7 +236,7 @@ public struct GossipCore: Sendable {
         _ token: UInt64, _ result: Result<(NodeID, [UInt8]), ExchangeFailure>
     ) {
         switch cluster.exchanges.end(token) {
-        case .meeting(let endpoint): meetings.finish(at: endpoint, result, &cluster)
+        case .membershipSync(let endpoint): membershipSync.finish(at: endpoint, result, &cluster)
         case .page(let position):
             inventories.takePage(try? result.get().1, of: position, &cluster)
         case nil: break
@@ -254,8 +254,8 @@ public struct GossipCore: Sendable {
         if cluster[sender].status == .dead { cluster.revive(sender) }
         followChanges()
         var answers: [GossipMessage] = []
-        if cluster[sender].card.record.incarnation.boot < opened.boot {
-            answers.append(.cardRequest(cluster[sender].tag))
+        if cluster[sender].certifiedRecord.record.incarnation.boot < opened.boot {
+            answers.append(.recordRequest(cluster[sender].tag))
         }
         for message in opened.messages {
             // Limit amplification: one datagram full of requests must not cause forty datagrams of responses.
@@ -300,12 +300,12 @@ public struct GossipCore: Sendable {
         case .accusation(let accused, let incarnation, let accuser):
             suspicions.takeAccusation(
                 of: accused, incarnation, by: accuser, isDirect: accuser == tag, &cluster)
-        case .card(let card): handleCard(card, from: sender)
-        case .cardRequest(let wanted):
+        case .certifiedRecord(let certifiedRecord): handleCertifiedRecord(certifiedRecord, from: sender)
+        case .recordRequest(let wanted):
             if wanted == cluster.own.tag {
-                answers.append(.card(cluster.own.card))
+                answers.append(.certifiedRecord(cluster.own.certifiedRecord))
             } else if let position = cluster.position(of: wanted) {
-                answers.append(.card(cluster[position].card))
+                answers.append(.certifiedRecord(cluster[position].certifiedRecord))
             }
         case .headHint(let writer, let low): inventories.takeHint(writer, low, from: sender, &cluster)
         case .head(let epoch, let sequence, let hash, _):
@@ -332,31 +332,35 @@ public struct GossipCore: Sendable {
         }
     }
 
-    private mutating func handleCard(_ card: CertifiedMemberRecord, from sender: Int) {
-        let record = card.record
+    private mutating func handleCertifiedRecord(_ certifiedRecord: CertifiedMemberRecord, from sender: Int) {
+        let record = certifiedRecord.record
         let isOwn = record.node == cluster.own.id
         let position = isOwn ? nil : cluster.position(of: record.node)
         let isKnown =
             isOwn
             ? cluster.own.record.incarnation(above: record) == nil
-            : position.map { record.incarnation <= cluster[$0].card.record.incarnation } ?? false
+            : position.map { record.incarnation <= cluster[$0].certifiedRecord.record.incarnation } ?? false
         let isRenewed =
             isOwn
-            ? card.certificate?.replaces(cluster.own.certificate) == true
-            : position.map { card.certificate?.replaces(cluster[$0].card.certificate) == true } ?? false
+            ? certifiedRecord.certificate?.replaces(cluster.own.certificate) == true
+            : position.map {
+                certifiedRecord.certificate?.replaces(cluster[$0].certifiedRecord.certificate) == true
+            } ?? false
         // A known record needs no signature check. Checks of other records are rate-limited per sender.
         guard
             isKnown && !isRenewed
-                || cluster[sender].cardBudget.take(rate: cluster.configuration.cardRate, now: cluster.now)
+                || cluster[sender].recordBudget.take(rate: cluster.configuration.recordRate, now: cluster.now)
         else { return intake.noteFlooding() }
         if isOwn {
-            meetings.recall(card, &cluster)
+            membershipSync.recall(certifiedRecord, &cluster)
         } else {
-            cluster.learn(card)
+            cluster.learn(certifiedRecord)
             // A sender that has only talked to that node does not know yet that the node's roles have
             // changed.
-            if let position, let renewed = cluster.renewedCard(of: position, showing: card.certificate) {
-                cluster.send([.card(renewed)], to: sender)
+            if let position,
+                let renewed = cluster.renewedRecord(of: position, showing: certifiedRecord.certificate)
+            {
+                cluster.send([.certifiedRecord(renewed)], to: sender)
             }
         }
     }

@@ -65,11 +65,11 @@ package struct InventorySync: Sendable {
     ) {
         if epoch != cluster[position].inventory.log.epoch {
             // The record for this boot either has not arrived yet or is obsolete.
-            guard epoch == cluster[position].card.record.inventoryEpoch else { return }
+            guard epoch == cluster[position].certifiedRecord.record.inventoryEpoch else { return }
             cluster[position].inventory = MemberInventory(epoch: epoch)
         }
         let outcome = cluster[position].inventory.confirm(sequence: sequence, hash: hash, now: cluster.now)
-        if let outcome { settle(position, outcome, &cluster) }
+        if let outcome { handleOutcome(position, outcome, &cluster) }
     }
 
     /// Applies changes to a member's log, received from that member or from another one.
@@ -81,14 +81,14 @@ package struct InventorySync: Sendable {
             let outcome = cluster[position].inventory.apply(
                 changes, after: after, isOwn: isOwn, now: cluster.now)
         else { return }
-        settle(position, outcome, &cluster)
+        handleOutcome(position, outcome, &cluster)
         if isOwn, !cluster.isNear(position) {
             cluster[position].inventory.rest(until: cluster.now + Self.farPause)
         }
         if !changes.isEmpty { cluster.report(.inventoryChanged(cluster[position].node)) }
     }
 
-    private mutating func settle(
+    private mutating func handleOutcome(
         _ position: Int, _ outcome: MemberInventory.Outcome, _ cluster: inout ClusterView
     ) {
         // Members of this zone pull remote changes from this node, so announce them only after they have

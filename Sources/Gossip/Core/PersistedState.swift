@@ -6,12 +6,12 @@ import struct FoundationEssentials.Date
 /// members.
 struct PersistedState {
     static let version: UInt8 = 1
-    static let cardLimit = 16_384
+    static let recordLimit = 16_384
 
     var boot: UInt32 = 0
     var time = TrustedClock.build
     var trust: [UInt8] = []
-    var cards: [CertifiedMemberRecord] = []
+    var certifiedRecords: [CertifiedMemberRecord] = []
     /// Whether the entire state could be decoded.
     private(set) var isWhole = false
 
@@ -24,8 +24,10 @@ struct PersistedState {
             boot = try reader.read()
             time = Date(seconds: try reader.read())
             trust = Array(try reader.readBlock(limit: 1 << 24))
-            for _ in 0..<(try reader.readCount(limit: Self.cardLimit)) {
-                if let card = try CertifiedMemberRecord.readable(from: &reader) { cards.append(card) }
+            for _ in 0..<(try reader.readCount(limit: Self.recordLimit)) {
+                if let certifiedRecord = try CertifiedMemberRecord.readable(from: &reader) {
+                    certifiedRecords.append(certifiedRecord)
+                }
             }
             isWhole = true
         } catch { return }
@@ -57,10 +59,10 @@ extension GossipCore {
         // Forget members that have left, unless their roles changed: such a member could return with its old
         // certificate.
         let known = cluster.members.filter {
-            $0.status != .left || $0.card.certificate?.isRenewal == true
-        }.prefix(PersistedState.cardLimit)
+            $0.status != .left || $0.certifiedRecord.certificate?.isRenewal == true
+        }.prefix(PersistedState.recordLimit)
         writer.writeNumber(known.count)
-        for member in known { member.card.write(to: &writer) }
+        for member in known { member.certifiedRecord.write(to: &writer) }
         return writer.bytes
     }
 

@@ -196,7 +196,7 @@ public struct MemberRecord: Hashable, Sendable {
     }
 }
 
-/// A member record together with the certificate that proves the node's membership, called a card for short.
+/// A member record together with the certificate that proves the node's membership.
 /// Nodes present it to each other when they connect.
 public struct CertifiedMemberRecord: Hashable, Sendable {
     public static let byteLimit = MemberRecord.byteLimit + NodeCertificate.byteLimit + 4

@@ -4,7 +4,7 @@ import Synchronization
 package final class SignatureCache: Sendable {
     private let known = Mutex<Set<[UInt8]>>([])
     private let secrets = Mutex<[[UInt8]: [UInt8]]>([:])
-    private let cards = Mutex<[[UInt8]: CertifiedMemberRecord]>([:])
+    private let certifiedRecords = Mutex<[[UInt8]: CertifiedMemberRecord]>([:])
     private let limit: Int
 
     package init(limit: Int = 65_536) { self.limit = limit }
@@ -22,12 +22,16 @@ package final class SignatureCache: Sendable {
     }
 
     /// Interns a record, so that all nodes share one copy of it.
-    package func shared(_ card: CertifiedMemberRecord) -> CertifiedMemberRecord {
-        cards.withLock { cards in
-            if let known = cards[card.record.encoded], known.certificate == card.certificate { return known }
-            if cards.count >= limit { cards.removeAll() }
-            cards[card.record.encoded] = card
-            return card
+    package func shared(_ certifiedRecord: CertifiedMemberRecord) -> CertifiedMemberRecord {
+        certifiedRecords.withLock { certifiedRecords in
+            if let known = certifiedRecords[certifiedRecord.record.encoded],
+                known.certificate == certifiedRecord.certificate
+            {
+                return known
+            }
+            if certifiedRecords.count >= limit { certifiedRecords.removeAll() }
+            certifiedRecords[certifiedRecord.record.encoded] = certifiedRecord
+            return certifiedRecord
         }
     }
 

@@ -49,7 +49,7 @@ public struct GossipConfiguration: Sendable {
     /// The number of datagrams per second accepted from one member, and also the burst size.
     public var datagramRate = 2_000
     /// The number of record signatures per second verified for one member; each takes about 150 us.
-    public var cardRate = 100
+    public var recordRate = 100
     /// The timeout of an owner query, after which the second owner is queried. A busy owner needs as long to
     /// respond as it does for a probe, and a timeout can cost a second download from upstream.
     public var ownerTimeout: Duration = .milliseconds(500)

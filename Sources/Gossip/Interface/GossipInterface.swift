@@ -138,7 +138,7 @@ public struct OwnerResponse: Hashable, Sendable {
         /// time.
         case granted(Duration)
         /// This member has the lease and is fetching the object.
-        case cached(by: NodeID)
+        case leased(by: NodeID)
         /// No owner responded; the requester fetches the object itself.
         case unreachable
         case notAsked

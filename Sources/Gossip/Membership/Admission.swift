@@ -10,7 +10,7 @@ extension ClusterView {
     func isAdmitted(_ position: Int) -> Bool { isAdmitted(members[position]) }
 
     func isAdmitted(_ member: Member) -> Bool {
-        trust.refusal(of: member.node, member.card.certificate, now: trusted) == nil
+        trust.refusal(of: member.node, member.certifiedRecord.certificate, now: trusted) == nil
     }
 
     /// Applies a certified record if it is authentic and newer than the known one.
@@ -24,17 +24,17 @@ extension ClusterView {
         guard record.node != own.id else { return false }
         let tag = own.credentials.secret.tag(of: record.node)
         let known = position(of: tag)
-        var card = withLatestCertificate(shown, of: known)
+        var certifiedRecord = withLatestCertificate(shown, of: known)
         let admission: Trust.Admission
         do throws(TrustError) {
             guard record.cluster == trust.cluster else { throw .otherCluster(record.cluster) }
-            if let known, record.incarnation <= members[known].card.record.incarnation {
-                return renew(card.certificate, of: known)
+            if let known, record.incarnation <= members[known].certifiedRecord.record.incarnation {
+                return renew(certifiedRecord.certificate, of: known)
             }
             guard known != nil || members.count < configuration.memberLimit else {
                 throw .malformed("the cluster is at its limit of \(members.count) members")
             }
-            admission = try trust.admit(card.certificate, key: record.node, now: trusted).get()
+            admission = try trust.admit(certifiedRecord.certificate, key: record.node, now: trusted).get()
             let isGenuine =
                 configuration.memo?.isGood(record.encoded) { record.isSigned } ?? record.isSigned
             guard isGenuine else { throw .malformed("invalid member record signature") }
@@ -47,16 +47,16 @@ extension ClusterView {
                 throw refusal
             }
         } catch {
-            refuse(card, error)
+            refuse(certifiedRecord, error)
             return false
         }
         hasUnsavedChanges = true
         // The nodes of a simulation share one copy.
-        card = configuration.memo?.shared(card) ?? card
+        certifiedRecord = configuration.memo?.shared(certifiedRecord) ?? certifiedRecord
         if let known {
             let before = members[known].status
             note(admission, of: known)
-            self[known].renew(card, admission, from: configuration.endpoints)
+            self[known].renew(certifiedRecord, admission, from: configuration.endpoints)
             set(record.isLeaving ? .left : .alive, of: known)
             if record.isLeaving {
                 guard before != .left else { return false }
@@ -65,48 +65,61 @@ extension ClusterView {
                 report(.returned(record.node))
             }
         } else {
-            add(Member(tag: tag, card: card, admission: admission, from: configuration.endpoints))
+            add(
+                Member(
+                    tag: tag, certifiedRecord: certifiedRecord, admission: admission,
+                    from: configuration.endpoints))
             guard !record.isLeaving else { return false }
             report(.joined(record.node))
             if let expires = admission.expires, trusted.addingTimeInterval(30 * 86_400) > expires {
                 report(.expires(record.node, expires))
             }
         }
-        if spreads { spread(.card(card), .init(topic: .card, about: tag), isFirstHand: isMet) }
+        if spreads {
+            spread(
+                .certifiedRecord(certifiedRecord), .init(topic: .certifiedRecord, about: tag),
+                isFirstHand: isMet)
+        }
         return true
     }
 
     /// Returns the record with the node's latest certificate, if a later one is known than the node presents.
     /// This prevents a node from regaining a withdrawn role with an old certificate.
-    private func withLatestCertificate(_ card: CertifiedMemberRecord, of position: Int?)
+    private func withLatestCertificate(_ certifiedRecord: CertifiedMemberRecord, of position: Int?)
         -> CertifiedMemberRecord
     {
-        guard let position, members[position].card.certificate?.replaces(card.certificate) == true,
+        guard let position,
+            members[position].certifiedRecord.certificate?.replaces(certifiedRecord.certificate) == true,
             isAdmitted(position)
-        else { return card }
-        return CertifiedMemberRecord(record: card.record, certificate: members[position].card.certificate)
+        else { return certifiedRecord }
+        return CertifiedMemberRecord(
+            record: certifiedRecord.record, certificate: members[position].certifiedRecord.certificate)
     }
 
     /// Returns the member's certified record if its known certificate supersedes `certificate`; otherwise
     /// nil.
-    func renewedCard(of position: Int, showing certificate: NodeCertificate?) -> CertifiedMemberRecord? {
-        members[position].card.certificate?.replaces(certificate) == true ? members[position].card : nil
+    func renewedRecord(of position: Int, showing certificate: NodeCertificate?) -> CertifiedMemberRecord? {
+        members[position].certifiedRecord.certificate?.replaces(certificate) == true
+            ? members[position].certifiedRecord : nil
     }
 
     /// Applies a member's newer certificate, which changes its roles.
     /// - Returns: whether the certificate was newer.
     private mutating func renew(_ certificate: NodeCertificate?, of position: Int) -> Bool {
-        guard let certificate, certificate.replaces(members[position].card.certificate),
+        guard let certificate, certificate.replaces(members[position].certifiedRecord.certificate),
             isAdmitted(position),
             case .success(let admission) = trust.admit(
                 certificate, key: members[position].node, now: trusted)
         else { return false }
         hasUnsavedChanges = true
-        let card = CertifiedMemberRecord(record: members[position].card.record, certificate: certificate)
-        self[position].card = configuration.memo?.shared(card) ?? card
+        let certifiedRecord = CertifiedMemberRecord(
+            record: members[position].certifiedRecord.record, certificate: certificate)
+        self[position].certifiedRecord = configuration.memo?.shared(certifiedRecord) ?? certifiedRecord
         note(admission, of: position)
         // The node normally sends its own records to other zones, but it may be down.
-        spread(.card(card), .init(topic: .card, about: members[position].tag), isFirstHand: true)
+        spread(
+            .certifiedRecord(certifiedRecord), .init(topic: .certifiedRecord, about: members[position].tag),
+            isFirstHand: true)
         return true
     }
 
@@ -129,28 +142,28 @@ extension ClusterView {
         return true
     }
 
-    private mutating func refuse(_ card: CertifiedMemberRecord, _ refusal: TrustError) {
-        if isAboutItsNode(card, refusal) { report(.refused(card.record.node, refusal)) }
-        guard case .invitationUsed(let serial) = refusal, let certificate = card.certificate,
+    private mutating func refuse(_ certifiedRecord: CertifiedMemberRecord, _ refusal: TrustError) {
+        if isAboutItsNode(certifiedRecord, refusal) { report(.refused(certifiedRecord.record.node, refusal)) }
+        guard case .invitationUsed(let serial) = refusal, let certificate = certifiedRecord.certificate,
             trust.conflict(certificate)
         else { return }
         hasUnsavedChanges = true
-        for member in members where member.card.certificate?.serial == serial {
+        for member in members where member.certifiedRecord.certificate?.serial == serial {
             report(.refused(member.node, .heldBack(serial)))
         }
         report(
             .alarm(
-                "two nodes (\(card.record.node) and another) joined with invitation \(serial): "
+                "two nodes (\(certifiedRecord.record.node) and another) joined with invitation \(serial): "
                     + "both are blocked until the invitation is revoked"))
     }
 
     /// Returns whether a rejection can be attributed to the record's node. An unsigned record, or a member's
     /// record without its certificate, comes from a third party, which must not be able to cut that member
     /// off from this node.
-    private func isAboutItsNode(_ card: CertifiedMemberRecord, _ refusal: TrustError) -> Bool {
-        guard card.record.isSigned else { return false }
+    private func isAboutItsNode(_ certifiedRecord: CertifiedMemberRecord, _ refusal: TrustError) -> Bool {
+        guard certifiedRecord.record.isSigned else { return false }
         if case .otherProtocols = refusal { return true }
-        return position(of: card.record.node).map { !isAdmitted($0) } ?? true
+        return position(of: certifiedRecord.record.node).map { !isAdmitted($0) } ?? true
     }
 
     /// Applies a revocation list if it is newer.
@@ -165,7 +178,8 @@ extension ClusterView {
         for position in members.indices where members[position].status != .left {
             let node = members[position].node
             guard
-                let refusal = trust.refusal(of: node, members[position].card.certificate, now: trusted)
+                let refusal = trust.refusal(
+                    of: node, members[position].certifiedRecord.certificate, now: trusted)
             else { continue }
             exclude(position)
             report(.refused(node, refusal))
@@ -202,19 +216,22 @@ extension ClusterView {
     }
 
     /// Decides whether this node may communicate with an authenticated node.
-    mutating func admit(_ card: CertifiedMemberRecord, now: Date) -> Result<Trust.Admission, TrustError> {
-        let card = withLatestCertificate(card, of: position(of: card.record.node))
-        let record = card.record
+    mutating func admit(_ certifiedRecord: CertifiedMemberRecord, now: Date) -> Result<
+        Trust.Admission, TrustError
+    > {
+        let certifiedRecord = withLatestCertificate(
+            certifiedRecord, of: position(of: certifiedRecord.record.node))
+        let record = certifiedRecord.record
         guard record.cluster == trust.cluster else { return .failure(.otherCluster(record.cluster)) }
         // The join time is self-reported, and anyone with the token can claim any time. A node that appears
         // late must therefore be known to other members, which forward its record.
-        if let deadline = card.certificate?.serial.sharedUntil,
+        if let deadline = certifiedRecord.certificate?.serial.sharedUntil,
             now > deadline.addingTimeInterval(Self.acquaintance),
             position(of: record.node) == nil
         {
             return .failure(.joinedTooLate(deadline))
         }
-        let result = trust.admit(card.certificate, key: record.node, now: now)
+        let result = trust.admit(certifiedRecord.certificate, key: record.node, now: now)
         if case .success = result, let refusal = refusal(ofProtocols: record) { return .failure(refusal) }
         return result
     }

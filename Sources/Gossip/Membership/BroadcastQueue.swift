@@ -4,12 +4,12 @@ struct BroadcastQueue: Sendable {
     /// The kinds of update, in order of priority: membership before inventories.
     enum Topic: Int, Hashable, CaseIterable, Sendable {
         case accusation = 0
-        case card = 1
+        case certifiedRecord = 1
         case head = 2
 
         /// The maximum number of items; a new item evicts the most sent one. Member records are large, and a
         /// node that misses one gets it in its next membership sync.
-        fileprivate var limit: Int { self == .card ? 128 : 2048 }
+        fileprivate var limit: Int { self == .certifiedRecord ? 128 : 2048 }
     }
 
     /// Identifies an item. A newer item with the same topic and member replaces the older one.
@@ -114,7 +114,7 @@ struct BroadcastQueue: Sendable {
         guard !left.isEmpty else { return [] }
         var bytes: [UInt8] = []
         for topic in Topic.allCases {
-            let isShared = topic == .accusation && lanes[Topic.card.rawValue].count > 0
+            let isShared = topic == .accusation && lanes[Topic.certifiedRecord.rawValue].count > 0
             for (item, times) in lanes[topic.rawValue].take(space: isShared ? space / 2 : space - bytes.count)
             {
                 bytes += item.bytes

@@ -85,7 +85,9 @@ package struct ClusterView: Sendable {
     func position(of node: NodeID) -> Int? { positions[own.credentials.secret.tag(of: node)] }
 
     /// Returns the latest known certified record of a node.
-    func card(of node: NodeID) -> CertifiedMemberRecord? { position(of: node).map { members[$0].card } }
+    func certifiedRecord(of node: NodeID) -> CertifiedMemberRecord? {
+        position(of: node).map { members[$0].certifiedRecord }
+    }
 
     mutating func add(_ member: Member) {
         members.append(member)
@@ -178,7 +180,7 @@ package struct ClusterView: Sendable {
     mutating func renewOwnRecord(_ incarnation: Incarnation, isLeaving: Bool = false) {
         own.sign(incarnation, isLeaving: isLeaving, configuration)
         hasUnsavedChanges = true
-        spread(.card(own.card), .init(topic: .card, about: own.tag))
+        spread(.certifiedRecord(own.certifiedRecord), .init(topic: .certifiedRecord, about: own.tag))
     }
 
     /// Sends pending updates to a few members in each round. Updates are also piggybacked on all other

@@ -30,7 +30,9 @@ package struct LocalMember: Sendable {
 
     var id: NodeID { credentials.id }
     var tag: NodeTag { credentials.tag }
-    var card: CertifiedMemberRecord { CertifiedMemberRecord(record: record, certificate: certificate) }
+    var certifiedRecord: CertifiedMemberRecord {
+        CertifiedMemberRecord(record: record, certificate: certificate)
+    }
 
     /// The time at which a refutation is due.
     var nextWake: GossipTime { pending == nil ? .distantFuture : nextRefutation }
@@ -109,7 +111,9 @@ package struct LocalMember: Sendable {
 
     /// Handles a node that has authenticated over TCP with this node's key.
     /// - Returns: false if it was this node itself, reached at another address.
-    mutating func meetCopy(_ other: MemberRecord, now: GossipTime, _ effects: inout [GossipEffect]) -> Bool {
+    mutating func handleDuplicate(_ other: MemberRecord, now: GossipTime, _ effects: inout [GossipEffect])
+        -> Bool
+    {
         guard other.inventoryEpoch != log.epoch else { return false }
         reportCopy(other, now: now, &effects)
         return true

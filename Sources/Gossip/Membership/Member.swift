@@ -9,7 +9,7 @@ package struct Member: Sendable {
     static let shownWhenExcluded = Duration.seconds(60)
 
     package let tag: NodeTag
-    package internal(set) var card: CertifiedMemberRecord
+    package internal(set) var certifiedRecord: CertifiedMemberRecord
     /// The address at which this node reaches the member.
     private(set) var endpoint: Endpoint
     var admission: Trust.Admission
@@ -25,7 +25,7 @@ package struct Member: Sendable {
 
     package var link: DatagramLink
     /// Limits the signature checks for records that this member sends.
-    var cardBudget = RateBudget()
+    var recordBudget = RateBudget()
     var proximity = ProximityEstimate()
     /// The time of the last contact, by datagram or over TCP.
     var lastHeard: GossipTime?
@@ -39,23 +39,26 @@ package struct Member: Sendable {
     package internal(set) var inventory: MemberInventory
 
     /// - Parameter locations: this node's own addresses.
-    init(tag: NodeTag, card: CertifiedMemberRecord, admission: Trust.Admission, from locations: [Endpoint]) {
+    init(
+        tag: NodeTag, certifiedRecord: CertifiedMemberRecord, admission: Trust.Admission,
+        from locations: [Endpoint]
+    ) {
         self.tag = tag
-        self.card = card
-        endpoint = card.record.endpoint(from: locations)
+        self.certifiedRecord = certifiedRecord
+        endpoint = certifiedRecord.record.endpoint(from: locations)
         self.admission = admission
-        incarnation = card.record.incarnation
-        if card.record.isLeaving { status = .left }
-        link = DatagramLink(node: card.record.node, boot: card.record.incarnation.boot)
-        inventory = MemberInventory(epoch: card.record.inventoryEpoch)
+        incarnation = certifiedRecord.record.incarnation
+        if certifiedRecord.record.isLeaving { status = .left }
+        link = DatagramLink(node: certifiedRecord.record.node, boot: certifiedRecord.record.incarnation.boot)
+        inventory = MemberInventory(epoch: certifiedRecord.record.inventoryEpoch)
     }
 
     /// Applies a newer record.
     mutating func renew(
-        _ card: CertifiedMemberRecord, _ admission: Trust.Admission, from locations: [Endpoint]
+        _ certifiedRecord: CertifiedMemberRecord, _ admission: Trust.Admission, from locations: [Endpoint]
     ) {
-        let record = card.record
-        (self.card, self.admission) = (card, admission)
+        let record = certifiedRecord.record
+        (self.certifiedRecord, self.admission) = (certifiedRecord, admission)
         look(from: locations)
         incarnation = max(incarnation, record.incarnation)
         if record.incarnation.boot > link.boot { link.begin(boot: record.incarnation.boot) }
@@ -66,20 +69,24 @@ package struct Member: Sendable {
     }
 
     /// Reselects the member's endpoint from its addresses.
-    mutating func look(from locations: [Endpoint]) { endpoint = card.record.endpoint(from: locations) }
+    mutating func look(from locations: [Endpoint]) {
+        endpoint = certifiedRecord.record.endpoint(from: locations)
+    }
 
-    var node: NodeID { card.record.node }
+    var node: NodeID { certifiedRecord.record.node }
     var isReached: Bool { status == .alive || status == .suspect }
 }
 
 extension MemberView {
     init(_ member: Member, now: GossipTime) {
         self.init(
-            node: member.node, name: member.card.record.name, isParent: member.card.record.isParent,
-            names: member.card.record.names, endpoint: member.endpoint,
+            node: member.node, name: member.certifiedRecord.record.name,
+            isParent: member.certifiedRecord.record.isParent,
+            names: member.certifiedRecord.record.names, endpoint: member.endpoint,
             zone: member.admission.zone,
             roles: member.admission.roles, state: member.status, incarnation: member.incarnation,
-            software: member.card.record.software, protocols: member.card.record.protocols,
+            software: member.certifiedRecord.record.software,
+            protocols: member.certifiedRecord.record.protocols,
             expires: member.admission.expires, roundTrip: member.proximity.roundTrip,
             throughput: member.proximity.throughput, inventoryCount: member.inventory.log.ids.count,
             inventorySequence: member.inventory.log.sequence,

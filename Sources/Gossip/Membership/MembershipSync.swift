@@ -23,13 +23,13 @@ struct MembershipSync: Sendable {
     /// The number of initial syncs, in the first minute, whose partner is chosen from all zones.
     private static let firstCount = 5
     /// The maximum size of the records in one reply, in bytes.
-    private static let cardsByteLimit = 768 << 10
+    private static let recordsByteLimit = 768 << 10
     /// The minimum interval between syncs with a member that knows more, since it may know records that this
     /// node rejects.
     private static let newsPause = Duration.seconds(10)
 
     private var seeds: [Seed]
-    private var nextMeeting: GossipTime
+    private var nextSync: GossipTime
     /// The number of syncs with random members since startup. The first ones run at shorter intervals.
     private var count = 0
     /// The time of the next routine sync with a member of another zone.
@@ -43,13 +43,13 @@ struct MembershipSync: Sendable {
 
     init(_ configuration: GossipConfiguration, now: GossipTime) {
         seeds = configuration.seeds.map { Seed(seed: $0, next: now) }
-        nextMeeting = now + .seconds(2)
+        nextSync = now + .seconds(2)
         nextFar = now + configuration.farExchangeInterval
         nextRetry = now + configuration.retryInterval
     }
 
     var nextWake: GossipTime {
-        seeds.lazy.filter { !$0.isMet }.map(\.next).reduce(min(nextMeeting, nextRetry), min)
+        seeds.lazy.filter { !$0.isMet }.map(\.next).reduce(min(nextSync, nextRetry), min)
     }
 
     // MARK: choosing sync partners
@@ -82,7 +82,7 @@ struct MembershipSync: Sendable {
     }
 
     /// Schedules immediate syncs to spread a new revocation list.
-    mutating func spreadRevocations(now: GossipTime) { (nextMeeting, width) = (now, Self.revocationFanout) }
+    mutating func spreadRevocations(now: GossipTime) { (nextSync, width) = (now, Self.revocationFanout) }
 
     /// Starts the syncs that are due.
     mutating func tick(_ cluster: inout ClusterView) {
@@ -92,16 +92,16 @@ struct MembershipSync: Sendable {
             if cluster.configuration.endpoints.contains(seed.endpoint) || seed.node == cluster.own.id {
                 seeds[index].isMet = true
             } else {
-                meet(seed.node, at: seed.endpoint, &cluster)
+                startSync(seed.node, at: seed.endpoint, &cluster)
             }
         }
-        if cluster.now >= nextMeeting {
+        if cluster.now >= nextSync {
             // Sync less often in a larger cluster, so that the cost per member stays constant.
             let whole = cluster.configuration.exchangeInterval * max(1, Double(cluster.reached.count) / 1000)
             count += 1
             let interval = min(whole, .seconds(2) * (1 << min(count, 20)))
-            nextMeeting = cluster.now + interval * Double.random(in: 0.5..<1.5, using: &cluster.random)
-            for position in cluster.pick(width, among: group(&cluster)) { meet(position, &cluster) }
+            nextSync = cluster.now + interval * Double.random(in: 0.5..<1.5, using: &cluster.random)
+            for position in cluster.pick(width, among: group(&cluster)) { startSync(position, &cluster) }
             (width, wasBehind) = (1, false)
         }
         if cluster.now >= nextRetry {
@@ -113,7 +113,7 @@ struct MembershipSync: Sendable {
                 cluster[$0].status == .dead && !(isRare && cluster.isLeftToOthers($0))
             }
             if let position = dead.randomElement(using: &cluster.random) {
-                meet(position, &cluster)
+                startSync(position, &cluster)
             }
         }
     }
@@ -131,34 +131,34 @@ struct MembershipSync: Sendable {
     }
 
     /// Starts a sync with a member.
-    func meet(_ position: Int, _ cluster: inout ClusterView) {
-        meet(cluster[position].node, at: cluster[position].endpoint, &cluster)
+    func startSync(_ position: Int, _ cluster: inout ClusterView) {
+        startSync(cluster[position].node, at: cluster[position].endpoint, &cluster)
     }
 
     /// - Parameter node: the node expected at the endpoint, or nil to accept any member.
-    func meet(_ node: NodeID?, at endpoint: Endpoint, _ cluster: inout ClusterView) {
+    func startSync(_ node: NodeID?, at endpoint: Endpoint, _ cluster: inout ClusterView) {
         let request = MembershipSyncRequest.encode(cluster)
-        cluster.exchange(request, for: .meeting(at: endpoint), at: endpoint, expecting: node)
+        cluster.exchange(request, for: .membershipSync(at: endpoint), at: endpoint, expecting: node)
     }
 
     /// Handles the sync request of an authenticated node.
     /// - Returns: nil if the node is not, or no longer, a member.
     func answer(_ request: MembershipSyncRequest, _ cluster: inout ClusterView) -> MembershipSyncReply? {
-        let record = request.card.record
+        let record = request.certifiedRecord.record
         if record.node == cluster.own.id {
             // Another node with this node's key receives only this node's record.
-            _ = cluster.own.meetCopy(record, now: cluster.now, &cluster.effects)
-            return MembershipSyncReply(card: cluster.own.card)
+            _ = cluster.own.handleDuplicate(record, now: cluster.now, &cluster.effects)
+            return MembershipSyncReply(certifiedRecord: cluster.own.certifiedRecord)
         }
         if let list = request.revocations { cluster.enforce(list) }
-        let earlier = cluster.card(of: record.node)
-        cluster.learn(request.card, isMet: true)
+        let earlier = cluster.certifiedRecord(of: record.node)
+        cluster.learn(request.certifiedRecord, isMet: true)
         guard let position = cluster.position(of: record.node),
             cluster.isAdmitted(position)
         else { return nil }
-        noteMeeting(with: position, record, &cluster)
+        recordSync(with: position, record, &cluster)
         // The request shows that the member is alive, but `learn` ignores a record that is already known.
-        if record.incarnation == cluster[position].card.record.incarnation, !record.isLeaving {
+        if record.incarnation == cluster[position].certifiedRecord.record.incarnation, !record.isLeaving {
             cluster.revive(position)
         }
         // An unsigned list proves nothing. Start a sync to get the signed records in its reply.
@@ -166,34 +166,37 @@ struct MembershipSync: Sendable {
             knowsMore(request.known, cluster)
         {
             cluster[position].metForNews = cluster.now
-            meet(record.node, at: record.endpoint(from: cluster.configuration.endpoints), &cluster)
+            startSync(record.node, at: record.endpoint(from: cluster.configuration.endpoints), &cluster)
         }
-        var cards = cards(besides: position, unknownTo: request, cluster)
+        var certifiedRecords = certifiedRecords(besides: position, unknownTo: request, cluster)
         // Return the requester's own record if it must supersede it, after losing its disk or restoring an
         // old backup. This also delivers a certificate that the root has issued to it in the meantime.
         if let earlier, record.incarnation(above: earlier.record) != nil {
-            cards.append(earlier)
-        } else if let renewed = cluster.renewedCard(of: position, showing: request.card.certificate) {
-            cards.append(renewed)
+            certifiedRecords.append(earlier)
+        } else if let renewed = cluster.renewedRecord(
+            of: position, showing: request.certifiedRecord.certificate)
+        {
+            certifiedRecords.append(renewed)
         }
         return MembershipSyncReply(
-            card: cluster.own.card, revocations: cluster.trust.revocations, cards: cards)
+            certifiedRecord: cluster.own.certifiedRecord, revocations: cluster.trust.revocations,
+            certifiedRecords: certifiedRecords)
     }
 
     /// Returns the records that the requester lacks or has in an older version.
-    private func cards(
+    private func certifiedRecords(
         besides position: Int, unknownTo request: MembershipSyncRequest, _ cluster: ClusterView
     ) -> [CertifiedMemberRecord] {
         var size = 0
         return cluster.members.indices.lazy
             .filter { other in
                 let known = request.known[cluster.members[other].tag] ?? Incarnation(boot: 0)
-                return other != position && known < cluster.members[other].card.record.incarnation
+                return other != position && known < cluster.members[other].certifiedRecord.record.incarnation
             }
-            .map { cluster.members[$0].card }
-            .prefix { card in
-                size += card.encodedByteCount
-                return size <= Self.cardsByteLimit
+            .map { cluster.members[$0].certifiedRecord }
+            .prefix { certifiedRecord in
+                size += certifiedRecord.encodedByteCount
+                return size <= Self.recordsByteLimit
             }
     }
 
@@ -204,12 +207,12 @@ struct MembershipSync: Sendable {
         known.contains { tag, incarnation in
             let record =
                 tag == cluster.own.tag
-                ? cluster.own.record : cluster.position(of: tag).map { cluster[$0].card.record }
+                ? cluster.own.record : cluster.position(of: tag).map { cluster[$0].certifiedRecord.record }
             return record?.incarnation ?? Incarnation(boot: 0) < incarnation
         }
     }
 
-    /// Handles the result of a sync started by `meet`.
+    /// Handles the result of a sync started by `startSync`.
     mutating func finish(
         at endpoint: Endpoint, _ result: Result<(NodeID, [UInt8]), ExchangeFailure>,
         _ cluster: inout ClusterView
@@ -238,40 +241,40 @@ struct MembershipSync: Sendable {
         let reply: MembershipSyncReply
         do throws(WireError) {
             reply = try MembershipSyncReply(parsing: bytes, memberLimit: cluster.configuration.memberLimit)
-            guard reply.card.record.node == node else {
+            guard reply.certifiedRecord.record.node == node else {
                 throw .malformed("the membership record belongs to another node")
             }
         } catch { throw ExchangeFailure("invalid response: \(error)") }
-        let record = reply.card.record
+        let record = reply.certifiedRecord.record
         if node == cluster.own.id {
-            guard cluster.own.meetCopy(record, now: cluster.now, &cluster.effects) else { return }
+            guard cluster.own.handleDuplicate(record, now: cluster.now, &cluster.effects) else { return }
             throw ExchangeFailure("the peer uses this node's own key")
         }
         if let list = reply.revocations { cluster.enforce(list) }
-        cluster.learn(reply.card, isMet: true)
+        cluster.learn(reply.certifiedRecord, isMet: true)
         if let position = cluster.position(of: node) {
-            noteMeeting(with: position, record, &cluster)
+            recordSync(with: position, record, &cluster)
             if !record.isLeaving { cluster.revive(position) }
         }
         var hasNews = false
-        for card in reply.cards {
-            if card.record.node == cluster.own.id {
-                recall(card, &cluster)
+        for certifiedRecord in reply.certifiedRecords {
+            if certifiedRecord.record.node == cluster.own.id {
+                recall(certifiedRecord, &cluster)
             } else {
-                let spreads = reply.cards.count <= Self.newsLimit
-                hasNews = cluster.learn(card, spreads: spreads) || hasNews
+                let spreads = reply.certifiedRecords.count <= Self.newsLimit
+                hasNews = cluster.learn(certifiedRecord, spreads: spreads) || hasNews
             }
         }
         // A node that was behind syncs again soon.
-        if hasNews { (nextMeeting, wasBehind) = (min(nextMeeting, cluster.now + .seconds(1)), true) }
+        if hasNews { (nextSync, wasBehind) = (min(nextSync, cluster.now + .seconds(1)), true) }
     }
 
     /// Records that a member is alive and has authenticated over TCP with the key of this record.
-    private func noteMeeting(with position: Int, _ record: MemberRecord, _ cluster: inout ClusterView) {
+    private func recordSync(with position: Int, _ record: MemberRecord, _ cluster: inout ClusterView) {
         cluster[position].lastHeard = cluster.now
         switch cluster[position].keyUse.check(record, now: cluster.now) {
         case .oneMachine: break
-        case .unclear(let other): meet(record.node, at: other, &cluster)
+        case .unclear(let other): startSync(record.node, at: other, &cluster)
         case .shared(let locations):
             cluster.report(
                 .alarm(
@@ -282,12 +285,12 @@ struct MembershipSync: Sendable {
 
     /// Handles a record of this node received from a peer. If another machine may have signed it, starts a
     /// sync with that machine.
-    func recall(_ card: CertifiedMemberRecord, _ cluster: inout ClusterView) {
-        if let certificate = card.certificate { _ = cluster.take(certificate) }
-        let record = card.record
+    func recall(_ certifiedRecord: CertifiedMemberRecord, _ cluster: inout ClusterView) {
+        if let certificate = certifiedRecord.certificate { _ = cluster.take(certificate) }
+        let record = certifiedRecord.record
         guard
             let other = cluster.own.recall(record, cluster.configuration, now: cluster.now, &cluster.effects)
         else { return }
-        meet(cluster.own.id, at: other, &cluster)
+        startSync(cluster.own.id, at: other, &cluster)
     }
 }

@@ -1,7 +1,7 @@
 /// Tracks the TCP requests that are waiting for a response.
 struct PendingExchanges: Sendable {
     enum Purpose: Sendable {
-        case meeting(at: Endpoint)
+        case membershipSync(at: Endpoint)
         /// A page of a member's inventory.
         case page(of: Int)
     }

@@ -7,7 +7,7 @@ package struct LeaseTable: Sendable {
         /// Members that requested the lease while it was taken; they fetch the object from the holder.
         var followers: [(tag: NodeTag, until: GossipTime)] = []
         /// When the holder was first suspected to be down, and when it was last probed.
-        var doubt: (since: GossipTime, probed: GossipTime)?
+        var suspicion: (since: GossipTime, probed: GossipTime)?
     }
 
     /// The action to take on a lease whose holder may be down.
@@ -20,7 +20,7 @@ package struct LeaseTable: Sendable {
     }
 
     /// A suspected holder loses its lease after this long without contact.
-    package static let doubtTime = Duration.milliseconds(400)
+    package static let suspicionTimeout = Duration.milliseconds(400)
     private static let probeTime = Duration.milliseconds(100)
 
     /// The maximum number of leases. At the limit, expired leases are removed first; then new ones are
@@ -96,7 +96,7 @@ package struct LeaseTable: Sendable {
         }
         var entry = entries[id] ?? Entry(holder: requester, expires: now)
         entry.holder = requester
-        entry.doubt = nil
+        entry.suspicion = nil
         entry.expires = now + span
         entry.followers.removeAll { $0.tag == requester || $0.until <= now }
         put(entry, for: id)
@@ -120,19 +120,19 @@ package struct LeaseTable: Sendable {
         _ id: InventoryID, isSuspected: Bool, lastHeard: GossipTime?, now: GossipTime
     ) -> Examination {
         guard var entry = entries[id] else { return .stands }
-        guard let doubt = entry.doubt else {
+        guard let suspicion = entry.suspicion else {
             guard isSuspected else { return .stands }
-            entries[id]?.doubt = (now, now)
+            entries[id]?.suspicion = (now, now)
             return .probe
         }
-        if let lastHeard, lastHeard > doubt.since {
+        if let lastHeard, lastHeard > suspicion.since {
             // The holder is alive. Accept a new suspicion after one second.
-            if now - doubt.since > .seconds(1) { entries[id]?.doubt = nil }
+            if now - suspicion.since > .seconds(1) { entries[id]?.suspicion = nil }
             return .stands
         }
-        if now - doubt.since >= Self.doubtTime { return .ends }
-        guard now - doubt.probed >= Self.probeTime else { return .stands }
-        entry.doubt = (doubt.since, now)
+        if now - suspicion.since >= Self.suspicionTimeout { return .ends }
+        guard now - suspicion.probed >= Self.probeTime else { return .stands }
+        entry.suspicion = (suspicion.since, now)
         entries[id] = entry
         return .probe
     }

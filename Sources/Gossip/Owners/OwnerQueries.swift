@@ -138,7 +138,7 @@ package struct OwnerQueries: Sendable {
         let lease: OwnerResponse.Lease =
             switch answer?.lease {
             case .granted: .granted(cluster.configuration.leaseTime)
-            case .cached: fetchers.first.map { .cached(by: $0) } ?? .unreachable
+            case .leased: fetchers.first.map { .leased(by: $0) } ?? .unreachable
             case .notWanted: .notAsked
             case nil: question.wantsLease ? .unreachable : .notAsked
             }
@@ -175,7 +175,7 @@ package struct OwnerQueries: Sendable {
             examine(id, suspecting: suspecting, by: requester, &cluster)
             let span = cluster.configuration.leaseTime
             lease =
-                leases.ask(id, by: requester, for: span, now: cluster.now) == requester ? .granted : .cached
+                leases.ask(id, by: requester, for: span, now: cluster.now) == requester ? .granted : .leased
             if lease == .granted { inform(id, of: requester, &cluster) }
         }
         let own = cluster.own

@@ -26,7 +26,7 @@ public final class GossipService: Sendable {
         /// When the newest revocation list was signed, and the trusted time of this snapshot.
         var revocationsIssued: Date?
         var trusted = TrustedClock.build
-        var card: CertifiedMemberRecord
+        var certifiedRecord: CertifiedMemberRecord
         var ownKeyPlaces: [Endpoint] = []
     }
 
@@ -65,7 +65,7 @@ public final class GossipService: Sendable {
         self.file = file
         self.credentials = credentials
         events = GossipEventReporter(logger: logger)
-        snapshot = Mutex(Snapshot(card: core.card))
+        snapshot = Mutex(Snapshot(certifiedRecord: core.certifiedRecord))
     }
 
     /// Binds the UDP socket and creates the service; `begin(with:)` supplies the transport.
@@ -142,11 +142,11 @@ public final class GossipService: Sendable {
     /// The endpoints that reject this node as a member, with their reasons.
     public var refusedBy: [Endpoint: String] { objections.withLock { $0 } }
     /// The certified record that this node presents in handshakes.
-    public var card: CertifiedMemberRecord { snapshot.withLock { $0.card } }
+    public var certifiedRecord: CertifiedMemberRecord { snapshot.withLock { $0.certifiedRecord } }
     /// The addresses of other machines that use this node's key; empty unless a machine was cloned.
     public var ownKeyPlaces: [Endpoint] { snapshot.withLock { $0.ownKeyPlaces } }
     /// This node's primary advertised address.
-    public var endpoint: Endpoint { card.record.endpoints[0] }
+    public var endpoint: Endpoint { certifiedRecord.record.endpoints[0] }
 
     /// Calls `handler` for every future event. The handler runs on the event loop and must return quickly.
     public func observe(_ handler: @escaping @Sendable (GossipEvent) -> Void) {
@@ -197,20 +197,20 @@ public final class GossipService: Sendable {
         await onLoop { running in
             guard running.isRunning else { return false }
             self.input(.certificate(certificate))
-            let card =
+            let certifiedRecord =
                 certificate.node == running.core.id
-                ? running.core.card : running.core.card(of: certificate.node)
-            return card?.certificate == certificate
+                ? running.core.certifiedRecord : running.core.certifiedRecord(of: certificate.node)
+            return certifiedRecord?.certificate == certificate
         }
     }
 
     /// Returns the latest known certified record of a member or of this node.
-    package func card(of node: NodeID) async -> CertifiedMemberRecord? {
-        await onLoop { node == $0.core.id ? $0.core.card : $0.core.card(of: node) }
+    package func certifiedRecord(of node: NodeID) async -> CertifiedMemberRecord? {
+        await onLoop { node == $0.core.id ? $0.core.certifiedRecord : $0.core.certifiedRecord(of: node) }
     }
 
     /// This node's roles according to its latest certificate.
-    public var roles: Roles { card.certificate?.roles ?? credentials.roles }
+    public var roles: Roles { certifiedRecord.certificate?.roles ?? credentials.roles }
 
     /// Replaces this node's advertised addresses and its configured seeds.
     public func take(_ endpoints: [Endpoint], seeds: [GossipConfiguration.Seed]) {
@@ -254,10 +254,12 @@ public final class GossipService: Sendable {
     }
 
     /// Decides whether a node that has authenticated over TCP is a member.
-    public func admit(_ card: CertifiedMemberRecord) async -> Result<Trust.Admission, TrustError> {
+    public func admit(_ certifiedRecord: CertifiedMemberRecord) async -> Result<Trust.Admission, TrustError> {
         await onLoop { running in
-            let result = running.core.admit(card, wall: Date())
-            if case .failure(let refusal) = result { self.report(.refused(card.record.node, refusal)) }
+            let result = running.core.admit(certifiedRecord, wall: Date())
+            if case .failure(let refusal) = result {
+                self.report(.refused(certifiedRecord.record.node, refusal))
+            }
             return result
         }
     }
@@ -329,7 +331,7 @@ public final class GossipService: Sendable {
             $0.revocationNumber = running.core.cluster.trust.revocations?.number ?? 0
             $0.revocationsIssued = running.core.cluster.trust.revocations?.issued
             $0.trusted = running.core.clock.floor
-            $0.card = running.core.card
+            $0.certifiedRecord = running.core.certifiedRecord
             $0.ownKeyPlaces = running.core.ownKeyPlaces(now: now)
         }
     }

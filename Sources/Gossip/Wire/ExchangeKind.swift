@@ -2,8 +2,8 @@ import Support
 
 /// The message type in the first byte of an exchange over TCP (docs/wire-formats.md).
 package enum ExchangeKind: UInt8 {
-    case meeting = 1
-    case meetingReply = 2
+    case membershipSync = 1
+    case membershipSyncReply = 2
     case snapshot = 3
     case page = 4
 }

@@ -8,8 +8,8 @@ package enum GossipMessage: Hashable, Sendable {
     case pingRequest(UInt32, target: NodeTag)
     case nack(UInt32)
     case accusation(NodeTag, Incarnation, accuser: NodeTag)
-    case card(CertifiedMemberRecord)
-    case cardRequest(NodeTag)
+    case certifiedRecord(CertifiedMemberRecord)
+    case recordRequest(NodeTag)
     // Inventory, 32 to 63.
     /// A hint from any member that a log has advanced: the log's writer and the low 32 bits of its sequence
     /// number.
@@ -34,7 +34,7 @@ package enum GossipMessage: Hashable, Sendable {
         case notWanted = 0
         case granted = 1
         /// The first of the fetchers has the lease.
-        case cached = 2
+        case leased = 2
     }
 
     package var type: UInt8 {
@@ -44,8 +44,8 @@ package enum GossipMessage: Hashable, Sendable {
         case .pingRequest: 3
         case .nack: 4
         case .accusation: 5
-        case .card: 6
-        case .cardRequest: 7
+        case .certifiedRecord: 6
+        case .recordRequest: 7
         case .headHint: 32
         case .head: 33
         case .pull: 34
@@ -61,7 +61,7 @@ package enum GossipMessage: Hashable, Sendable {
     /// Whether the message requests a response or a datagram to another member.
     package var isQuestion: Bool {
         switch self {
-        case .ping, .pingRequest, .cardRequest, .pull, .ask: true
+        case .ping, .pingRequest, .recordRequest, .pull, .ask: true
         default: false
         }
     }
@@ -101,8 +101,8 @@ package enum GossipMessage: Hashable, Sendable {
             writer.write(tag.rawValue)
             writer.write(incarnation.rawValue)
             writer.write(accuser.rawValue)
-        case .card(let card): card.write(to: &writer)
-        case .cardRequest(let tag): writer.write(tag.rawValue)
+        case .certifiedRecord(let certifiedRecord): certifiedRecord.write(to: &writer)
+        case .recordRequest(let tag): writer.write(tag.rawValue)
         case .headHint(let tag, let sequence):
             writer.write(tag.rawValue)
             writer.write(sequence)
@@ -168,8 +168,8 @@ package enum GossipMessage: Hashable, Sendable {
             return .accusation(
                 try NodeTag(from: &body), Incarnation(rawValue: try body.read()),
                 accuser: try NodeTag(from: &body))
-        case 6: return .card(try CertifiedMemberRecord(from: &body))
-        case 7: return .cardRequest(try NodeTag(from: &body))
+        case 6: return .certifiedRecord(try CertifiedMemberRecord(from: &body))
+        case 7: return .recordRequest(try NodeTag(from: &body))
         case 32: return .headHint(try NodeTag(from: &body), try body.read())
         case 33:
             return .head(

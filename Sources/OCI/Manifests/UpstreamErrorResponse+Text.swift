@@ -7,7 +7,7 @@ import class FoundationEssentials.JSONDecoder
 extension UpstreamErrorResponse {
     /// Whether a mirror's 404 only means that it cannot fetch the content at present. Nodes of earlier
     /// releases signal this only in the message text.
-    package var isExcuse: Bool {
+    package var isTemporaryNotFound: Bool {
         guard isNotFound else { return false }
         let said = String(decoding: body, as: UTF8.self)
         return retryAfter != nil

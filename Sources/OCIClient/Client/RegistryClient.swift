@@ -63,7 +63,7 @@ public final class RegistryClient: RegistrySource {
         self.metrics = metrics
     }
 
-    public var station: RequestChain.Hop? { pool.station }
+    public var localHop: RequestChain.Hop? { pool.localHop }
 
     /// The configured connections and the recently used others.
     package var connections: [RegistryConnection] {

@@ -168,7 +168,7 @@ package final class RegistryConnection: Sendable {
                 challenges += 1
                 guard refusal.status == 401, challenges <= 2,
                     let next = try await endpoint.authorizer.permit(after: refusal, of: permit, for: bearer)
-                else { throw .refused(refusal.said(toWhoeverHas: login)) }
+                else { throw .refused(refusal.markingAuthenticated(with: login)) }
                 permit = next
             }
         }
@@ -183,7 +183,7 @@ package final class RegistryConnection: Sendable {
         let answer: UpstreamResponse
         do throws(UpstreamFailure) { answer = try await pool.get(request, from: endpoint.upstream) } catch {
             guard case .refused(let refusal) = error else { throw error }
-            if endpoint.servesMany, refusal.isExcuse {
+            if endpoint.servesMany, refusal.isTemporaryNotFound {
                 throw .unable(upstream: endpoint.upstream.name, reason: refusal.words)
             }
             if endpoint.upstream.isParent {
@@ -266,7 +266,7 @@ extension UpstreamErrorResponse {
     }
 
     /// Marks the refusal as authenticated only if credentials were used, because anyone can obtain a token.
-    fileprivate func said(toWhoeverHas login: ResolvedCredential?) -> UpstreamErrorResponse {
+    fileprivate func markingAuthenticated(with login: ResolvedCredential?) -> UpstreamErrorResponse {
         var refusal = self
         refusal.authenticated = login != nil
         return refusal

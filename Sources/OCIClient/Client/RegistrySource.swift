@@ -73,7 +73,7 @@ public struct RegistryList<Element: Sendable>: Sendable {
 /// rate limit as `.refused` with status 429 and its `Retry-After`.
 public protocol RegistrySource: Sendable {
     /// The identity of this node in requests to its parents, or nil if it is not part of a chain of nodes.
-    var station: RequestChain.Hop? { get }
+    var localHop: RequestChain.Hop? { get }
 
     /// Returns whether requests can be sent now. False while the registry's circuit breaker is open or its
     /// rate limit is exhausted.
@@ -116,5 +116,5 @@ public protocol RegistrySource: Sendable {
 }
 
 extension RegistrySource {
-    public var station: RequestChain.Hop? { nil }
+    public var localHop: RequestChain.Hop? { nil }
 }

@@ -25,7 +25,7 @@ package enum PeerRequest: Hashable, Sendable {
     /// Like `chunks`, but compressed together, because a layer's chunks are uncompressed.
     case packedChunks(ContentRequest, Digest, [ChunkID])
     /// Tunnels an HTTP request to the peer's server. Only for members that advertise themselves as parents.
-    case front(TunneledRequest)
+    case tunnel(TunneledRequest)
     /// Like `packedChunks`, but each chunk is a delta against another layer that both sides have, with its
     /// inner streams decompressed.
     case deltas(
@@ -73,7 +73,7 @@ package enum PeerRequest: Hashable, Sendable {
         case .packedChunks(let contentRequest, let digest, let ids):
             writer.write(UInt8(9))
             Self.write(contentRequest, digest, ids, to: &writer)
-        case .front(let request):
+        case .tunnel(let request):
             writer.write(UInt8(10))
             request.write(to: &writer)
         case .deltas(let contentRequest, let digest, let deltaBase, let streams, let chunks):
@@ -143,7 +143,7 @@ package enum PeerRequest: Hashable, Sendable {
                 ids.append(id)
             }
             return type == 8 ? .chunks(request, digest, ids) : .packedChunks(request, digest, ids)
-        case 10: return .front(try TunneledRequest(from: &reader))
+        case 10: return .tunnel(try TunneledRequest(from: &reader))
         case let type where type == 11 || type == 13:
             let (request, digest) = (try ContentRequest(from: &reader), try Digest(from: &reader))
             let deltaBase = try ContentRequest(from: &reader)

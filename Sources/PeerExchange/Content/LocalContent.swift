@@ -22,7 +22,7 @@ package protocol LocalContent: Sendable {
 
     /// Returns the response of this node's HTTP server to a peer's tunneled request, or nil if this node is
     /// not a parent.
-    func front(_ request: TunneledRequest, for peer: PeerIdentity) async -> TunneledResponse?
+    func tunnel(_ request: TunneledRequest, for peer: PeerIdentity) async -> TunneledResponse?
     /// Reads ranges of a base layer that the peer also has, with inner streams decompressed. Returns nil if
     /// the layer is not cached or the peer may not access it.
     func uncompressedBytes(
@@ -32,7 +32,7 @@ package protocol LocalContent: Sendable {
 }
 
 extension LocalContent {
-    package func front(_ request: TunneledRequest, for peer: PeerIdentity) async -> TunneledResponse? { nil }
+    package func tunnel(_ request: TunneledRequest, for peer: PeerIdentity) async -> TunneledResponse? { nil }
 
     package func uncompressedBytes(
         _ ranges: [Range<Int64>], of layer: ContentRequest, opening streams: [ExpandedRange],

@@ -55,9 +55,9 @@ package final class ContentServer: Sendable {
                 return try await streaming { await chunks(contentRequest, digest, ids, for: peer) }
             case .packedChunks(let contentRequest, let digest, let ids):
                 return try await streaming { await packedChunks(contentRequest, digest, ids, for: peer) }
-            case .front(let request):
+            case .tunnel(let request):
                 return await desk.reply(to: request, for: peer.id) { [content, pace] in
-                    guard let reply = await content.front(request, for: peer) else { return .unsupported }
+                    guard let reply = await content.tunnel(request, for: peer) else { return .unsupported }
                     await pace.take(reply.body.count)
                     return .ok(reply.encoded)
                 }

@@ -145,7 +145,7 @@ package struct FetchPlan: Sendable {
     }
 
     package mutating func arrived(_ piece: Int, from node: NodeID, now: GossipTime) {
-        let since = settle(piece, node)
+        let since = removeRequest(piece, node)
         if let since {
             if times.count >= 64 { times.removeFirst() }
             times.append(now - since)
@@ -159,7 +159,7 @@ package struct FetchPlan: Sendable {
     /// Records a failed piece request.
     /// - Parameter pause: the backoff that the peer requested.
     package mutating func failed(_ piece: Int, from node: NodeID, pause: Duration? = nil, now: GossipTime) {
-        _ = settle(piece, node)
+        _ = removeRequest(piece, node)
         guard let peer = peers.firstIndex(where: { $0.node == node }) else { return }
         peers[peer].failed(pause: pause, now: now)
         if peers[peer].failures >= limits.failures { drop(node) }
@@ -174,7 +174,7 @@ package struct FetchPlan: Sendable {
 
     /// Removes an outstanding request.
     /// - Returns: when the request was sent.
-    private mutating func settle(_ piece: Int, _ node: NodeID) -> GossipTime? {
+    private mutating func removeRequest(_ piece: Int, _ node: NodeID) -> GossipTime? {
         guard let peer = peers.firstIndex(where: { $0.node == node }) else { return nil }
         peers[peer].outstanding = max(0, peers[peer].outstanding - 1)
         underWay = max(0, underWay - 1)

@@ -87,7 +87,7 @@ package final class LinkWindows: Sendable {
 
     /// Waits until the next `count` bytes of a piece may be requested. The caller must call `end` afterwards.
     /// Returns immediately if the task is canceled.
-    package func turn(for count: Int64, of piece: Piece, at peer: NodeID) async -> LinkWindow.Query {
+    package func waitForWindow(for count: Int64, of piece: Piece, at peer: NodeID) async -> LinkWindow.Query {
         await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
                 let waiter = Waiter(piece: piece, count: count, continuation: continuation)

@@ -4,7 +4,7 @@ extension PeerNetwork {
     /// Tunnels a request to the nearest parent and returns its response.
     /// - Parameter timeout: how long to wait for each parent.
     /// - Throws: the `PeerFailure` of the last parent tried, or `.unknown` if there is no parent.
-    package func front(
+    package func tunnel(
         _ request: TunneledRequest, timeout: Duration
     ) async throws(PeerFailure) -> (reply: TunneledResponse, node: NodeID) {
         let parents = gossip.members.filter(\.isParent)
@@ -14,7 +14,7 @@ extension PeerNetwork {
             of: parents.map(\.node), unreachable: unreachable, nearest: await gossip.nearest())
         {
             do throws(PeerFailure) {
-                return (try await front(request, at: node, until: .now + timeout), node)
+                return (try await tunnel(request, at: node, until: .now + timeout), node)
             } catch {
                 failure = error
             }
@@ -29,11 +29,11 @@ extension PeerNetwork {
         return reached.isEmpty ? unreachable.randomElement().map { [$0] } ?? [] : reached
     }
 
-    private func front(
+    private func tunnel(
         _ request: TunneledRequest, at node: NodeID, until deadline: ContinuousClock.Instant
     ) async throws(PeerFailure) -> TunneledResponse {
         while true {
-            switch try await caller.call(.front(request), of: node, within: .piece(.seconds(3))) {
+            switch try await caller.call(.tunnel(request), of: node, within: .piece(.seconds(3))) {
             case .ok(let bytes):
                 do { return try TunneledResponse(parsing: bytes) } catch { throw .malformed("\(error)") }
             case .busy(let pause):

@@ -12,7 +12,7 @@ extension PeerNetwork {
     /// - Parameter cached: this node's cached entry for the name.
     /// - Returns: the verdict or, if there is none, the display names of the members whose statements were
     ///   not trusted.
-    package func settled(
+    package func resolveName(
         _ name: ReferenceName, over cached: StatementRules.Cached?
     ) async -> (StatementRules.Verdict?, suspected: [String]) {
         guard revocations?.isRecent ?? true, cached?.isFromPeers ?? true else { return (nil, []) }

@@ -145,7 +145,7 @@ package struct PeerTransferState: Sendable {
     }
 
     private mutating func changeSupplier() {
-        judge.turn(to: plan.nodes.first)
+        judge.switchSupplier(to: plan.nodes.first)
         effects.append(.forgetList)
     }
 

@@ -95,7 +95,7 @@ package struct PieceArbiter: Sendable {
     // MARK: the list
 
     /// Restarts the list with another supplier. The known digests stay valid unless they are contradicted.
-    package mutating func turn(to supplier: NodeID?) {
+    package mutating func switchSupplier(to supplier: NodeID?) {
         self.supplier = supplier
         (list, changes) = (nil, 0)
     }

@@ -27,9 +27,11 @@ package struct PieceCopy: Sendable {
             (parts, since) = (PartialPiece(piece), now)
             return nil
         }
-        guard now - since >= Self.timeout, begun.upperBound - parts.front >= Self.step else { return nil }
+        guard now - since >= Self.timeout, begun.upperBound - parts.contiguousEnd >= Self.step else {
+            return nil
+        }
         isAsking = true
-        return parts.front..<begun.upperBound
+        return parts.contiguousEnd..<begun.upperBound
     }
 
     /// - Parameters:

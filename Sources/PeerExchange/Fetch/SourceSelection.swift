@@ -99,7 +99,7 @@ package struct SourceSelection: Sendable {
             guard case .notFound = event, let begun, now - begun < timeout else { return outside() }
             return .wait(max(Self.pauses.lowerBound, min(Self.pauses.upperBound, (now - begun) / 8)))
         case (.wait, .done): return .askOwners(suspecting: holder.flatMap { silent.contains($0) ? $0 : nil })
-        case (.askOwners, .owners(.cached(let holder), let others)):
+        case (.askOwners, .owners(.leased(let holder), let others)):
             if let last = self.holder, last != holder, !silent.contains(last) { before.insert(last) }
             guard before.count < Self.followLimit else { return lookOnce(others) }
             self.holder = holder

@@ -39,7 +39,7 @@ package struct ThrottledPeerCaller: PeerCaller {
             return try failure?.get() ?? .failed("the request was canceled")
         }
         let stream = bandwidth.stream(expecting: slow.contains(request) ? nil : request.expectedBytes)
-        if request.bringsContent { await stream.turn() }
+        if request.bringsContent { await stream.waitForBandwidth() }
         return try await call(request, of: peer, within: timeout, over: stream)
     }
 
@@ -60,7 +60,7 @@ package struct ThrottledPeerCaller: PeerCaller {
         var failure = await complete(&piece, wanted.ask, wanted.transfer, of: peer, within: timeout)
         if isJoined, piece.whole != nil, !piece.isRight {
             // It is not known yet which source sent the bad part, so fetch the whole piece from this member.
-            ArrivingBytes.current?.doubt(piece)
+            ArrivingBytes.current?.markSuspect(piece)
             piece = empty
             failure = await complete(&piece, wanted.ask, wanted.transfer, of: peer, within: timeout)
         }
@@ -82,7 +82,7 @@ package struct ThrottledPeerCaller: PeerCaller {
         -> PeerReply
     {
         // Responses from a parent are counted as upstream traffic.
-        if case .front = request { return reply }
+        if case .tunnel = request { return reply }
         if case .ok(let bytes) = reply { bandwidth.received.add(trafficSource, bytes.count) }
         return reply
     }
@@ -96,7 +96,7 @@ package struct ThrottledPeerCaller: PeerCaller {
     ) async -> Result<PeerReply, PeerFailure>? {
         let arriving = ArrivingBytes.current
         let before = piece.count
-        let turns = links.begin(of: arriving.map { ObjectIdentifier($0) }, at: peer)
+        let windowPiece = links.begin(of: arriving.map { ObjectIdentifier($0) }, at: peer)
         let whole = piece.range
         arriving?.hold(piece)
         arriving?.add(before)
@@ -113,8 +113,9 @@ package struct ThrottledPeerCaller: PeerCaller {
                         start..<min(start + min(bandwidth.grain, links.grain(of: peer)), gap.upperBound)
                     start = part.upperBound
                     let stream = bandwidth.stream(expecting: Int64(part.count))
-                    await stream.turn()
-                    let question = await links.turn(for: Int64(part.count), of: turns, at: peer)
+                    await stream.waitForBandwidth()
+                    let question = await links.waitForWindow(
+                        for: Int64(part.count), of: windowPiece, at: peer)
                     group.addTask {
                         let result = await answer(
                             to: .bytes(request, transfer, part), of: peer, within: timeout, over: stream)
@@ -130,7 +131,7 @@ package struct ThrottledPeerCaller: PeerCaller {
                     }
                 }
             }
-            links.asked(turns, at: peer)
+            links.asked(windowPiece, at: peer)
             var failure: Result<PeerReply, PeerFailure>?
             for await (part, result) in group {
                 if result.brings(part), case .success(.ok(let bytes)) = result {
@@ -159,12 +160,12 @@ package struct ThrottledPeerCaller: PeerCaller {
         private let requests = Mutex(ExpiringCache<TunneledRequest, Void>(limit: 256))
 
         func add(_ request: PeerRequest) {
-            guard case .front(let request) = request else { return }
+            guard case .tunnel(let request) = request else { return }
             requests.withLock { $0.set((), for: request, until: .now + .seconds(10)) }
         }
 
         func contains(_ request: PeerRequest) -> Bool {
-            guard case .front(let request) = request else { return false }
+            guard case .tunnel(let request) = request else { return false }
             return requests.withLock { $0.value(for: request, now: .now) != nil }
         }
     }
@@ -186,7 +187,7 @@ extension PeerRequest {
     fileprivate var bringsContent: Bool {
         switch self {
         case .find(_, _, _, _, let wantsBytes): wantsBytes
-        case .bytes, .recipe, .longRecipe, .chunks, .packedChunks, .deltas, .front: true
+        case .bytes, .recipe, .longRecipe, .chunks, .packedChunks, .deltas, .tunnel: true
         case .exchange, .statement, .ping, .trial: false
         }
     }
@@ -195,7 +196,7 @@ extension PeerRequest {
         switch self {
         case .bytes(_, _, let range): Int64(range.count)
         // A nonzero offset continues a large body; most bodies requested from the start are small.
-        case .front(let request) where request.offset > 0: request.count
+        case .tunnel(let request) where request.offset > 0: request.count
         default: nil
         }
     }

@@ -27,7 +27,7 @@ package final class UpstreamLease: Sendable {
                 guard !Task.isCancelled else { return }
                 let answer = await gossip.ask(id, wantsLease: true)
                 // The second owner may not know about leases that the first has granted.
-                if case .cached = answer.lease, answer.isFirstOwner {
+                if case .leased = answer.lease, answer.isFirstOwner {
                     return lost.isSet.store(true, ordering: .relaxed)
                 }
             }

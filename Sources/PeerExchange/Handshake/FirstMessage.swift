@@ -44,16 +44,16 @@ package enum FirstMessage {
 
 /// The payload of the responder's handshake message.
 package enum HandshakeResponse: Hashable, Sendable {
-    case card(CertifiedMemberRecord)
+    case certifiedRecord(CertifiedMemberRecord)
     /// The initiator is rejected as a member, with the reason.
     case refused(code: UInt8, String)
 
     package var encoded: [UInt8] {
         var writer = WireWriter()
         switch self {
-        case .card(let card):
+        case .certifiedRecord(let certifiedRecord):
             writer.write(UInt8(0))
-            card.write(to: &writer)
+            certifiedRecord.write(to: &writer)
         case .refused(let code, let reason):
             writer.write(UInt8(1))
             writer.write(code)
@@ -65,7 +65,7 @@ package enum HandshakeResponse: Hashable, Sendable {
     package init(parsing bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         switch try reader.read(UInt8.self) {
-        case 0: self = .card(try CertifiedMemberRecord(from: &reader))
+        case 0: self = .certifiedRecord(try CertifiedMemberRecord(from: &reader))
         case 1: self = .refused(code: try reader.read(), try reader.readText(limit: 2000))
         default: throw .malformed("unknown handshake response type")
         }

@@ -30,7 +30,7 @@ package final class ArrivingBytes: Sendable {
     package func release(_ piece: PartialPiece) { pieces.withLock { $0[piece.range.lowerBound] = nil } }
 
     /// Records the sources of the parts of a piece that failed verification.
-    package func doubt(_ piece: PartialPiece) {
+    package func markSuspect(_ piece: PartialPiece) {
         let given = piece.given
         suspected.withLock { $0 += given }
     }

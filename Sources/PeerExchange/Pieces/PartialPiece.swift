@@ -52,14 +52,14 @@ package struct PartialPiece: Sendable {
     }
 
     /// The offset of the first missing byte.
-    package var front: Int64 { gaps.first?.lowerBound ?? range.upperBound }
+    package var contiguousEnd: Int64 { gaps.first?.lowerBound ?? range.upperBound }
 
     /// Drops the parts after the first gap.
     package mutating func dropBehindFront() {
-        let front = front
-        parts = parts.filter { $0.key < front }
-        contributors = contributors.filter { $0.key < front }
-        count = front - range.lowerBound
+        let contiguousEnd = contiguousEnd
+        parts = parts.filter { $0.key < contiguousEnd }
+        contributors = contributors.filter { $0.key < contiguousEnd }
+        count = contiguousEnd - range.lowerBound
     }
 
     /// The parts that members sent, in order.

@@ -56,14 +56,15 @@ package struct HandshakeDriver: Sendable {
         return [0] + nonce + identity.secret.keyedHash("edgenode who v1", [nonce], count: 16)
     }
 
-    package mutating func begin(with responder: NodeID, card: CertifiedMemberRecord) throws(NoiseError)
+    package mutating func begin(with responder: NodeID, certifiedRecord: CertifiedMemberRecord)
+        throws(NoiseError)
         -> [UInt8]
     {
         guard let own = CurveSecret(identity.key), let remote = responder.curveKey else { throw .badKey }
         var noise = NoiseHandshake.initiator(
             own: own, remote: remote, psk: FirstMessage.psk(identity.secret),
             prologue: FirstMessage.prologue(identity.cluster))
-        let first = try noise.writeFirst(card.encoded, ephemeral: try .ephemeral())
+        let first = try noise.writeFirst(certifiedRecord.encoded, ephemeral: try .ephemeral())
         state = .waitingForSecond(noise, from: responder)
         return FirstMessage.framed(first, to: responder, secret: identity.secret)
     }
@@ -113,7 +114,9 @@ package struct HandshakeDriver: Sendable {
             let welcome = try HandshakeResponse(parsing: payload)
             // The handshake authenticates the key but not the record. Without this check, a peer could
             // impersonate another node by presenting its record.
-            if case .card(let card) = welcome, card.record.node != responder || !card.record.isSigned {
+            if case .certifiedRecord(let certifiedRecord) = welcome,
+                certifiedRecord.record.node != responder || !certifiedRecord.record.isSigned
+            {
                 return fail("the peer presented another node's record")
             }
             return .welcomed(welcome, FrameCodec(sending: send, receiving: receive))
@@ -145,12 +148,14 @@ package struct HandshakeDriver: Sendable {
             prologue: FirstMessage.prologue(identity.cluster))
         do {
             var payload = WireReader(try noise.readFirst(message))
-            let card = try CertifiedMemberRecord(from: &payload)
-            guard let key = card.record.node.curveKey, key == noise.initiatorKey, card.record.isSigned else {
+            let certifiedRecord = try CertifiedMemberRecord(from: &payload)
+            guard let key = certifiedRecord.record.node.curveKey, key == noise.initiatorKey,
+                certifiedRecord.record.isSigned
+            else {
                 return fail("the peer presented another node's record")
             }
             state = .admitting(noise)
-            return .admit(card)
+            return .admit(certifiedRecord)
         } catch {
             return fail("handshake request failed authentication")
         }

@@ -22,7 +22,7 @@ package final class PeerConnections: PeerCaller, ExchangeTransport {
         var dials: [NodeID: Task<Session, any Error>] = [:]
         /// The peers whose last dial failed recently.
         var failed: [NodeID: (until: ContinuousClock.Instant, failure: PeerFailure)] = [:]
-        var turn = 0
+        var nextIndex = 0
         /// Incremented by `dropAll`, so that a dial started earlier is discarded.
         var round = 0
         var isClosed = false
@@ -144,8 +144,8 @@ package final class PeerConnections: PeerCaller, ExchangeTransport {
             let old = active.filter { !(endpoint.map($0.endpoints.contains) ?? true) }
             state.sessions[peer] = open.isEmpty ? nil : open
             guard !open.isEmpty else { return (nil, old) }
-            state.turn &+= 1
-            return (open[state.turn % open.count], old)
+            state.nextIndex &+= 1
+            return (open[state.nextIndex % open.count], old)
         }
         retire(old)
         return session

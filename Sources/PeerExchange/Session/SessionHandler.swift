@@ -82,7 +82,7 @@ final class SessionHandler: ChannelInboundHandler {
 
     private func begin(with node: NodeID) {
         do throws(NoiseError) {
-            write(try driver.begin(with: node, card: identity.card()))
+            write(try driver.begin(with: node, certifiedRecord: identity.certifiedRecord()))
         } catch {
             fail(.unreachable("invalid public key"))
         }
@@ -121,17 +121,17 @@ final class SessionHandler: ChannelInboundHandler {
         case .failed(let reason):
             if case .listener = role { counters.firstMessageDropped() }
             fail(.refused(reason))
-        case .admit(let card):
+        case .admit(let certifiedRecord):
             expectNext(in: limits.handshakeTimeout)
-            decide(card)
+            decide(certifiedRecord)
         case .welcomed(.refused(_, let reason), _): fail(.refused("the peer rejected this node: \(reason)"))
-        case .welcomed(.card(let card), let codec): welcomed(card, codec)
+        case .welcomed(.certifiedRecord(let certifiedRecord), let codec): welcomed(certifiedRecord, codec)
         }
     }
 
     /// Checks whether a node is a member, and passes the result to `then` on the event loop.
     private func admit(
-        _ card: CertifiedMemberRecord,
+        _ certifiedRecord: CertifiedMemberRecord,
         _ then: @escaping (SessionHandler, Result<Trust.Admission, TrustError>) -> Void
     ) {
         guard let context else { return }
@@ -139,46 +139,50 @@ final class SessionHandler: ChannelInboundHandler {
         let loop = context.eventLoop
         let admit = identity.admit
         Task {
-            let result = await admit(card)
+            let result = await admit(certifiedRecord)
             loop.execute { bound.value.1(bound.value.0, result) }
         }
     }
 
-    private func decide(_ card: CertifiedMemberRecord) {
-        admit(card) { handler, result in handler.decided(card, result) }
+    private func decide(_ certifiedRecord: CertifiedMemberRecord) {
+        admit(certifiedRecord) { handler, result in handler.decided(certifiedRecord, result) }
     }
 
-    private func decided(_ card: CertifiedMemberRecord, _ result: Result<Trust.Admission, TrustError>) {
+    private func decided(
+        _ certifiedRecord: CertifiedMemberRecord, _ result: Result<Trust.Admission, TrustError>
+    ) {
         do throws(NoiseError) {
             switch result {
             case .success(let admission):
-                let (bytes, codec) = try driver.finish(.card(identity.card()))
+                let (bytes, codec) = try driver.finish(.certifiedRecord(identity.certifiedRecord()))
                 write(bytes)
-                begin(codec, card, admission)
+                begin(codec, certifiedRecord, admission)
             case .failure(let refusal):
                 counters.handshakeRefused()
                 let (bytes, _) = try driver.finish(.refused(code: refusal.code, "\(refusal)"))
                 write(bytes)
-                fail(.refused("\(card.record.node): \(refusal)"))
+                fail(.refused("\(certifiedRecord.record.node): \(refusal)"))
             }
         } catch { fail(.closed("handshake failed")) }
     }
 
-    private func welcomed(_ card: CertifiedMemberRecord, _ codec: FrameCodec) {
-        admit(card) { handler, result in
+    private func welcomed(_ certifiedRecord: CertifiedMemberRecord, _ codec: FrameCodec) {
+        admit(certifiedRecord) { handler, result in
             switch result {
-            case .success(let admission): handler.begin(codec, card, admission)
+            case .success(let admission): handler.begin(codec, certifiedRecord, admission)
             case .failure(let refusal):
-                handler.fail(.refused("this node rejected \(card.record.node): \(refusal)"))
+                handler.fail(.refused("this node rejected \(certifiedRecord.record.node): \(refusal)"))
             }
         }
     }
 
-    private func begin(_ codec: FrameCodec, _ card: CertifiedMemberRecord, _ admission: Trust.Admission) {
+    private func begin(
+        _ codec: FrameCodec, _ certifiedRecord: CertifiedMemberRecord, _ admission: Trust.Admission
+    ) {
         guard let context, failure == nil else { return }
         self.codec = codec
-        peer = PeerIdentity(id: card.record.node, zone: admission.zone, roles: admission.roles)
-        if case .dialler = role { met(card.record) } else { unproven = card.record }
+        peer = PeerIdentity(id: certifiedRecord.record.node, zone: admission.zone, roles: admission.roles)
+        if case .dialler = role { met(certifiedRecord.record) } else { unproven = certifiedRecord.record }
         readFrames(context)
     }
 

@@ -6,15 +6,15 @@ internal import NIOCore
 package struct SessionIdentity: Sendable {
     package let credentials: ClusterCredentials
     /// Returns the certified record that this node presents.
-    package let card: @Sendable () -> CertifiedMemberRecord
+    package let certifiedRecord: @Sendable () -> CertifiedMemberRecord
     /// Decides whether the other side is a member.
     package let admit: @Sendable (CertifiedMemberRecord) async -> Result<Trust.Admission, TrustError>
 
     package init(
-        credentials: ClusterCredentials, card: @escaping @Sendable () -> CertifiedMemberRecord,
+        credentials: ClusterCredentials, certifiedRecord: @escaping @Sendable () -> CertifiedMemberRecord,
         admit: @escaping @Sendable (CertifiedMemberRecord) async -> Result<Trust.Admission, TrustError>
     ) {
-        (self.credentials, self.card, self.admit) = (credentials, card, admit)
+        (self.credentials, self.certifiedRecord, self.admit) = (credentials, certifiedRecord, admit)
     }
 }
 

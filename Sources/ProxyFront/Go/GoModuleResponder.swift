@@ -177,7 +177,7 @@ public final class GoModuleResponder: Responder {
             guard let sumDatabases else { return .now(.text(.notFound, "not found")) }
             guard let module = parsed.module else {
                 return sumDatabases.respond(to: asked, of: name, request)
-                    .asked(by: request, at: sources.pool.station, or: GoResponses.loop)
+                    .asked(by: request, at: sources.pool.localHop, or: GoResponses.loop)
             }
             return admitting(request, to: module) { admission in
                 if self.sources.check.isPrivate(module) {
@@ -198,7 +198,7 @@ public final class GoModuleResponder: Responder {
                     }
                     return response.given(to: admission, as: access)
                 }
-                return later.asked(by: request, at: self.sources.pool.station, or: GoResponses.loop)
+                return later.asked(by: request, at: self.sources.pool.localHop, or: GoResponses.loop)
             }
         }
         let target: GoTarget
@@ -274,7 +274,7 @@ public final class GoModuleResponder: Responder {
     /// Defers a response that must wait for the disk, a download or the upstream.
     package func later(_ request: Request, _ make: @escaping @Sendable () async -> Response) -> Answer {
         Answer.later { await Response.renewable(make) }
-            .asked(by: request, at: sources.pool.station, or: GoResponses.loop)
+            .asked(by: request, at: sources.pool.localHop, or: GoResponses.loop)
     }
 
     private func cold(_ resource: GoResource, _ request: Request, _ admission: Admission) async -> Response {

@@ -21,8 +21,8 @@ final class ModuleZipVerifier: BodyVerifier {
         reading = ModuleZipReader(module, budget: .zipTables)
     }
 
-    func front(advanced bytes: UnsafeRawBufferPointer, at offset: Int64) throws {
-        try reading.front(advanced: bytes, at: offset)
+    func observe(_ bytes: UnsafeRawBufferPointer, at offset: Int64) throws {
+        try reading.observe(bytes, at: offset)
     }
 
     func conclude(size: Int64, source: Origin, file: FileSlice?) async throws -> VerificationResult {

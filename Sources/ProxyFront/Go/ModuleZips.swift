@@ -39,7 +39,7 @@ struct ModuleZips: Sendable {
             guard ModuleSources.verdict(of: failure) == .none else { return opened }
             var suspected: [String] = []
             if order.peers == nil, let peers = coordinator.peers {
-                switch await peers.settled(order.name) {
+                switch await peers.resolveName(order.name) {
                 case .believed(let statement):
                     return await coordinator.open(stated(order, resource, statement))
                 case .suspected(let holders): suspected = holders
@@ -124,7 +124,7 @@ struct ModuleZips: Sendable {
 /// The verifier for content whose digest comes from peers' statements. Matching that digest leaves the
 /// content unverified.
 private final class StatedProof: BodyVerifier {
-    func front(advanced bytes: UnsafeRawBufferPointer, at offset: Int64) throws {}
+    func observe(_ bytes: UnsafeRawBufferPointer, at offset: Int64) throws {}
     func conclude(size: Int64, source: Origin, file: FileSlice?) async throws -> VerificationResult {
         VerificationResult(.unverified)
     }

@@ -27,7 +27,7 @@ package struct LegacyBranchResponder: Responder {
 
     package func respond(to request: Request) -> Answer {
         guard let query = request.query, let via = request.headers["Via"],
-            !RequestChain(via: via).stations.isEmpty, namesOwnRegistry(request.target)
+            !RequestChain(via: via).hops.isEmpty, namesOwnRegistry(request.target)
         else { return inner.respond(to: request) }
         let fields = query.split(separator: "&")
         let others = fields.filter { $0 != Self.field }

@@ -231,7 +231,7 @@ public final class RegistryResponder: Responder {
         return Answer.later {
             let response = await Response.renewable { await self.cold(admitted) }
             return self.finished(response, namespace: admitted.target.namespace)
-        }.asked(by: admitted.request, at: source.station) { reason in
+        }.asked(by: admitted.request, at: source.localHop) { reason in
             self.finished(
                 RegistryError(Status(508), .unavailable, reason), namespace: admitted.target.namespace)
         }

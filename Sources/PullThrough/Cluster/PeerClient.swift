@@ -27,7 +27,7 @@ package protocol PeerClient: Sendable {
 
     /// Resolves a mutable name from the signed statements of peers, if the statement rules accept them.
     /// Called only while this node's upstream is unreachable.
-    func settled(_ name: ReferenceName) async -> PeerNameResult
+    func resolveName(_ name: ReferenceName) async -> PeerNameResult
 
     /// Returns those of the immutable `names` whose content is currently available from peers.
     /// - Parameter isVerifiable: whether the content can be verified. If not, the statement rules decide

@@ -56,9 +56,12 @@ package struct BodyPrefix: Sendable, Equatable {
         let download = subscription.download
         download.wantAll()
         while let ingest = download.state.withLock({ $0.relay == nil ? $0.ingest : nil }) {
-            let front = ingest.front
-            guard front < count else { return (try? await Self(count) { try await ingest.read($0) }) == self }
-            guard let more = try? await ingest.available(front..<front + 1), !more.isEmpty else {
+            let contiguousEnd = ingest.contiguousEnd
+            guard contiguousEnd < count else {
+                return (try? await Self(count) { try await ingest.read($0) }) == self
+            }
+            guard let more = try? await ingest.available(contiguousEnd..<contiguousEnd + 1), !more.isEmpty
+            else {
                 return false
             }
         }

@@ -30,7 +30,7 @@ public protocol BodyVerifier: PrefixObserver {
 /// against `FetchRequest.expected`.
 public final class DigestVerifier: BodyVerifier {
     public init() {}
-    public func front(advanced bytes: UnsafeRawBufferPointer, at offset: Int64) throws {}
+    public func observe(_ bytes: UnsafeRawBufferPointer, at offset: Int64) throws {}
     public var isQuick: Bool { true }
     public func conclude(size: Int64, source: Origin, file: FileSlice?) async throws -> VerificationResult {
         VerificationResult(.verified)

@@ -145,7 +145,7 @@ package final class DownloadReader: BodyProducer {
         if let total = head.total {
             // A partially fetched body is never verified, so a range far beyond the contiguous prefix is sent
             // as it arrives.
-            let bound = download.isLazy(beyond: start) ? total : holdback.limit(front: total)
+            let bound = download.isLazy(beyond: start) ? total : holdback.limit(contiguousEnd: total)
             let limit = min(end ?? total, bound)
             guard position < limit else {
                 download.wantAll()

@@ -11,9 +11,9 @@ package struct Holdback: Sendable, Equatable {
     package init(total: Int64?) { self.total = total }
 
     /// Returns the offset up to which bytes may be sent while verification is pending.
-    /// - Parameter front: the end of the contiguous prefix received so far.
-    package func limit(front: Int64) -> Int64 {
+    /// - Parameter contiguousEnd: the end of the contiguous prefix received so far.
+    package func limit(contiguousEnd: Int64) -> Int64 {
         // Without a length, upstream may end the body at any point, so any byte may be the last.
-        max(0, (total ?? front) - Self.limit)
+        max(0, (total ?? contiguousEnd) - Self.limit)
     }
 }

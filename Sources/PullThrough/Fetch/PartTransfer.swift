@@ -94,7 +94,7 @@ extension Download {
         guard !present.contains(where: { $0.contains(range.lowerBound) }) else { return false }
         // A large part is written to the file before the plan is updated, so a reader that has consumed it is
         // not ahead of the transfer.
-        if range.lowerBound <= ingest.front, !state.withLock({ $0.plan.isLazy }) { return false }
+        if range.lowerBound <= ingest.contiguousEnd, !state.withLock({ $0.plan.isLazy }) { return false }
         let cached = present.map(\.lowerBound).first { $0 > range.lowerBound } ?? .max
         let (plan, range, demand) = state.withLock { state in
             let range = state.plan.free(range.lowerBound..<min(range.upperBound, cached))

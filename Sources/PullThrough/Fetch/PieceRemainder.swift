@@ -32,7 +32,7 @@ final class PieceRemainder: UpstreamBody {
     /// - Returns: nil if there is no usable partial piece at the attempt's offset.
     init?(_ download: Download, _ attempt: SourcePlan.Attempt, _ ingest: Ingest?) async {
         guard let expected = download.order.expected, download.asksNodes, attempt.to == nil,
-            attempt.from == ingest?.front ?? 0, download.state.withLock({ $0.relay == nil }),
+            attempt.from == ingest?.contiguousEnd ?? 0, download.state.withLock({ $0.relay == nil }),
             let pieces = download.coordinator.peers?.begunPieces,
             case let start = attempt.from / PeerExchange.pieceLength * PeerExchange.pieceLength,
             var piece = pieces.take(.digest(expected), at: start)
@@ -42,7 +42,9 @@ final class PieceRemainder: UpstreamBody {
             piece.add(head, at: start)
         }
         piece.dropBehindFront()
-        guard piece.front > attempt.from, piece.front < piece.range.upperBound else { return nil }
+        guard piece.contiguousEnd > attempt.from, piece.contiguousEnd < piece.range.upperBound else {
+            return nil
+        }
         (self.download, transfer, self.pieces, offset) = (download, .digest(expected), pieces, attempt.from)
         state = Mutex(State(piece: piece))
         note(piece, arrived: piece.count)
@@ -50,23 +52,23 @@ final class PieceRemainder: UpstreamBody {
 
     /// Requests the bytes after the partial piece from a source.
     func open(at source: any BodySource) async throws(UpstreamFailure) -> UpstreamResponse {
-        let front = state.withLock { $0.piece?.front } ?? offset
-        let answer = try await source.rest(from: front, to: nil, validator: nil)
+        let contiguousEnd = state.withLock { $0.piece?.contiguousEnd } ?? offset
+        let answer = try await source.rest(from: contiguousEnd, to: nil, validator: nil)
         // The source ignores ranges and sends the whole body.
-        guard answer.metadata.offset == front else {
+        guard answer.metadata.offset == contiguousEnd else {
             cancel()
             return answer
         }
         state.withLock { ($0.source, $0.body) = (source, answer.body) }
         var metadata = answer.metadata
-        (metadata.offset, metadata.length) = (offset, metadata.length.map { $0 + front - offset })
+        (metadata.offset, metadata.length) = (offset, metadata.length.map { $0 + contiguousEnd - offset })
         return UpstreamResponse(metadata: metadata, body: self)
     }
 
     func next() async throws(UpstreamFailure) -> ByteBuffer? {
         while true {
             let (missing, body, behind) = state.withLock { state in
-                let missing = state.piece.map { $0.range.upperBound - $0.front }
+                let missing = state.piece.map { $0.range.upperBound - $0.contiguousEnd }
                 return (missing, state.body, missing == nil ? state.behind.take() : nil)
             }
             if missing == 0 { return try await proven() }
@@ -74,7 +76,7 @@ final class PieceRemainder: UpstreamBody {
             guard let body else { throw .cancelled }
             guard missing != nil else { return try await body.next() }
             guard let bytes = try await body.next() else {
-                let end = state.withLock { $0.piece?.front ?? offset }
+                let end = state.withLock { $0.piece?.contiguousEnd ?? offset }
                 throw .cutShort(upstream: download.order.name.text, received: end - offset, expected: nil)
             }
             take(bytes)
@@ -85,8 +87,8 @@ final class PieceRemainder: UpstreamBody {
         var bytes = bytes
         let (piece, count) = state.withLock { state in
             guard var piece = state.piece else { return (state.piece, 0) }
-            let count = min(bytes.readableBytes, Int(piece.range.upperBound - piece.front))
-            piece.add(bytes.readBytes(length: count) ?? [], at: piece.front)
+            let count = min(bytes.readableBytes, Int(piece.range.upperBound - piece.contiguousEnd))
+            piece.add(bytes.readBytes(length: count) ?? [], at: piece.contiguousEnd)
             (state.piece, state.behind) = (piece, bytes.readableBytes > 0 ? bytes : nil)
             return (piece, count)
         }
@@ -108,7 +110,7 @@ final class PieceRemainder: UpstreamBody {
         download.coordinator.logger.notice(
             "\(download.order.name) at byte \(offset): data from peers does not match the rest of the piece; fetching the whole piece again"
         )
-        download.arriving.doubt(piece)
+        download.arriving.markSuspect(piece)
         state.withLock { state in
             state.behind = nil
             return state.body.take()
@@ -126,7 +128,7 @@ final class PieceRemainder: UpstreamBody {
     private func note(_ piece: PartialPiece, arrived count: Int64) {
         download.arriving.add(count)
         download.arriving.hold(piece)
-        download.state.withLock { $0.plan.holdsBack(upTo: piece.front) }
+        download.state.withLock { $0.plan.holdsBack(upTo: piece.contiguousEnd) }
     }
 
     /// Cancels the body and saves the partial piece.

@@ -43,9 +43,9 @@ extension PullPlan {
 
     package enum Event: Sendable, Equatable {
         /// - Parameters:
-        ///   - front: the end of the contiguous prefix that an earlier transfer left.
+        ///   - contiguousEnd: the end of the contiguous prefix that an earlier transfer left.
         ///   - size: the body size that was announced to that transfer.
-        case start(front: Int64? = nil, size: Int64? = nil)
+        case start(contiguousEnd: Int64? = nil, size: Int64? = nil)
         /// The step is done, or an awaited reader has arrived.
         case done
         /// No reader arrived in time.
@@ -55,8 +55,8 @@ extension PullPlan {
         case offered(size: Int64?, digest: Digest?, isLeased: Bool = false)
         /// No peer serves the body, or those that have it are busy. With a lease, peers wait for this node.
         case notOffered(isLeased: Bool, isBusy: Bool = false)
-        /// The peers can deliver no more, or are busy. The contiguous prefix ends at `front`.
-        case stopped(front: Int64, gained: Bool, isBusy: Bool = false)
+        /// The peers can deliver no more, or are busy. The contiguous prefix ends at `contiguousEnd`.
+        case stopped(contiguousEnd: Int64, gained: Bool, isBusy: Bool = false)
         case answered(offset: Int64 = 0, total: Int64? = nil, validator: String? = nil)
         /// The bytes up to `end` were received, and the bytes up to `present` are available without a gap.
         case received(end: Int64, present: Int64 = 0, lostLease: Bool = false)

@@ -85,7 +85,7 @@ package struct PullPlan: Sendable {
     /// The digest that the peers report, for bytes that came only from peers.
     private var nodesDigest: Digest?
     private var nodeTriesLeft = Self.nodeTries
-    private var turns = BusyPeerBackoff()
+    private var backoff = BusyPeerBackoff()
     private var leasedAt: Instant?
     private var followsLeft = 2
     /// Whether all sources were unreachable, or the followed peer received nothing, and no bytes have arrived
@@ -117,13 +117,13 @@ package struct PullPlan: Sendable {
 
     private mutating func step(after event: Event, _ isWanted: Bool, _ now: Instant) -> Step {
         switch (step, event) {
-        case (nil, .start(let front, let size)):
-            hasRemains = front != nil
+        case (nil, .start(let contiguousEnd, let size)):
+            hasRemains = contiguousEnd != nil
             if let size, let listed = body.size, size != listed { return .drop }
             total = body.size ?? size
             // Even if the body is complete, request its last byte: a source or peer must confirm that this
             // client may read it.
-            offset = min(front ?? 0, total.map { max(0, $0 - 1) } ?? .max)
+            offset = min(contiguousEnd ?? 0, total.map { max(0, $0 - 1) } ?? .max)
             return choose(now)
 
         case (.askNodes, .offered(let size, let digest, let isLeased)) where continues(size, digest):
@@ -131,23 +131,23 @@ package struct PullPlan: Sendable {
             total = total ?? size
             return proceed()
         case (.askNodes, .offered(_, _, let isLeased)):
-            turns.isBusy = false
+            backoff.isBusy = false
             return askSources(now, leased: isLeased)
         case (.askNodes(let localZoneFailed), .notOffered(let isLeased, let isBusy)):
             // After the local zone has failed, its peers are not asked again, so keep their busy state.
-            turns.isBusy = isBusy || localZoneFailed && turns.isBusy
+            backoff.isBusy = isBusy || localZoneFailed && backoff.isBusy
             return askSources(now, leased: isLeased)
-        case (.takeFromNodes, .stopped(let front, let gained, let isBusy)):
+        case (.takeFromNodes, .stopped(let contiguousEnd, let gained, let isBusy)):
             // The peers in this zone may still be busy when those in other zones deliver nothing.
-            let wereBusy = turns.isBusy && nodeTriesLeft <= Self.farTries
-            if gained { turns = BusyPeerBackoff() }
-            turns.isBusy = isBusy || wereBusy
+            let wereBusy = backoff.isBusy && nodeTriesLeft <= Self.farTries
+            if gained { backoff = BusyPeerBackoff() }
+            backoff.isBusy = isBusy || wereBusy
             hasNodesBytes = hasNodesBytes || gained
             // The followed peer may be waiting for the WAN link. Assume so only once, because it may also be
             // stuck.
             if !gained, nodeTriesLeft == Self.nodeTries, leasedAt == nil { wasCut = true }
             nodeTriesLeft = gained ? Self.nodeTries : nodeTriesLeft - 1
-            offset = front
+            offset = contiguousEnd
             if offset == total { return .finish(size: offset) }
             return isWanted || goesOnAlone(received: offset) ? choose(now) : rest()
 
@@ -200,7 +200,7 @@ package struct PullPlan: Sendable {
             sources.differs()
             return ask(now)
         case (.read, .received(let end, let present, let lostLease)):
-            turns = BusyPeerBackoff()
+            backoff = BusyPeerBackoff()
             (offset, position) = (end, end)
             if body.isDigestNamed, present >= end + Self.worthSkipping { return skip(to: present, now) }
             if lostLease, follows(now) { return choose(now) }
@@ -253,13 +253,13 @@ package struct PullPlan: Sendable {
         case .wait(let pause): return waitForSlot(now) ?? .wait(pause)
         case .giveUp(let failure):
             if let other = sources.differing { return .giveUp(.contradicted(by: other, at: offset)) }
-            return waitForSlot(now) ?? .giveUp(turns.isBusy ? .busy(failure) : .failed(failure))
+            return waitForSlot(now) ?? .giveUp(backoff.isBusy ? .busy(failure) : .failed(failure))
         }
     }
 
     private mutating func waitForSlot(_ now: Instant) -> Step? {
         guard mayAskNodes, !body.isForNobody else { return nil }
-        return turns.next(now, within: policy.retryWindow).map { .waitForSlot($0) }
+        return backoff.next(now, within: policy.retryWindow).map { .waitForSlot($0) }
     }
 
     /// Whether an earlier transfer left a partial download that has no readers yet.
@@ -351,7 +351,7 @@ package struct PullPlan: Sendable {
     }
 
     /// Whether the body is being fetched from outside the zone, or is about to be. Peers may rely on this.
-    package var isFed: Bool { isFromNodes ? leasedAt != nil : !turns.isBusy }
+    package var isFed: Bool { isFromNodes ? leasedAt != nil : !backoff.isBusy }
 
     /// The strong validator from the source that sent the last bytes.
     package var validator: String? { sources.validator }

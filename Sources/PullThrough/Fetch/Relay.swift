@@ -17,7 +17,7 @@ package final class Relay: Sendable {
         var start: Int64
         var parts: Deque<ByteBuffer> = []
         /// The end of the bytes received so far.
-        var front: Int64
+        var contiguousEnd: Int64
         var readers: [UInt64: Int64]
         var end: Result<Void, FetchFailure>?
         var waiting: [UInt64: CheckedContinuation<Void, Never>] = [:]
@@ -33,7 +33,7 @@ package final class Relay: Sendable {
     /// - Parameter readers: the offset of each reader.
     package init(base: Int64, readers: [UInt64: Int64]) {
         self.base = base
-        state = Mutex(State(start: base, front: base, readers: readers))
+        state = Mutex(State(start: base, contiguousEnd: base, readers: readers))
     }
 
     /// Adds a late reader. Returns false if the bytes that it needs have left the window.
@@ -67,7 +67,7 @@ package final class Relay: Sendable {
     private func push(part: ByteBuffer) async throws {
         state.withLock { state in
             state.parts.append(part)
-            state.front += Int64(part.readableBytes)
+            state.contiguousEnd += Int64(part.readableBytes)
             wakeReaders(&state)
             trim(&state)
         }
@@ -100,7 +100,7 @@ package final class Relay: Sendable {
     package func next(_ reader: UInt64, from offset: Int64, holdback: Holdback) async throws -> ByteBuffer? {
         while true {
             let (step, seen) = state.withLock { state in
-                (look(&state, for: reader, from: offset, holdback), state.front)
+                (look(&state, for: reader, from: offset, holdback), state.contiguousEnd)
             }
             if let step { return try step.get() }
             try Task.checkCancellation()
@@ -116,8 +116,11 @@ package final class Relay: Sendable {
         state.readers[reader] = offset
         trim(&state)
         if case .failure(let failure) = state.end { return .failure(failure) }
-        let limit = state.end == nil ? holdback.limit(front: state.front) : state.front
-        if let bytes = Self.slice(state, from: offset, to: min(limit, state.front)) { return .success(bytes) }
+        let limit =
+            state.end == nil ? holdback.limit(contiguousEnd: state.contiguousEnd) : state.contiguousEnd
+        if let bytes = Self.slice(state, from: offset, to: min(limit, state.contiguousEnd)) {
+            return .success(bytes)
+        }
         return state.end == nil ? nil : .success(nil)
     }
 
@@ -127,7 +130,7 @@ package final class Relay: Sendable {
         await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
                 let waits = state.withLock { state in
-                    guard state.end == nil, state.front == seen, state.readers[reader] != nil,
+                    guard state.end == nil, state.contiguousEnd == seen, state.readers[reader] != nil,
                         !Task.isCancelled
                     else { return false }
                     state.waiting[reader] = continuation
@@ -157,7 +160,7 @@ package final class Relay: Sendable {
 
     /// Drops the parts that all readers have consumed.
     private func trim(_ state: inout State) {
-        let slowest = state.readers.values.min().map { max($0, base) } ?? state.front
+        let slowest = state.readers.values.min().map { max($0, base) } ?? state.contiguousEnd
         while let first = state.parts.first, state.start + Int64(first.readableBytes) <= slowest {
             state.start += Int64(first.readableBytes)
             state.parts.removeFirst()
@@ -168,7 +171,7 @@ package final class Relay: Sendable {
         }
     }
 
-    private func isFull(_ state: State) -> Bool { state.front - state.start >= Self.window }
+    private func isFull(_ state: State) -> Bool { state.contiguousEnd - state.start >= Self.window }
 
     private func wakeReaders(_ state: inout State) {
         let waiting = state.waiting.values

@@ -48,7 +48,7 @@ extension FetchCoordinator {
         guard repeatedPulls.note(name, by: client, at: now), let found,
             repeatedPulls.mayCompare(found.0.digest, at: now)
         else { return found }
-        store.doubt(found.0.digest)
+        store.markSuspect(found.0.digest)
         return (found.0, nil)
     }
 }

@@ -37,7 +37,7 @@ struct Transfer {
 
     mutating func run() async throws {
         defer { relinquish() }
-        var event = PullPlan.Event.start(front: ingest?.front, size: ingest?.size)
+        var event = PullPlan.Event.start(contiguousEnd: ingest?.contiguousEnd, size: ingest?.size)
         while true {
             switch download.next(event) {
             case .askNodes(let localZoneFailed): event = await askNodes(localZoneFailed)
@@ -123,7 +123,7 @@ struct Transfer {
     }
 
     private mutating func takeFromNodes() async -> PullPlan.Event {
-        guard let nodes, let ingest else { return .stopped(front: 0, gained: false) }
+        guard let nodes, let ingest else { return .stopped(contiguousEnd: 0, gained: false) }
         download.note(isPrivate: order.isPrivate(nodes.metadata))
         let before = ingest.presentCount
         let download = download
@@ -147,13 +147,13 @@ struct Transfer {
         if case .failure(let failure) = await running.result {
             isBusy = failure as? PeerTransferFailure == .busy
             coordinator.logger.notice(
-                "failed to fetch \(order.name) at byte \(ingest.front): \(nodes.peer): \(failure)")
+                "failed to fetch \(order.name) at byte \(ingest.contiguousEnd): \(nodes.peer): \(failure)")
         }
         download.state.withLock { $0.whenLonely = nil }
         let gained = ingest.presentCount > before
         // A peer that sent nothing must not be penalized for bytes from others.
         if gained { download.contributors.add(trafficSource.text) }
-        return .stopped(front: ingest.front, gained: gained, isBusy: isBusy)
+        return .stopped(contiguousEnd: ingest.contiguousEnd, gained: gained, isBusy: isBusy)
     }
 
     // MARK: sources
@@ -406,5 +406,5 @@ struct Transfer {
 
 extension Ingest {
     /// The end of the contiguous prefix that starts at offset 0.
-    var front: Int64 { present.first.map { $0.lowerBound == 0 ? $0.upperBound : 0 } ?? 0 }
+    var contiguousEnd: Int64 { present.first.map { $0.lowerBound == 0 ? $0.upperBound : 0 } ?? 0 }
 }

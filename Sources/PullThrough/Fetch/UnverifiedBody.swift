@@ -24,7 +24,7 @@ final class UnverifiedBody: BodyProducer {
     func next() async throws -> BodyPart? {
         let left = left.withLock { $0 }
         guard !left.isEmpty else { return nil }
-        let open = Holdback(total: object.size).limit(front: object.size)
+        let open = Holdback(total: object.size).limit(contiguousEnd: object.size)
         let isOpen = left.lowerBound < open
         let isSound = if isOpen { !comparison.hasFailed } else { await comparison.passes() }
         guard isSound else {

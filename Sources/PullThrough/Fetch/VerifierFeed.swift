@@ -35,10 +35,10 @@ final class VerifierFeed: PrefixObserver {
     var file: FileSlice? { state.withLock { $0.copy?.slice } }
 
     /// Receives bytes from the ingest. After `detach` they are ignored, because `feed` supplies them.
-    func front(advanced bytes: UnsafeRawBufferPointer, at offset: Int64) throws {
+    func observe(_ bytes: UnsafeRawBufferPointer, at offset: Int64) throws {
         try state.withLock { state in
             guard !state.isDetached else { return }
-            try verifier.front(advanced: bytes, at: offset)
+            try verifier.observe(bytes, at: offset)
             state.offset = offset + Int64(bytes.count)
         }
     }
@@ -73,8 +73,8 @@ final class VerifierFeed: PrefixObserver {
                     if state.copy?.append(raw) == false { state.copy = nil }
                     guard state.offset < end else { return }
                     let seen = max(0, Int(state.offset - offset))
-                    try self.verifier.front(
-                        advanced: UnsafeRawBufferPointer(rebasing: raw[seen...]), at: state.offset)
+                    try self.verifier.observe(
+                        UnsafeRawBufferPointer(rebasing: raw[seen...]), at: state.offset)
                     state.offset = end
                 }
             }

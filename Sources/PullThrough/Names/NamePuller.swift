@@ -316,7 +316,7 @@ package final class NamePuller: Sendable {
     private func stated(_ resource: some NamedResource) async -> Stated {
         guard let limit = resource.statedLimit, let peers = coordinator.peers else { return .nothing }
         let statement: PeerStatement
-        switch await peers.settled(resource.name) {
+        switch await peers.resolveName(resource.name) {
         case .nothing: return .nothing
         case .suspected(let holders): return .suspected(holders)
         case .believed(let believed): statement = believed

@@ -74,7 +74,7 @@ package struct PersistentNegativeCache: Sendable {
     ///   upstream other than the one that has the resource, and is ignored.
     package func stated(of resource: ReferenceName, isPrivate: Bool) async -> UpstreamErrorResponse? {
         guard let peers = coordinator.peers, let name = try? Self.name(resource),
-            case .believed(let statement) = await peers.settled(name),
+            case .believed(let statement) = await peers.resolveName(name),
             statement.reference.access == .private || !isPrivate
         else { return nil }
         var reference = statement.reference

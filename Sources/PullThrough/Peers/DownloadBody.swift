@@ -65,9 +65,9 @@ final class DownloadBody: LocalBody {
 
     func waitForMore(than count: Int64, within timeout: Duration) async {
         guard ingest.presentCount <= count, !isComplete else { return }
-        let (ingest, front) = (ingest, ingest.front)
+        let (ingest, contiguousEnd) = (ingest, ingest.contiguousEnd)
         await withTaskGroup(of: Void.self) { group in
-            group.addTask { _ = try? await ingest.available(front..<front + 1) }
+            group.addTask { _ = try? await ingest.available(contiguousEnd..<contiguousEnd + 1) }
             group.addTask { try? await Task.sleep(for: timeout) }
             await group.next()
             group.cancelAll()

@@ -66,12 +66,12 @@ package final class NetworkPeerClient: PeerClient {
         return LayerDelta(request, transfer, at: node, network, store, names)
     }
 
-    package func settled(_ name: ReferenceName) async -> PeerNameResult {
+    package func resolveName(_ name: ReferenceName) async -> PeerNameResult {
         let cached: Reference?
         // An unreadable reference may be this node's own upstream response, which statements must not
         // replace.
         do { cached = try await store.reference(name) } catch { return .nothing }
-        let (verdict, suspected) = await network.settled(name, over: cached.map { .init($0) })
+        let (verdict, suspected) = await network.resolveName(name, over: cached.map { .init($0) })
         guard let verdict else {
             // If a reference from peers is cached, it was trusted before and they have nothing newer.
             return suspected.isEmpty || cached != nil ? .nothing : .suspected(suspected)

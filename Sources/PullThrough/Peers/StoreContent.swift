@@ -19,7 +19,7 @@ package final class StoreContent: LocalContent {
     private let store: ChunkStore
     private let coordinator: FetchCoordinator
     private let names: SharedNames
-    private let front: TunnelServer?
+    private let tunnelServer: TunnelServer?
     private let logger: Logger
     private let made: SynthesizedResponses
     /// The IDs of downloads without a digest that were served to peers. The peers' transfers continue under
@@ -45,11 +45,11 @@ package final class StoreContent: LocalContent {
         let opened: [ExpandedRange]
     }
 
-    /// - Parameter front: serves the peers that use this node as their parent; nil if it is not a parent.
+    /// - Parameter tunnelServer: serves the peers that use this node as their parent; nil if it is not a parent.
     package init(
-        _ coordinator: FetchCoordinator, names: SharedNames, front: TunnelServer? = nil, logger: Logger
+        _ coordinator: FetchCoordinator, names: SharedNames, tunnelServer: TunnelServer? = nil, logger: Logger
     ) {
-        self.front = front
+        self.tunnelServer = tunnelServer
         store = coordinator.store
         made = SynthesizedResponses(coordinator.store, names)
         self.names = names
@@ -156,8 +156,8 @@ package final class StoreContent: LocalContent {
             learned: reference.learned, checked: reference.checked)
     }
 
-    package func front(_ request: TunneledRequest, for peer: PeerIdentity) async -> TunneledResponse? {
-        await front?.answer(request, for: peer)
+    package func tunnel(_ request: TunneledRequest, for peer: PeerIdentity) async -> TunneledResponse? {
+        await tunnelServer?.answer(request, for: peer)
     }
 
     // MARK: statements

@@ -9,14 +9,14 @@ package struct TunnelServer: Sendable {
     /// The headers that describe the framing of the whole response, and would be wrong for a part.
     private static let framing: Set = ["content-length", "content-range", "transfer-encoding", "connection"]
 
-    private let front: @Sendable () -> (any Responder)?
+    private let responder: @Sendable () -> (any Responder)?
     private let secret: String
 
     /// - Parameters:
     ///   - secret: the token with which the node's own commands authenticate.
-    ///   - front: returns the current responder for clients; nil if the node is stopping.
-    package init(secret: String, front: @escaping @Sendable () -> (any Responder)?) {
-        (self.front, self.secret) = (front, secret)
+    ///   - responder: returns the current responder for clients; nil if the node is stopping.
+    package init(secret: String, responder: @escaping @Sendable () -> (any Responder)?) {
+        (self.responder, self.secret) = (responder, secret)
     }
 
     package func answer(_ asked: TunneledRequest, for peer: PeerIdentity) async -> TunneledResponse {
@@ -32,12 +32,12 @@ package struct TunnelServer: Sendable {
         let request = Request(
             method: asked.isHead ? .head : .get, target: String(parts[0]),
             query: parts.count > 1 ? String(parts[1]) : nil, headers: headers, isSecure: true)
-        guard let front = self.front() else {
+        guard let responder = self.responder() else {
             return TunneledResponse(
                 status: 503, fields: [], total: nil, body: Array("this node is stopping\n".utf8))
         }
         let response: Response
-        switch front.respond(to: request) {
+        switch responder.respond(to: request) {
         case .now(let given): response = given
         case .later(let make): response = await make()
         }

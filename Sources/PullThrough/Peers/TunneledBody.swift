@@ -22,7 +22,7 @@ package final class TunneledBody: UpstreamBody {
         var position: Int64
         var parts: [Part] = []
         /// The offset of the next part to request.
-        var front: Int64
+        var requestedEnd: Int64
         var reach = PrefetchWindow.Reach()
         var check: BodyParts
         /// Whether the last part was short, which ends a body of unknown length.
@@ -52,7 +52,7 @@ package final class TunneledBody: UpstreamBody {
             (name, start, end, limit, ahead, ask)
         state = Mutex(
             State(
-                ready: first.body, position: start, front: start + Int64(first.body.count),
+                ready: first.body, position: start, requestedEnd: start + Int64(first.body.count),
                 check: BodyParts(first), isOver: first.body.count < Self.firstPart))
         lookAhead()
     }
@@ -62,20 +62,23 @@ package final class TunneledBody: UpstreamBody {
     /// Requests as many parts as the prefetch window allows.
     private func lookAhead() {
         state.withLock { state in
-            while !state.isCancelled, end.map({ state.front < $0 }) ?? (state.parts.isEmpty && !state.isOver),
+            while !state.isCancelled,
+                end.map({ state.requestedEnd < $0 }) ?? (state.parts.isEmpty && !state.isOver),
                 let part = ahead.part(
-                    of: end.map { $0 - state.front }, after: state.held, within: state.reach)
+                    of: end.map { $0 - state.requestedEnd }, after: state.held, within: state.reach)
             {
-                let reply = Task { [ahead, ask, front = state.front] in
+                let reply = Task { [ahead, ask, requestedEnd = state.requestedEnd] in
                     let reply: Result<TunneledResponse, UpstreamFailure>
-                    do throws(UpstreamFailure) { reply = .success(try await ask(front, part.count)) } catch {
+                    do throws(UpstreamFailure) {
+                        reply = .success(try await ask(requestedEnd, part.count))
+                    } catch {
                         reply = .failure(error)
                     }
                     let isAnswered = (try? reply.get())?.body.count == Int(part.count)
                     return (reply, isSoon: ahead.ended(part, isAnswered: isAnswered))
                 }
                 state.parts.append(Part(count: part.count, isPrefetch: !state.parts.isEmpty, reply: reply))
-                state.front += part.count
+                state.requestedEnd += part.count
             }
         }
     }
@@ -115,7 +118,7 @@ package final class TunneledBody: UpstreamBody {
             // again.
             if !isNext && part.isPrefetch || isNext && state.isOver {
                 drop(&state)
-                state.front = state.position + Int64(state.ready.count)
+                state.requestedEnd = state.position + Int64(state.ready.count)
             }
             return (isNext || part.isPrefetch, state.position)
         }

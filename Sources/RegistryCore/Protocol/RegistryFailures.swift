@@ -96,7 +96,7 @@ enum RegistryFailures {
 
     /// Returns the error for temporarily unavailable content. Mirror clients get 404 because they can fall
     /// back. So do blob requests: on any other status docker tries five times, for 4 s, before it falls back.
-    /// `Retry-After` tells a node that mirrors this one that the 404 is not authoritative; see `isExcuse`.
+    /// `Retry-After` tells a node that mirrors this one that the 404 is not authoritative; see `isTemporaryNotFound`.
     private static func unserved(
         _ wanted: Wanted, _ status: Status, _ code: RegistryError.Code, _ message: String,
         headers: Headers = ["Retry-After": "5"]

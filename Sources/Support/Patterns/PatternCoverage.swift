@@ -31,13 +31,13 @@ extension GlobPattern {
         // This check alone separates most patterns.
         guard zip(beginning, other.beginning).allSatisfy({ $0 == $1 }) else { return .none }
         let pairs = zip(elements, other.elements)
-        guard pairs.allSatisfy({ Self.meet($0, $1) }) else { return .none }
+        guard pairs.allSatisfy({ Self.overlap($0, $1) }) else { return .none }
         return elements.count <= other.elements.count && pairs.allSatisfy({ Self.includes($0, $1) })
             ? .whole : .part
     }
 
     /// Returns whether some string matches both token lists.
-    private static func meet(_ first: [Token], _ second: [Token]) -> Bool {
+    private static func overlap(_ first: [Token], _ second: [Token]) -> Bool {
         let width = second.count + 1
         // Indexed by the number of tokens of each list that the same string has matched.
         var reached = [Bool](repeating: false, count: (first.count + 1) * width)

@@ -20,7 +20,7 @@ import Testing
 
         var bytes: [UInt8] { seen.withLock { $0 } }
 
-        func front(advanced bytes: UnsafeRawBufferPointer, at offset: Int64) throws {
+        func observe(_ bytes: UnsafeRawBufferPointer, at offset: Int64) throws {
             try seen.withLock { seen in
                 #expect(Int(offset) == seen.count, "the front jumped")
                 seen.append(contentsOf: bytes)
@@ -267,6 +267,6 @@ import Testing
     private final class Gate: PrefixObserver {
         private let semaphore = Semaphore()
         func open() { semaphore.signal() }
-        func front(advanced bytes: UnsafeRawBufferPointer, at offset: Int64) throws { semaphore.wait() }
+        func observe(_ bytes: UnsafeRawBufferPointer, at offset: Int64) throws { semaphore.wait() }
     }
 }

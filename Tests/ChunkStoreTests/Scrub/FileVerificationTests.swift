@@ -80,7 +80,7 @@ struct FileVerificationTests {
         // Another file takes its place in memory.
         if !isOpen { try await store.publish(randomBytes(100_000, seed: 73)) }
         try rot(path, at: 77_777)
-        store.doubt(Self.digest)
+        store.markSuspect(Self.digest)
         try await expectDropped(store)
     }
 

@@ -95,7 +95,7 @@ struct WarmListTests {
                 try GoModFile(parsing: main), sums: sums.isEmpty ? [] : [try GoSum(parsing: sums)])
             list.addGraph(of: requires, a, whole: true, root: 0)
             list.addGraph(of: leaf, b, whole: true, root: 0)
-            list.settle()
+            list.addSelectedZips()
             return Self.zips(list)
         }
         #expect(
@@ -118,7 +118,7 @@ struct WarmListTests {
             list.addGraph(
                 of: try GoModFile(parsing: "module example.com/a\ngo 1.19\n\(requires)"),
                 try Self.module("example.com/a"), whole: false, root: 0)
-            list.settle()
+            list.addSelectedZips()
             return Self.zips(list)
         }
         #expect(try settled("") == ["example.com/a@v1.0.0.zip", "example.com/leaf@v1.2.0.zip"])
@@ -160,7 +160,7 @@ struct WarmListTests {
         list.add(
             [try GoModFile(parsing: server), try GoModFile(parsing: client)], of: try GoModFile(parsing: work)
         )
-        list.settle()
+        list.addSelectedZips()
         #expect(Self.zips(list) == ["example.com/fork@v1.1.0.zip", "example.com/b@v1.0.0.zip"])
     }
 

@@ -118,21 +118,21 @@ import Testing
             cache.insert(record: lookup.record)
         }
         var sumStore = TileStore(holding: upstream.saved.keys)
-        for tile in cache.missingTiles(for: try #require(cache.waiting), sumStore: sumStore) {
+        for tile in cache.missingTiles(for: try #require(cache.waiting), tileStore: sumStore) {
             #expect(RealSumDB.tiles[tile] != nil, "\(tile) is not in the data")
         }
-        if !cache.advance(sumStore: sumStore) {
+        if !cache.advance(tileStore: sumStore) {
             let waiting = try #require(cache.waiting)
-            try await node.prefetch(cache.missingTiles(for: waiting, sumStore: sumStore), of: waiting)
+            try await node.prefetch(cache.missingTiles(for: waiting, tileStore: sumStore), of: waiting)
             sumStore = TileStore(holding: upstream.saved.keys)
-            let hasAdvanced = cache.advance(sumStore: sumStore)
+            let hasAdvanced = cache.advance(tileStore: sumStore)
             #expect(hasAdvanced)
         }
 
         // Offline: nothing but what the node holds, cut to what is asked for.
         let offline = MemorySource(lookups: [:], tiles: upstream.saved)
         for (module, lookup) in cached {
-            offline.put(module, try #require(cache.answer(lookup, sumStore: sumStore)))
+            offline.put(module, try #require(cache.answer(lookup, tileStore: sumStore)))
         }
         for order in 0..<3 {
             let client = SumDBClient(verifier: RealSumDB.verifier, head: nil, source: offline)

@@ -44,37 +44,38 @@ import Testing
         cache.insert(record: 7)
         cache.offer(first)
         var sumStore = TileStore()
-        let hasAdvanced1 = cache.advance(sumStore: sumStore)
+        let hasAdvanced1 = cache.advance(tileStore: sumStore)
         #expect(!hasAdvanced1 && cache.served == nil)
-        for tile in cache.missingTiles(for: first, sumStore: sumStore) { sumStore.keep(tile) }
-        let hasAdvanced2 = cache.advance(sumStore: sumStore)
+        for tile in cache.missingTiles(for: first, tileStore: sumStore) { sumStore.keep(tile) }
+        let hasAdvanced2 = cache.advance(tileStore: sumStore)
         #expect(hasAdvanced2 && cache.served == first && cache.waiting == nil)
 
         cache.offer(second)
         cache.offer(first)
         #expect(cache.waiting == second)
         let lookup = try SumDBLookup(parsing: Self.log.lookup(7, size: 600))
-        #expect(cache.answer(lookup, sumStore: sumStore) == Self.log.lookup(7, size: 300))
-        let hasAdvanced3 = cache.advance(sumStore: sumStore)
+        #expect(cache.answer(lookup, tileStore: sumStore) == Self.log.lookup(7, size: 300))
+        let hasAdvanced3 = cache.advance(tileStore: sumStore)
         #expect(!hasAdvanced3 && cache.served == first)
-        for tile in cache.missingTiles(for: second, sumStore: sumStore) { sumStore.keep(tile) }
-        let hasAdvanced4 = cache.advance(sumStore: sumStore)
+        for tile in cache.missingTiles(for: second, tileStore: sumStore) { sumStore.keep(tile) }
+        let hasAdvanced4 = cache.advance(tileStore: sumStore)
         #expect(hasAdvanced4 && cache.served == second && cache.servedSizes == [300])
-        #expect(cache.answer(lookup, sumStore: sumStore) == Self.log.lookup(7, size: 600))
+        #expect(cache.answer(lookup, tileStore: sumStore) == Self.log.lookup(7, size: 600))
 
         // A record that the served tree does not hold, or whose tiles are lacking, is not answered for.
         #expect(
-            cache.answer(try SumDBLookup(parsing: Self.log.lookup(600, size: 601)), sumStore: sumStore) == nil
+            cache.answer(try SumDBLookup(parsing: Self.log.lookup(600, size: 601)), tileStore: sumStore)
+                == nil
         )
         sumStore.remove(TileStore.Location(try tile("tile/8/0/000")))
-        #expect(cache.answer(lookup, sumStore: sumStore) == nil)
+        #expect(cache.answer(lookup, tileStore: sumStore) == nil)
     }
 
     @Test func `a head that does not cover every record held is not served`() throws {
         var cache = SumDBCache(records: [400])
         cache.offer(try Self.log.signedHead(300))
         let tiles = SumDBCache.tiles(for: try Self.log.signedHead(300).head, records: [], olderSizes: [])
-        let hasAdvanced = cache.advance(sumStore: TileStore(holding: tiles))
+        let hasAdvanced = cache.advance(tileStore: TileStore(holding: tiles))
         #expect(!hasAdvanced)
     }
 
@@ -83,8 +84,8 @@ import Testing
         for size in 1...200 as ClosedRange<Int64> {
             cache.offer(try Self.log.signedHead(size))
             let next = try #require(cache.waiting)
-            let tiles = cache.missingTiles(for: next, sumStore: TileStore())
-            let hasAdvanced = cache.advance(sumStore: TileStore(holding: tiles))
+            let tiles = cache.missingTiles(for: next, tileStore: TileStore())
+            let hasAdvanced = cache.advance(tileStore: TileStore(holding: tiles))
             #expect(hasAdvanced)
         }
         #expect(cache.servedSizes == Array(136...199))
@@ -105,7 +106,7 @@ import Testing
 
         func offer() throws {
             for lookup in lookups.values {
-                guard let answer = cache.answer(lookup, sumStore: sumStore) else { continue }
+                guard let answer = cache.answer(lookup, tileStore: sumStore) else { continue }
                 offline.put(TestLog.module(lookup.record), answer)
             }
         }
@@ -120,11 +121,11 @@ import Testing
             let head = try #require(node.head)
             newest = head
             cache.offer(head)
-            try await node.prefetch(cache.missingTiles(for: head, sumStore: sumStore), of: head)
+            try await node.prefetch(cache.missingTiles(for: head, tileStore: sumStore), of: head)
             for (tile, hashes) in source.saved where sumStore.keep(tile) {
                 tiles[TileStore.Location(tile)] = hashes
             }
-            let hasAdvanced5 = cache.advance(sumStore: sumStore)
+            let hasAdvanced5 = cache.advance(tileStore: sumStore)
             #expect(hasAdvanced5, "seed \(seed), step \(step)")
 
             // Cut from the sumStore what a client may ask for.

@@ -94,13 +94,13 @@ struct DatagramReceiverTests {
     @Test("a datagram full of questions brings few answers")
     func manyQuestions() throws {
         var bench = try pair()
-        let request = GossipMessage.cardRequest(bench.credentials[0].tag)
+        let request = GossipMessage.recordRequest(bench.credentials[0].tag)
         let count = DatagramHeader.messageLimit / request.encoded.count
         let datagram = try sealed(Array(repeating: request, count: count), bench)
         bench.forgetTraffic()
         bench.give(.datagram(datagram, from: CoreBench.endpoint(1)), to: 0)
         let answers = bench.sent.filter { $0.from == 0 }.reduce(0) { $0 + $1.bytes.count }
-        let card = GossipMessage.card(bench.cores[0].card).encoded.count
+        let card = GossipMessage.certifiedRecord(bench.cores[0].certifiedRecord).encoded.count
         #expect(answers >= GossipCore.answerLimit * card)
         #expect(answers < GossipCore.answerLimit * (card + DatagramHeader.overhead))
         #expect(bench.cores[0].drops.flooding == UInt64(count - GossipCore.answerLimit))

@@ -127,7 +127,7 @@ struct GossipServiceTests {
             return
         }
         let answer = await other.ask(wanted, wantsLease: true)
-        #expect(answer.lease == .cached(by: one.credentials.id))
+        #expect(answer.lease == .leased(by: one.credentials.id))
         #expect(answer.fetchers == [one.credentials.id])
 
         #expect(other.members.map(\.node) == [one.credentials.id])
@@ -148,10 +148,10 @@ struct GossipServiceTests {
         let path = folder.appending(path: "state").path
         let mode = try FileManager.default.attributesOfItem(atPath: path)[.posixPermissions] as? Int
         #expect(mode == 0o600)
-        let boot = service.card.record.incarnation.boot
+        let boot = service.certifiedRecord.record.incarnation.boot
         // Not begun, not stopped in order: the power fails.
         let again = try await bind(credentials, "state")
-        #expect(again.card.record.incarnation.boot == boot + 1)
+        #expect(again.certifiedRecord.record.incarnation.boot == boot + 1)
         await service.stop()
         await again.stop()
     }
@@ -203,7 +203,7 @@ struct GossipServiceTests {
         try Data((0..<500).map { UInt8(truncatingIfNeeded: $0 * 7) }).write(
             to: folder.appending(path: "noise"))
         let service = try await bind(try cluster.credentials(), "noise")
-        #expect(service.card.record.incarnation.boot >= 1)
+        #expect(service.certifiedRecord.record.incarnation.boot >= 1)
         await service.stop()
     }
 }

@@ -108,7 +108,7 @@ import Testing
                 trust: cluster.trust(), state: [], now: GossipTime(), wall: cluster.start, rng: &rng)
         }
         // It says that it joined in time, which anybody can who has the token.
-        let card = core(try node(joined: 0)).card
+        let card = core(try node(joined: 0)).certifiedRecord
         var member = core(try cluster.credentials())
         #expect(
             member.admit(card, wall: deadline.addingTimeInterval(7200)).failure == .joinedTooLate(deadline))

@@ -39,7 +39,7 @@ struct LaterVersionTests {
         #expect(bench.cores[0].members(now: bench.now).map(\.node) == [bench.credentials[1].id])
         #expect(isRefused(2, by: 0, bench))
         #expect(bench.cores[2].members(now: bench.now).isEmpty)
-        let (card, wall) = (bench.cores[2].card, bench.wall)
+        let (card, wall) = (bench.cores[2].certifiedRecord, bench.wall)
         var refusal: TrustError?
         bench.change(0) { core in refusal = core.admit(card, wall: wall).failure }
         #expect(refusal == .otherProtocols(2...3, own: 1...1))
@@ -77,7 +77,7 @@ struct LaterVersionTests {
             var bench = try CoreBench(1, cluster: cluster)
             bench.add(victim, seeds: [CoreBench.endpoint(0)])
             bench.add(try cluster.credentials(), seeds: [CoreBench.endpoint(0)]) {
-                $0.trailer = GossipMessage.card(card).encoded
+                $0.trailer = GossipMessage.certifiedRecord(card).encoded
             }
             bench.run(for: .seconds(10))
             // What it has signed itself it stays above, also where no higher start can be counted.

@@ -33,7 +33,7 @@ import Testing
                 guard case .send(let bytes, let endpoint) = effect else {
                     throw WireError.malformed("\(effect)")
                 }
-                let member = cluster.members.firstIndex { $0.card.record.endpoints[0] == endpoint }
+                let member = cluster.members.firstIndex { $0.certifiedRecord.record.endpoints[0] == endpoint }
                 let messages = DatagramKey.unprotected.open(bytes)
                 return (try #require(member), try GossipMessage.decode(try #require(messages)))
             }

@@ -34,7 +34,7 @@ import Testing
             bench.run(for: .seconds(5))
             for observer in [0, 1, 3] { #expect(self.roles(bench, of: 2, seenBy: observer) == roles) }
             #expect(bench.events[2].contains(.certified(certificate)))
-            #expect(bench.cores[2].card.certificate == certificate)
+            #expect(bench.cores[2].certifiedRecord.certificate == certificate)
         }
     }
 
@@ -51,7 +51,7 @@ import Testing
         bench.silent = []
         bench.restart(2, seeds: [CoreBench.endpoint(0)], state: bench.kept[2])
         bench.run(for: .seconds(60))
-        #expect(bench.cores[2].card.certificate == last)
+        #expect(bench.cores[2].certifiedRecord.certificate == last)
         for observer in [0, 1] { #expect(roles(bench, of: 2, seenBy: observer) == []) }
     }
 
@@ -69,7 +69,7 @@ import Testing
         bench.silent = []
         bench.restart(1, seeds: [CoreBench.endpoint(0)], state: bench.kept[1])
         bench.run(for: .seconds(5))
-        #expect(bench.cores[1].card.certificate == certificate)
+        #expect(bench.cores[1].certifiedRecord.certificate == certificate)
         #expect(roles(bench, of: 1, seenBy: 0) == .resolver)
     }
 
@@ -85,7 +85,7 @@ import Testing
         bench.silent = [1]
         bench.add(try bench.cluster.credentials(), seeds: [])
         var meeting = WireWriter()
-        meeting.write(ExchangeKind.meeting.rawValue)
+        meeting.write(ExchangeKind.membershipSync.rawValue)
         CertifiedMemberRecord(record: bench.cores[1].ownRecord, certificate: lost).write(to: &meeting)
         meeting.writeBlock([])
         meeting.writeNumber(0)
@@ -101,11 +101,11 @@ import Testing
         var bench = try CoreBench(3)
         bench.run(for: .seconds(5))
         for node in [0, 2] {
-            let before = bench.cores[node].card.certificate
+            let before = bench.cores[node].certifiedRecord.certificate
             let other = try certificate(bench, of: node, .resolver, after: 10, serial: .random())
             for observer in [0, 2] { bench.give(.certificate(other), to: observer) }
             bench.run(for: .seconds(5))
-            #expect(bench.cores[node].card.certificate == before)
+            #expect(bench.cores[node].certifiedRecord.certificate == before)
             #expect(roles(bench, of: node, seenBy: 1) == [])
         }
     }

@@ -23,7 +23,7 @@ struct OwnerTimeoutTests {
         bench.run(for: .milliseconds(300))
         bench.silent = []
         bench.run(for: .milliseconds(200))
-        #expect(bench.answers[2]?.lease == .cached(by: bench.credentials[1].id))
+        #expect(bench.answers[2]?.lease == .leased(by: bench.credentials[1].id))
     }
 
     @Test("an owner that timed out gets a short timeout until it answers again")

@@ -11,7 +11,7 @@ struct GossipMessageTests {
         return [
             .ping(1), .ack(.max), .pingRequest(3, target: tag), .nack(4),
             .accusation(tag, Incarnation(boot: 5, refutations: 6), accuser: NodeTag(rawValue: 7)),
-            .card(try Cards().card()), .cardRequest(tag), .headHint(tag, 8),
+            .certifiedRecord(try Cards().card()), .recordRequest(tag), .headHint(tag, 8),
             .head(epoch: 9, sequence: 10, hash: 11, count: 12), .pull(tag, epoch: 13, after: 14),
             .operations(
                 tag, epoch: 15, after: 16, [.init(id: 17, isAdd: true), .init(id: 18, isAdd: false)]),
@@ -19,7 +19,7 @@ struct GossipMessageTests {
             .tooOld(tag, epoch: 19, sequence: 20), .ask(21, id, wantsLease: true, suspecting: nil),
             .ask(21, id, wantsLease: true, suspecting: tag),
             .ask(21, id, wantsLease: false, suspecting: nil),
-            .owner(22, lease: .cached, holders: tags, fetchers: []),
+            .owner(22, lease: .leased, holders: tags, fetchers: []),
             .release(id), .granted(id, tag),
         ]
     }
@@ -41,7 +41,7 @@ struct GossipMessageTests {
 
     @Test("a record of a later version costs the messages beside it nothing")
     func laterRecord() throws {
-        var card = GossipMessage.card(try Cards().card()).encoded
+        var card = GossipMessage.certifiedRecord(try Cards().card()).encoded
         let version = try #require(card.firstIndex(of: MemberRecord.kind)) - 1
         #expect(card[version] == MemberRecord.version)
         card[version] = 2

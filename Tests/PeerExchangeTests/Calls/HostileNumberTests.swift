@@ -91,7 +91,7 @@ struct HostileNumberTests {
             ("/a", 0, (1 << 20) + 1, false),
         ] as [(String, Int64, Int64, Bool)])
     func front(target: String, offset: Int64, count: Int64, isTaken: Bool) {
-        let request = PeerRequest.front(TunneledRequest(target, offset: offset, count: count))
+        let request = PeerRequest.tunnel(TunneledRequest(target, offset: offset, count: count))
         #expect((try? PeerRequest.decode(request.encoded)) == (isTaken ? request : nil))
     }
 

@@ -100,7 +100,7 @@ import Testing
     func anotherSigner() {
         var judge = judge()
         #expect(judge.read(part(of: 0, 0..<3), from: nodes[0]) == .taken(isNews: true))
-        judge.turn(to: nodes[1])
+        judge.switchSupplier(to: nodes[1])
         #expect((judge.digestCount, judge.readCount) == (3, 0))
         #expect(judge.read(part(of: 0, 3..<4), from: nodes[0]) == .ignored)
         #expect(judge.read(part(of: 1, 0..<2), from: nodes[1]) == .taken(isNews: false))
@@ -129,7 +129,7 @@ import Testing
     @Test("the list of another signer that differs is refused, and what the first one said stands")
     func anotherThatDiffers() {
         var judge = informed()
-        judge.turn(to: nodes[1])
+        judge.switchSupplier(to: nodes[1])
         #expect(judge.read(part(of: 1, 0..<2), from: nodes[1]) == .taken(isNews: false))
         #expect(judge.read(part(of: 1, 2..<4, wrong: [2: 1]), from: nodes[1]) == .refused)
         #expect(digests(judge) == (0..<4).map { digest($0) })
@@ -173,7 +173,7 @@ import Testing
         #expect(try sends(0, of: 1, 2, &judge) == withdrawn([0], cleared: [4, 1, 2]))
         #expect(judge.digestCount == 0)
         // Nobody is convicted by what comes now.
-        judge.turn(to: nodes[1])
+        judge.switchSupplier(to: nodes[1])
         #expect(judge.read(part(of: 1), from: nodes[1]) == .taken(isNews: true))
         for piece in 0..<Self.count { #expect(judge.wrote(piece, by: digest(piece)).isEmpty) }
     }
@@ -209,7 +209,7 @@ import Testing
         var judge = informed(wrong: [1: 7])
         #expect(try sends(1, of: 2, 0, &judge) == withdrawn([0], cleared: []))
         #expect(judge.differs(1, from: nodes[2], by: digest(1, wrong: 7), actual: digest(1)) == .moot)
-        judge.turn(to: nodes[1])
+        judge.switchSupplier(to: nodes[1])
         #expect(judge.read(part(of: 1), from: nodes[1]) == .taken(isNews: true))
         // Nor when the new list is there; the new supplier's own bytes neither.
         #expect(judge.differs(1, from: nodes[2], by: digest(1, wrong: 7), actual: digest(1)) == .moot)
@@ -226,19 +226,19 @@ import Testing
         var judge = informed(wrong: [1: 7])
         #expect(judge.wrote(1, by: digest(1, wrong: 7)).isEmpty)
         #expect(try sends(1, of: 2, 0, &judge) == withdrawn([0], cleared: []))
-        judge.turn(to: nodes[1])
+        judge.switchSupplier(to: nodes[1])
         // Its beginning does not say yet.
         #expect(judge.read(part(of: 1, 0..<1), from: nodes[1]) == .taken(isNews: true))
         #expect(judge.read(part(of: 1, 1..<4), from: nodes[1]) == .contradicts)
         #expect(judge.digestCount == 1)
-        judge.turn(to: nodes[2])
+        judge.switchSupplier(to: nodes[2])
         #expect(judge.read(part(of: 2, wrong: [1: 7]), from: nodes[2]) == .taken(isNews: true))
     }
 
     @Test("a new supplier does not answer for digests that only the one before it gave")
     func inheritedDigest() throws {
         var judge = informed(wrong: [3: 7])
-        judge.turn(to: nodes[1])
+        judge.switchSupplier(to: nodes[1])
         #expect(judge.read(part(of: 1, 0..<2), from: nodes[1]) == .taken(isNews: false))
         #expect(try sends(0, of: 3, 1, &judge) == .accused)
         #expect(try sends(0, of: 3, 2, &judge) == withdrawn([0], cleared: [1, 2]))
@@ -247,7 +247,7 @@ import Testing
     @Test("a new supplier that gave the same digest as the one before it answers for it with that one")
     func repeatedDigest() throws {
         var judge = informed(wrong: [1: 7])
-        judge.turn(to: nodes[1])
+        judge.switchSupplier(to: nodes[1])
         #expect(judge.read(part(of: 1, 0..<2, wrong: [1: 7]), from: nodes[1]) == .taken(isNews: false))
         #expect(try sends(0, of: 1, 2, &judge) == .accused)
         #expect(try sends(0, of: 1, 3, &judge) == withdrawn([0, 1], cleared: [2, 3]))
@@ -258,7 +258,7 @@ import Testing
         var judge = informed()
         #expect(try sends(1, of: 1, 2, &judge) == .accused)
         #expect(judge.wrote(1, by: digest(1)) == [nodes[2]])
-        judge.turn(to: nodes[2])
+        judge.switchSupplier(to: nodes[2])
         #expect(judge.read(part(of: 2), from: nodes[2]) == .taken(isNews: false))
         #expect(
             try sends(1, of: 3, 2, &judge)

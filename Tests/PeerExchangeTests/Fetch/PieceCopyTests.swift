@@ -21,7 +21,7 @@ import Testing
         #expect(asked == front..<front + 50_000)
         copy.took(nil, at: front, now: start + .seconds(3))
         asked = copy.next([0..<front + 90_000], now: start + .seconds(3))
-        #expect(asked == nil && copy.parts?.front == front)
+        #expect(asked == nil && copy.parts?.contiguousEnd == front)
         asked = copy.next([0..<2 * piece + 5], now: start + .seconds(9))
         #expect(asked == nil && copy.parts?.count == 0)
     }

@@ -58,7 +58,7 @@ import Testing
 
     @Test("whoever is not granted the lease follows the member that has it, also for what another zone holds")
     func following() {
-        let cached = SourceSelection.Event.owners(.cached(by: near[0]), others: [near[0], near[1], far[0]])
+        let cached = SourceSelection.Event.owners(.leased(by: near[0]), others: [near[0], near[1], far[0]])
         play(
             holders: [far[0]],
             [
@@ -74,7 +74,7 @@ import Testing
 
     @Test("a member that has nothing to show in time, or gives nothing, is not waited for")
     func timeout() {
-        let cached = SourceSelection.Event.owners(.cached(by: near[0]), others: [near[0]])
+        let cached = SourceSelection.Event.owners(.leased(by: near[0]), others: [near[0]])
         let lines: [Line] = [(.start, .askOwners(suspecting: nil)), (cached, .find([near[0]]))]
         play(holders: [], lines + [(.denied, .upstream)])
         play(holders: [], each: .seconds(5), lines + [(.notFound(), .upstream)])
@@ -88,7 +88,7 @@ import Testing
             holders: [near[0], far[0]], localZoneFailed: true,
             [
                 (.start, .askOwners(suspecting: nil)),
-                (.owners(.cached(by: near[1]), others: holding), .find([near[1]])),
+                (.owners(.leased(by: near[1]), others: holding), .find([near[1]])),
                 (.denied, .find([far[0]])),
             ])
     }
@@ -123,7 +123,7 @@ import Testing
         "who had the lease until now, and near holders that only the owner knows, are asked before anything far"
     )
     func late() {
-        let cached = SourceSelection.Event.owners(.cached(by: near[0]), others: [near[0]])
+        let cached = SourceSelection.Event.owners(.leased(by: near[0]), others: [near[0]])
         play(
             holders: [far[0]],
             [
@@ -143,7 +143,7 @@ import Testing
     @Test("whoever has seen two members give up waits for no third one")
     func givenUp() {
         func cached(_ node: Int) -> SourceSelection.Event {
-            .owners(.cached(by: near[node]), others: [near[node]])
+            .owners(.leased(by: near[node]), others: [near[node]])
         }
         let waiting: [Line] = [(.notFound(), .wait(.milliseconds(30))), (.done, .askOwners(suspecting: nil))]
         play(

@@ -28,7 +28,7 @@ import Testing
             // Nobody has granted it yet, so what the other learns comes from renewals.
             var lease: UpstreamLease? = UpstreamLease(id, gossip: one.gossip, every: .milliseconds(20))
             try await waitUntil { await isCached(id, by: one, as: two) }
-            #expect(await two.gossip.ask(id, wantsLease: true).lease == .cached(by: one.id))
+            #expect(await two.gossip.ask(id, wantsLease: true).lease == .leased(by: one.id))
             #expect(lease?.isLost == false)
             lease = nil
             try await waitUntil {

@@ -39,11 +39,11 @@ struct WireBench {
             for (number, key) in [(2, other), (3, third)] {
                 let theirs = Self.start(
                     try ClusterCredentials(key: key, secret: secret, members: members), UInt8(number), wall)
-                epochs.append(theirs.card.record.inventoryEpoch)
-                if number == 2 { boot = theirs.card.record.incarnation.boot }
+                epochs.append(theirs.certifiedRecord.record.inventoryEpoch)
+                if number == 2 { boot = theirs.certifiedRecord.record.incarnation.boot }
                 var writer = WireWriter()
                 writer.write(UInt8(1))
-                theirs.card.write(to: &writer)
+                theirs.certifiedRecord.write(to: &writer)
                 writer.writeBlock([])
                 writer.writeNumber(0)
                 var effects: [GossipEffect] = []
@@ -86,7 +86,7 @@ struct WireTalk {
     private var exchanges: [UInt64] = []
     private var rng = GossipRandom(seed: [UInt8](repeating: 5, count: 32))
 
-    var endpoint: Endpoint { core.card.record.endpoints[0] }
+    var endpoint: Endpoint { core.certifiedRecord.record.endpoints[0] }
     var thirdTag: NodeTag { WireBench.shared.thirdTag }
     var epoch: UInt64 { WireBench.shared.epochs[0] }
     var thirdEpoch: UInt64 { WireBench.shared.epochs[1] }

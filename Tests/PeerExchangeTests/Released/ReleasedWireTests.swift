@@ -30,7 +30,7 @@ struct ReleasedWireTests {
         let (meet, other) = (try #require(released["exchange meet"]), nodes.members[1])
         var node = try nodes.core(0)
         let reply = node.give(.exchangeRequest(meet, from: other.id, token: 1)).reply
-        #expect(reply?.first == ExchangeKind.meetingReply.rawValue, "it is refused. \(Self.advice)")
+        #expect(reply?.first == ExchangeKind.membershipSyncReply.rawValue, "it is refused. \(Self.advice)")
         #expect(node.core.memberCount == 1)
 
         // Its changes are too old to be had one by one: all that it holds is asked for, a page at a time.

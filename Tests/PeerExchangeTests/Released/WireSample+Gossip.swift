@@ -51,7 +51,7 @@ extension WireSample {
                 "accusation",
                 .accusation(tag, Incarnation(boot: 5, refutations: 6), accuser: nodes.members[2].tag)
             ),
-            ("card", .card(try nodes.card(1))), ("card request", .cardRequest(tag)),
+            ("card", .certifiedRecord(try nodes.card(1))), ("card request", .recordRequest(tag)),
             ("head hint", .headHint(tag, 8)), ("head", .head(epoch: 9, sequence: 10, hash: 11, count: 12)),
             ("pull", .pull(tag, epoch: 13, after: 14)),
             (
@@ -61,7 +61,7 @@ extension WireSample {
             ),
             ("too old", .tooOld(tag, epoch: 19, sequence: 20)),
             ("ask", .ask(21, id, wantsLease: true, suspecting: tag)),
-            ("owner", .owner(22, lease: .cached, holders: [tag], fetchers: [nodes.members[2].tag])),
+            ("owner", .owner(22, lease: .leased, holders: [tag], fetchers: [nodes.members[2].tag])),
             ("release", .release(id)), ("granted", .granted(id, tag)),
         ]
         return messages.map { name, message in

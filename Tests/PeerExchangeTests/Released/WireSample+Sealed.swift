@@ -18,7 +18,7 @@ extension WireSample {
         let first = try asking.writeFirst(try nodes.card(0).encoded, ephemeral: ephemeral)
         var answerer = NoiseHandshake.responder(own: theirs, psk: psk, prologue: prologue)
         _ = try answerer.readFirst(first)
-        let welcome = HandshakeResponse.card(try nodes.card(1))
+        let welcome = HandshakeResponse.certifiedRecord(try nodes.card(1))
         let second = try answerer.writeSecond(welcome.encoded, ephemeral: answering)
         let asked = asking
         let keys = try { () throws(NoiseError) in

@@ -31,7 +31,7 @@ import Testing
     /// The first message of one member to the other.
     private func first() throws -> (driver: HandshakeDriver, bytes: [UInt8]) {
         var driver = HandshakeDriver.initiator(one)
-        let bytes = try driver.begin(with: two.id, card: cardOne)
+        let bytes = try driver.begin(with: two.id, certifiedRecord: cardOne)
         return (driver, bytes)
     }
 
@@ -78,15 +78,15 @@ import Testing
                 case .introduced(let node) = give(name, to: &dialler)
             else { throw NoiseError.unauthentic }
             #expect(node == two.id)
-            let first = try dialler.begin(with: node, card: cardOne)
+            let first = try dialler.begin(with: node, certifiedRecord: cardOne)
             guard case .admit(let card) = give(first, to: &listener) else { throw NoiseError.unauthentic }
             #expect(card == cardOne)
-            let finished = try listener.finish(.card(cardTwo))
+            let finished = try listener.finish(.certifiedRecord(cardTwo))
             guard case .welcomed(let welcome, let codec) = give(finished.bytes, to: &dialler) else {
                 throw NoiseError.unauthentic
             }
             var (calling, answering) = (codec, finished.codec)
-            #expect(welcome == .card(cardTwo))
+            #expect(welcome == .certifiedRecord(cardTwo))
             let allocator = ByteBufferAllocator()
             var wire = ByteBuffer()
             try calling.write(
@@ -166,7 +166,7 @@ import Testing
     func secondBits(part: Int) throws {
         let (dialler, bytes) = try first()
         var listener = try admitting(bytes)
-        let second = try listener.finish(.card(cardTwo)).bytes
+        let second = try listener.finish(.certifiedRecord(cardTwo)).bytes
         for (bit, changed) in flips(second) where bit % 4 == part {
             var fresh = dialler
             let step = fresh.receive(changed)
@@ -187,12 +187,12 @@ import Testing
         let third = try Self.card(try root.credentials())
         let first = try first()
         var (dialler, listener) = (first.driver, try admitting(first.bytes))
-        let step = dialler.receive(try listener.finish(.card(third)).bytes)
+        let step = dialler.receive(try listener.finish(.certifiedRecord(third)).bytes)
         #expect(reason(step)?.contains("another node's record") == true)
         // It dials under its own key, with the card of a third.
         var liar = HandshakeDriver.initiator(one)
         var victim = HandshakeDriver.responder(two)
-        let shown = victim.receive(try liar.begin(with: two.id, card: third))
+        let shown = victim.receive(try liar.begin(with: two.id, certifiedRecord: third))
         #expect(reason(shown)?.contains("another node's record") == true)
     }
 
@@ -207,10 +207,11 @@ import Testing
         }
         var liar = HandshakeDriver.initiator(one)
         var victim = HandshakeDriver.responder(two)
-        #expect(reason(victim.receive(try liar.begin(with: two.id, card: spoiled(cardOne)))) != nil)
+        #expect(
+            reason(victim.receive(try liar.begin(with: two.id, certifiedRecord: spoiled(cardOne)))) != nil)
         let first = try first()
         var (dialler, listener) = (first.driver, try admitting(first.bytes))
-        #expect(reason(dialler.receive(try listener.finish(.card(spoiled(cardTwo))).bytes)) != nil)
+        #expect(reason(dialler.receive(try listener.finish(.certifiedRecord(spoiled(cardTwo))).bytes)) != nil)
     }
 
     @Test("a message for another member, or of another cluster, is refused")
@@ -223,7 +224,7 @@ import Testing
         // The same secret under another root.
         var cousin = HandshakeDriver.initiator(try TestRoot(secret: root.secret).credentials())
         var listener = HandshakeDriver.responder(two)
-        let step = listener.receive(try cousin.begin(with: two.id, card: cardOne))
+        let step = listener.receive(try cousin.begin(with: two.id, certifiedRecord: cardOne))
         #expect(reason(step)?.contains("failed authentication") == true)
     }
 
@@ -232,7 +233,7 @@ import Testing
         let bytes = try first().bytes
         var listener = try admitting(bytes)
         #expect(reason(listener.receive([1]))?.contains("unexpected data") == true)
-        #expect(throws: NoiseError.outOfOrder) { try listener.finish(.card(cardTwo)) }
+        #expect(throws: NoiseError.outOfOrder) { try listener.finish(.certifiedRecord(cardTwo)) }
         var idle = HandshakeDriver.initiator(one)
         #expect(isWaiting(idle.receive([])))
         #expect(reason(idle.receive([0])) != nil)
@@ -243,6 +244,6 @@ import Testing
         var patient = HandshakeDriver.responder(two)
         #expect(reason(patient.receive([UInt8](repeating: 1, count: 100_000))) != nil)
         var early = HandshakeDriver.responder(two)
-        #expect(throws: NoiseError.outOfOrder) { try early.finish(.card(cardTwo)) }
+        #expect(throws: NoiseError.outOfOrder) { try early.finish(.certifiedRecord(cardTwo)) }
     }
 }

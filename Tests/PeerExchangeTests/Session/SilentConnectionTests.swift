@@ -27,7 +27,8 @@ struct SilentConnectionTests {
             let (gossip, location) = (caller.gossip, location)
             connections = PeerConnections(
                 identity: SessionIdentity(
-                    credentials: caller.credentials, card: { gossip.card }, admit: { await gossip.admit($0) }),
+                    credentials: caller.credentials, certifiedRecord: { gossip.certifiedRecord },
+                    admit: { await gossip.admit($0) }),
                 limits: limits, counters: ExchangeCounters(), group: MultiThreadedEventLoopGroup.singleton,
                 logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
             ) { _ in location.endpoint.withLock { $0 } }

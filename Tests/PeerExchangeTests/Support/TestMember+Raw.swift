@@ -17,7 +17,7 @@ extension TestMember {
         var driver = HandshakeDriver.initiator(credentials)
         return try driver.begin(
             with: id,
-            card: CertifiedMemberRecord(
+            certifiedRecord: CertifiedMemberRecord(
                 record: MemberRecord(
                     cluster: credentials.cluster, incarnation: Incarnation(boot: 1), isLeaving: false,
                     protocols: 1...1, endpoints: [endpoint], inventoryEpoch: 1, software: "test",

@@ -61,7 +61,8 @@ final class TestMember: Sendable {
             stateFile: folder + "/state", group: group, logger: logger)
         self.gossip = gossip
         let identity = SessionIdentity(
-            credentials: credentials, card: { gossip.card }, admit: { await gossip.admit($0) })
+            credentials: credentials, certifiedRecord: { gossip.certifiedRecord },
+            admit: { await gossip.admit($0) })
         server = try await PeerServer.start(
             host: "127.0.0.1", port: port, identity: identity, limits: limits, counters: counters,
             group: group, logger: logger

@@ -37,7 +37,7 @@ struct MemoryBudgetTests {
             bytes.withUnsafeBytes { pwrite(file.descriptor, $0.baseAddress, $0.count, 0) } == bytes.count)
         let budget = MemoryBudget(capacity: capacity)
         let reading = ModuleZipReader(ZipReading.module, budget: budget)
-        try bytes.withUnsafeBytes { try reading.front(advanced: $0, at: 0) }
+        try bytes.withUnsafeBytes { try reading.observe($0, at: 0) }
         let report = try await reading.report(FileSlice(file: file, range: 0..<Int64(bytes.count)))
         #expect(report.h1.description == zip.h1 && !report.isHostile)
         #expect(report.anomalies.count == (capacity == 0 ? 1 : 0))

@@ -20,7 +20,7 @@ import Testing
         {
             .peers(body, lease: nil)
         }
-        func settled(_ name: ReferenceName) async -> PeerNameResult { .nothing }
+        func resolveName(_ name: ReferenceName) async -> PeerNameResult { .nothing }
         func sentBadData(_ peer: PeerName, what: String) async {}
     }
 

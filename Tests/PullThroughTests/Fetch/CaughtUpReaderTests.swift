@@ -18,7 +18,7 @@ struct CaughtUpReaderTests {
     private final class BlockedProof: BodyVerifier {
         let release = DispatchSemaphore(value: 0)
 
-        func front(advanced bytes: UnsafeRawBufferPointer, at offset: Int64) throws {
+        func observe(_ bytes: UnsafeRawBufferPointer, at offset: Int64) throws {
             if offset == 0 { release.wait() }
         }
 

@@ -22,7 +22,7 @@ import Upstream
         {
             .upstream(lease: nil)
         }
-        func settled(_ name: ReferenceName) async -> PeerNameResult { .nothing }
+        func resolveName(_ name: ReferenceName) async -> PeerNameResult { .nothing }
         func sentBadData(_ peer: PeerName, what: String) async {}
     }
 

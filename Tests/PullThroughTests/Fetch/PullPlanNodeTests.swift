@@ -12,7 +12,8 @@ import Upstream
             Self.nodes(Self.module),
             [
                 Line(.start(), .askNodes()), Line(.offered(size: 1000, digest: nil), .begin(size: 1000)),
-                Line(.done, .takeFromNodes), Line(.stopped(front: 1000, gained: true), .finish(size: 1000)),
+                Line(.done, .takeFromNodes),
+                Line(.stopped(contiguousEnd: 1000, gained: true), .finish(size: 1000)),
             ])
         play(
             Self.nodes(Self.module),
@@ -27,7 +28,7 @@ import Upstream
         play(
             Self.nodes(Self.layer),
             taken + [
-                Line(.stopped(front: 300, gained: true), .askNodes()),
+                Line(.stopped(contiguousEnd: 300, gained: true), .askNodes()),
                 Line(.notOffered(isLeased: true), .ask(.init(0, from: 300))),
                 Line(.answered(offset: 300, total: 1000), .read(300..<1000)),
             ])
@@ -35,7 +36,7 @@ import Upstream
             Self.nodes(Self.module),
             taken + [
                 // Nobody knows of which zip these bytes are.
-                Line(.stopped(front: 300, gained: true), .askNodes()),
+                Line(.stopped(contiguousEnd: 300, gained: true), .askNodes()),
                 Line(.offered(size: 1000, digest: nil), .ask(.init(0))),
                 Line(.answered(total: 1000), .compare(upTo: 300)),
                 Line(.differs, .giveUp(.contradicted(by: 0, at: 300))),
@@ -46,7 +47,7 @@ import Upstream
         let (one, other) = (Self.digest("one"), Self.digest("other"))
         let taken = [
             Line(.start(), .askNodes()), Line(.offered(size: 1000, digest: one), .begin(size: 1000)),
-            Line(.done, .takeFromNodes), Line(.stopped(front: 300, gained: true), .askNodes()),
+            Line(.done, .takeFromNodes), Line(.stopped(contiguousEnd: 300, gained: true), .askNodes()),
         ]
         play(Self.nodes(Self.module), taken + [Line(.offered(size: 1000, digest: one), .takeFromNodes)])
         play(Self.nodes(Self.module), taken + [Line(.offered(size: 1000, digest: other), .ask(.init(0)))])
@@ -58,7 +59,7 @@ import Upstream
     @Test func nodesThatBringNothingAreLeftForThoseOfOtherZonesAndThenForSources() {
         func again(_ localZoneFailed: Bool) -> [Line] {
             [
-                Line(.stopped(front: 0, gained: false), .askNodes(localZoneFailed: localZoneFailed)),
+                Line(.stopped(contiguousEnd: 0, gained: false), .askNodes(localZoneFailed: localZoneFailed)),
                 Line(.offered(size: 9, digest: nil, isLeased: localZoneFailed), .takeFromNodes),
             ]
         }
@@ -71,7 +72,7 @@ import Upstream
         play(
             Self.nodes(Self.layer),
             first + again(false) + again(true) + again(true) + [
-                Line(.stopped(front: 0, gained: false), .ask(.init(0)))
+                Line(.stopped(contiguousEnd: 0, gained: false), .ask(.init(0)))
             ])
     }
 
@@ -116,17 +117,19 @@ import Upstream
     @Test func whoFollowedInVainAsksNodesOnceMoreBeforeItGoesOnAlone() {
         let size = 1000 * Self.mebi
         let offered = Line(.offered(size: size, digest: nil), .takeFromNodes)
-        func inVain(_ step: PullPlan.Step) -> Line { Line(.stopped(front: 1, gained: false), step) }
+        func inVain(_ step: PullPlan.Step) -> Line { Line(.stopped(contiguousEnd: 1, gained: false), step) }
         let ask = PullPlan.Step.ask(.init(0, from: 1))
         let answered = PullPlan.Event.answered(offset: 1, total: size)
         let lines = [
             Line(.start(), .askNodes()), Line(.offered(size: size, digest: nil), .begin(size: size)),
-            Line(.done, .takeFromNodes), Line(.stopped(front: 1, gained: true), .askNodes()),
+            Line(.done, .takeFromNodes), Line(.stopped(contiguousEnd: 1, gained: true), .askNodes()),
             offered, inVain(.askNodes()), offered, inVain(.askNodes(localZoneFailed: true)),
             offered, inVain(.askNodes(localZoneFailed: true)), offered, inVain(ask),
             Line(answered, .askNodes()), offered,
         ]
-        play(Self.nodes(Self.layer), lines + [Line(.stopped(front: size, gained: true), .finish(size: size))])
+        play(
+            Self.nodes(Self.layer),
+            lines + [Line(.stopped(contiguousEnd: size, gained: true), .finish(size: size))])
         // It is stuck.
         play(
             Self.nodes(Self.layer),
@@ -176,7 +179,7 @@ import Upstream
     @Test func nodesThatAreTooBusyToGivePiecesAreAskedAgainToo() {
         let unreachable = UpstreamFailure.unable(upstream: "a", reason: "away")
         func inVain(_ step: PullPlan.Step) -> Line {
-            Line(.stopped(front: 0, gained: false, isBusy: true), step)
+            Line(.stopped(contiguousEnd: 0, gained: false, isBusy: true), step)
         }
         let offered = Line(.offered(size: 9, digest: nil), .takeFromNodes)
         play(
@@ -189,7 +192,7 @@ import Upstream
                 Line(.notOffered(isLeased: true), .ask(.init(0))),
                 Line(.failed(unreachable), .waitForSlot(.milliseconds(100))), Line(.done, .askNodes()),
                 offered,
-                Line(.stopped(front: 9, gained: true), .finish(size: 9)),
+                Line(.stopped(contiguousEnd: 9, gained: true), .finish(size: 9)),
             ])
     }
 

@@ -92,20 +92,21 @@ import Upstream
         play(
             Self.layer,
             [
-                Line(.start(front: 500, size: 1000), .ask(.init(0, from: 500))),
+                Line(.start(contiguousEnd: 500, size: 1000), .ask(.init(0, from: 500))),
                 Line(.answered(offset: 500, total: 1000), .begin(size: 1000)), Line(.done, .read(500..<1000)),
             ])
         // Of a whole one the last byte is asked for.
-        play(Self.layer, [Line(.start(front: 1000, size: 1000), .ask(.init(0, from: 999)))])
+        play(Self.layer, [Line(.start(contiguousEnd: 1000, size: 1000), .ask(.init(0, from: 999)))])
     }
 
     @Test func whatIsLeftOfAnotherLengthIsDropped() {
-        let from = Line(.start(front: 500, size: 1000), .ask(.init(0, from: 500)))
+        let from = Line(.start(contiguousEnd: 500, size: 1000), .ask(.init(0, from: 500)))
         let again = Line(.done, .ask(.init(0)))
         play(Self.layer, [from, Line(.answered(offset: 500, total: 2000), .drop), again])
         play(Self.layer, [from, Line(.failed(Self.refused(416)), .drop), again])
         play(
-            Self.with(Self.layer) { $0.size = 2000 }, [Line(.start(front: 500, size: 1000), .drop), again])
+            Self.with(Self.layer) { $0.size = 2000 },
+            [Line(.start(contiguousEnd: 500, size: 1000), .drop), again])
     }
 
     // MARK: readers
@@ -189,7 +190,7 @@ import Upstream
             Self.nodes(Self.module),
             [
                 Line(.start(), .askNodes()), Line(.offered(size: 9, digest: nil), .begin(size: 9)),
-                Line(.done, .takeFromNodes), Line(.stopped(front: 9, gained: true), .finish(size: 9)),
+                Line(.done, .takeFromNodes), Line(.stopped(contiguousEnd: 9, gained: true), .finish(size: 9)),
             ])
         #expect(nodes.restarts(after: wrong))
     }

@@ -115,7 +115,8 @@ private struct PullWalk {
         let missing = parts.indices.filter { parts[$0] == nil }.shuffled(using: &random)
         let brought = missing.prefix(max(0, .random(in: -20...Self.count, using: &random)))
         for part in brought { parts[part] = node }
-        return .stopped(front: Int64(front) * Self.part, gained: !brought.isEmpty, isBusy: happens(1, in: 8))
+        return .stopped(
+            contiguousEnd: Int64(front) * Self.part, gained: !brought.isEmpty, isBusy: happens(1, in: 8))
     }
 
     // MARK: sources

@@ -50,8 +50,8 @@ extension Simulation {
         case 0: return .accusation(tag, current, accuser: rogue.credentials.tag)
         case 1: return .accusation(tag, invented, accuser: nodes[random.below(nodes.count)].credentials.tag)
         case 2: return .accusation(victim.credentials.tag, invented, accuser: rogue.credentials.tag)
-        case 3, 4: return forged(subject, invented).map { .card($0) } ?? .nack(0)
-        case 5: return forged(victim, invented).map { .card($0) } ?? .nack(0)
+        case 3, 4: return forged(subject, invented).map { .certifiedRecord($0) } ?? .nack(0)
+        case 5: return forged(victim, invented).map { .certifiedRecord($0) } ?? .nack(0)
         case 6: return .headHint(tag, UInt32(truncatingIfNeeded: random.next()))
         case 7:
             return .operations(
@@ -65,7 +65,7 @@ extension Simulation {
 
     /// A node's own card with another incarnation, which its signature does not cover.
     private func forged(_ node: SimulatedNode, _ incarnation: Incarnation) -> CertifiedMemberRecord? {
-        guard let card = node.core?.card else { return nil }
+        guard let card = node.core?.certifiedRecord else { return nil }
         var record = card.record.encoded
         // Behind version, kind, cluster and node.
         for index in 0..<8 {

@@ -38,7 +38,7 @@ struct LyingNode {
             await ends()
             for peer in later.member.gossip.members where peer.state == .alive {
                 let questions = LaterQuestions(
-                    credentials: joined.credentials, card: later.member.gossip.card, peer: peer)
+                    credentials: joined.credentials, card: later.member.gossip.certifiedRecord, peer: peer)
                 let troubles = try questions.ask(for: asked)
                 print("\(peer.endpoint): \(troubles.isEmpty ? "well" : troubles.joined(separator: "; "))")
             }

@@ -42,7 +42,7 @@ final class SpeakingHandler: ChannelInboundHandler {
             write(bytes, context)
             self.step(driver.receive([]), context)
         case .admit(let card):
-            guard let (bytes, codec) = try? driver.finish(.card(self.card())) else {
+            guard let (bytes, codec) = try? driver.finish(.certifiedRecord(self.card())) else {
                 return context.close(promise: nil)
             }
             peer = card.record.node

@@ -26,7 +26,8 @@ final class SpeakingMember: Sendable {
             trust: Trust(anchor: credentials.anchor, cluster: credentials.cluster), host: endpoint.host,
             port: Int(endpoint.port), stateFile: folder.path + "/cluster/state", group: group, logger: logger)
         let identity = SessionIdentity(
-            credentials: credentials, card: { gossip.card }, admit: { await gossip.admit($0) })
+            credentials: credentials, certifiedRecord: { gossip.certifiedRecord },
+            admit: { await gossip.admit($0) })
         connections = PeerConnections(
             identity: identity, limits: SessionLimits(), counters: ExchangeCounters(), group: group,
             logger: logger
@@ -35,7 +36,8 @@ final class SpeakingMember: Sendable {
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
-                    let handler = SpeakingHandler(credentials, card: { gossip.card }) { request, peer in
+                    let handler = SpeakingHandler(credentials, card: { gossip.certifiedRecord }) {
+                        request, peer in
                         guard request.first == 1 else { return await answer(request, peer) }
                         return .reply(
                             [0] + (await gossip.answerExchange(Array(request.dropFirst()), from: peer)))

@@ -134,7 +134,7 @@ private struct Reach: PeerClient {
         return .upstream(lease: mesh.lease(ask, to: node))
     }
 
-    func settled(_ name: ReferenceName) async -> PeerNameResult {
+    func resolveName(_ name: ReferenceName) async -> PeerNameResult {
         var found: [(node: Int, reference: Reference)] = []
         for (other, content) in mesh.others(than: node) {
             if let reference = await content.statement(for: name, for: mesh.identity(of: node)) {

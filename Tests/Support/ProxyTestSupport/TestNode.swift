@@ -76,7 +76,7 @@ struct TestNode: Sendable {
         let metrics = Metrics()
         let audit = RecordingAudit()
         let pool = UpstreamPool(
-            transport: client, breaker: settings.breaker, timeout: settings.timeout,
+            transport: client, breaker: settings.breaker, retryPolicy: settings.timeout,
             metrics: metrics.upstreams, logger: logger)
         let coordinator = FetchCoordinator(
             store: store, policy: settings.policy, clock: clock.storeClock, metrics: metrics.content,

@@ -137,7 +137,7 @@ final class ChunkIndexer: Sendable {
         try await thread.run {
             var after: Int64 = 0
             while !shouldStop() {
-                let rows = try self.withDatabase { try $0.settled(after: after, limit: 500) }
+                let rows = try self.withDatabase { try $0.indexedBlobs(after: after, limit: 500) }
                 guard let last = rows.last else { return }
                 after = last.row
                 let locations = try self.index.readers.readHere { connection in

@@ -72,7 +72,8 @@ final class ChunkLocationDatabase {
     }
 
     /// Returns at most `limit` indexed blobs whose row is above `after`.
-    func settled(after: Int64, limit: Int) throws -> [(row: Int64, digest: Digest, isDeduplicated: Bool)] {
+    func indexedBlobs(after: Int64, limit: Int) throws -> [(row: Int64, digest: Digest, isDeduplicated: Bool)]
+    {
         try connection.all(
             "SELECT blob, digest, settlement FROM settled WHERE blob > ? ORDER BY blob LIMIT ?",
             .integer(after),

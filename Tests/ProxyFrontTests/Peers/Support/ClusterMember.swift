@@ -81,7 +81,8 @@ final class ClusterMember: Sendable {
             port: port, stateFile: folder + "/state", group: group, logger: logger)
         self.gossip = gossip
         identity = SessionIdentity(
-            credentials: credentials, card: { gossip.card }, admit: { await gossip.admit($0) })
+            credentials: credentials, certifiedRecord: { gossip.certifiedRecord },
+            admit: { await gossip.admit($0) })
         connections = PeerConnections(
             identity: identity, limits: SessionLimits(), counters: counters, group: group, logger: logger
         ) { node in gossip.members.first { $0.node == node }?.endpoint }
