@@ -99,8 +99,20 @@ extension Platform {
     package static var ofThisMachine: Platform {
         #if arch(arm64)
             Platform(os: "linux", architecture: "arm64")
-        #else
+        #elseif arch(x86_64)
             Platform(os: "linux", architecture: "amd64")
+        #elseif arch(arm)
+            Platform(os: "linux", architecture: "arm")
+        #elseif arch(i386)
+            Platform(os: "linux", architecture: "386")
+        #elseif arch(powerpc64le)
+            Platform(os: "linux", architecture: "ppc64le")
+        #elseif arch(riscv64)
+            Platform(os: "linux", architecture: "riscv64")
+        #elseif arch(s390x)
+            Platform(os: "linux", architecture: "s390x")
+        #else
+            #error("Add the OCI name of this CPU architecture.")
         #endif
     }
 }

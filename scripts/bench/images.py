@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import sysconfig
 import time
 
 from . import servers
@@ -19,7 +20,8 @@ class Containerd:
     def __init__(self, bench, image, number=0):
         self.image = f"registry.test/{image}"
         self.programs, self.folder = f"{bench.root}/.cache/clients", f"{bench.folder}/containerd-{number}"
-        libraries = f"{self.programs}/usr/lib/x86_64-linux-gnu:{self.programs}/lib/x86_64-linux-gnu"
+        triplet = sysconfig.get_config_var("MULTIARCH")
+        libraries = f"{self.programs}/usr/lib/{triplet}:{self.programs}/lib/{triplet}"
         self.environment = {"PATH": f"{self.programs}/usr/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME": self.folder,
                             "LD_LIBRARY_PATH": libraries}
         self.socket = f"{self.folder}/containerd.sock"
