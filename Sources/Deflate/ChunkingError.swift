@@ -11,7 +11,8 @@ package enum ChunkingError: Error, Equatable, CustomStringConvertible {
 
     /// The error for a blob that was published with the instruction to stay whole.
     package static let told = ChunkingError.odd(
-        "the blob is stored whole because tools may interpret its structure differently")
+        "the blob is stored whole because it is a zip that is unsafe to extract, "
+            + "or from which different tools may extract different files")
 
     package var description: String {
         switch self {

@@ -53,7 +53,8 @@ public struct RequestChain: Sendable, Equatable {
                 "parent loop: \(names.joined(separator: " -> ")); remove upstream.parent from one of these nodes"
         }
         guard hops.count >= Self.longest else { return nil }
-        return "the chain of parents is longer than \(Self.longest) nodes"
+        return "the request was already forwarded by \(hops.count) nodes, each to its upstream.parent, "
+            + "and the limit is \(Self.longest); point upstream.parent at a node closer to the upstream"
     }
 
     /// Wraps `work` so that it keeps the current chain and prefetch priority in whichever task runs it.

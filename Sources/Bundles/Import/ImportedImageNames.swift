@@ -57,11 +57,12 @@ struct ImportedImageNames: Sendable {
 
     private func words(of error: RegistryNameError, shown: String, ref: String?) -> String {
         if given == nil {
-            return "\(shown): the source does not include an image name"
+            return "\(shown): the imported archive or directory does not name this image"
                 + (ref.map { " (only \($0.debugDescription))" } ?? "") + "; specify --as NAME[:TAG]"
         }
         if count > 1, case .tag(given) = error {
-            return "\(shown): the source contains \(count) images, so --as must be a repository without a tag"
+            return "\(shown): the imported archive or directory contains \(count) images, "
+                + "so --as must be a repository without a tag"
         }
         return "\(shown): \(error)"
     }

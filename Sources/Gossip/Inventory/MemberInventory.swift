@@ -162,14 +162,16 @@ package struct MemberInventory: Sendable {
     mutating func add(_ page: InventoryPage) throws(WireError) -> UInt64? {
         let first = snapshot?.sequence ?? page.sequence
         if let last = snapshot?.ids.last, let next = page.ids.first, next <= last {
-            throw .malformed("IDs out of order")
+            throw .malformed("the IDs in the peer's inventory snapshot are not in ascending order")
         }
         snapshot?.sequence = first
         snapshot?.ids += page.ids
         guard let ids = snapshot?.ids, ids.count <= InventoryLog.idLimit, page.epoch == log.epoch,
             first <= page.sequence
         else {
-            throw .malformed("the peer's inventory snapshot belongs to another inventory generation (epoch)")
+            throw .malformed(
+                "the peer's inventory snapshot is from a different run of that node (the epoch changed), "
+                    + "has too many IDs, or has a page that is older than its first page")
         }
         if page.hasMore { return page.ids.last }
         let whole = InventoryLog(epoch: page.epoch, sequence: first, sorted: ids)

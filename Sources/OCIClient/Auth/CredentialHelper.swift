@@ -17,7 +17,7 @@ package struct CredentialHelper: Sendable {
     package static let answerLimit = 64 << 10
 
     package init(name: String, timeout: Duration = .seconds(20)) {
-        precondition(Self.isName(name), "a helper's name is checked where it is read")
+        precondition(Self.isName(name), "the caller must validate the credential helper's name")
         self.name = name
         self.timeout = timeout
     }

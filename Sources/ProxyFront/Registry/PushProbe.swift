@@ -152,6 +152,9 @@ struct PushProbe: Sendable {
     }
 
     private func missing(_ code: RegistryError.Code, _ admitted: AdmittedRequest) -> RegistryError {
-        RegistryError(.notFound, code, "\(admitted.target.subject) is not known to exist in the registry")
+        RegistryError(
+            .notFound, code,
+            "this node cannot confirm that the registry already has \(admitted.target.subject), "
+                + "so a push must upload it")
     }
 }

@@ -119,7 +119,8 @@ struct LayerDelta: BodyDelta {
             guard let next = try await runs.removeFirst().value,
                 let run = try await store.make({ recompressor.bytes(of: next) })
             else {
-                throw PeerFailure.malformed("the compression encoder does not reproduce the original layer")
+                throw PeerFailure.malformed(
+                    "the layer cannot be rebuilt from chunks: recompression does not give the original bytes")
             }
             made += run.count
             spent += ContinuousClock.now - start
@@ -154,7 +155,8 @@ struct LayerDelta: BodyDelta {
             if let inner, let open = bytes { bytes = try await store.make { inner.add(open) } }
             guard let bytes else {
                 throw PeerFailure.malformed(
-                    "the compression encoder does not reproduce a stream nested in the layer")
+                    "the layer cannot be rebuilt from chunks: recompression of a zlib stream inside it "
+                        + "does not give the original bytes")
             }
             recompressor.add(bytes)
         }

@@ -27,7 +27,7 @@ package struct AlarmAcknowledgementResponder: Responder {
             return .now(
                 .text(
                     .badRequest,
-                    "a valid until parameter is required, for example ?until=2030-01-31T12:00:00.000Z"))
+                    "the query parameter `until` is required, for example ?until=2030-01-31T12:00:00.000Z"))
         }
         let verdict = access.admit(request, to: .node)
         return .later {

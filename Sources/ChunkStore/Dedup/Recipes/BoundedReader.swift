@@ -60,8 +60,8 @@ struct BoundedReader {
         do { return Int64(try Varint.read(from: bytes, at: &position, bits: 63)) } catch {
             switch error {
             case .truncated: throw .truncated(at: position)
-            case .overflow: throw .malformed("a number has more than 63 bits")
-            case .notShortest: throw .malformed("a number is not in its shortest form")
+            case .overflow: throw .malformed("a variable-length integer overflows 63 bits")
+            case .notShortest: throw .malformed("a variable-length integer is padded with extra bytes")
             }
         }
     }
@@ -80,7 +80,8 @@ struct BoundedReader {
         let value = try varint()
         guard range.contains(value) else {
             throw .malformed(
-                "\(what) is \(value), outside the range \(range.lowerBound)...\(range.upperBound)")
+                "the value stored for \(what) is \(value), but the format allows only "
+                    + "\(range.lowerBound) to \(range.upperBound)")
         }
         return value
     }

@@ -48,10 +48,10 @@ package struct RecipeLayout: Sendable {
             }
         }
         guard nextChunk == chunks.count else {
-            throw .malformed("it uses \(nextChunk) of \(chunks.count) chunks")
+            throw .malformed("its segments refer to only \(nextChunk) of its \(chunks.count) chunks")
         }
         guard nextEntry == entries.count else {
-            throw .malformed("it uses \(nextEntry) of \(entries.count) zip entries")
+            throw .malformed("its segments refer to only \(nextEntry) of its \(entries.count) zip entries")
         }
     }
 
@@ -76,12 +76,14 @@ package struct RecipeLayout: Sendable {
 
     private mutating func appendChunks(_ count: Int, of chunks: [ChunkReference]) throws(RecipeError) {
         guard count > 0, count <= chunks.count - nextChunk else {
-            throw .malformed("it needs \(count) chunks, but only \(chunks.count - nextChunk) are left")
+            throw .malformed(
+                "a segment refers to the next \(count) chunks, but the chunk table has "
+                    + "\(chunks.count - nextChunk) more")
         }
         for _ in 0..<count {
             let length = chunks[nextChunk].length
             guard (1...Recipe.maximumChunkLength).contains(length) else {
-                throw .malformed("a chunk of \(length) bytes")
+                throw .malformed("a chunk has an invalid length of \(length) bytes")
             }
             try append(.chunk(nextChunk), Int64(length))
             nextChunk += 1
@@ -92,12 +94,14 @@ package struct RecipeLayout: Sendable {
         _ count: Int, of entries: [ZipEntryHeader], _ chunks: [ChunkReference]
     ) throws(RecipeError) {
         guard count > 0, count <= entries.count - nextEntry else {
-            throw .malformed("it needs \(count) zip entries, but only \(entries.count - nextEntry) are left")
+            throw .malformed(
+                "a segment refers to the next \(count) zip entries, but the entry table has "
+                    + "\(entries.count - nextEntry) more")
         }
         for _ in 0..<count {
             let entry = entries[nextEntry]
             guard (1...ZipEntryHeader.maximumNameLength).contains(entry.name.count) else {
-                throw .malformed("a zip entry's name of \(entry.name.count) bytes")
+                throw .malformed("a zip entry's name has an invalid length of \(entry.name.count) bytes")
             }
             entryOffsets.append(size)
             try append(.localHeader(entry: nextEntry), Int64(entry.localHeaderLength))
