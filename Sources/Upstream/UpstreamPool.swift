@@ -74,15 +74,16 @@ public final class UpstreamPool: Sendable {
             logger: logger)
     }
 
+    /// - Parameter slotClock: Measures the wait for a download slot. All other timers use the real clock.
     package init(
         transport: any UpstreamTransport, breaker: CircuitBreaker.Configuration = .init(),
         retryPolicy: UpstreamRetryPolicy = .init(), localHop: RequestChain.Hop?,
         metrics: UpstreamMetricsFamily,
         bandwidth: BandwidthLimiter = BandwidthLimiter(), bodies: DownloadSlots.Limits = .init(),
-        logger: Logger
+        slotClock: any MonotonicClock = ContinuousClock(), logger: Logger
     ) {
         self.localHop = localHop
-        slots = DownloadSlots(bodies)
+        slots = DownloadSlots(bodies, clock: slotClock)
         self.bandwidth = bandwidth
         self.transport = transport
         self.retryPolicy = retryPolicy

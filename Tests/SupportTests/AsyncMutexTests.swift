@@ -1,3 +1,4 @@
+import ServerTesting
 import Support
 import Synchronization
 import Testing
@@ -27,13 +28,13 @@ import Testing
     }
 
     @Test("lockedIfFree does not wait, and hands the lock to a caller that does")
-    func ifFree() async {
+    func ifFree() async throws {
         let (lock, counter) = (AsyncMutex(), Counter())
         let inner = await lock.lockedIfFree { await lock.lockedIfFree { true } }
         #expect(inner == .some(nil))
-        let waiting = await lock.lockedIfFree {
+        let waiting = try await lock.lockedIfFree { () async throws -> Task<Void, Never> in
             let waiting = Task { await lock.locked { counter.value.withLock { $0 += 1 } } }
-            try? await Task.sleep(for: .milliseconds(20))
+            try await waitUntil { lock.waiterCount == 1 }
             #expect(counter.value.withLock { $0 } == 0)
             return waiting
         }

@@ -11,21 +11,20 @@ import Testing
 struct DownloadSlotsTests {
     @Test("wait for their turn as long as it takes, and small requests do not wait for them")
     func turns() async throws {
-        let gate = FaultUpstream.Gate()
+        let (gate, clock) = (FaultUpstream.Gate(), ManualClock())
         try await FaultUpstream.serving { asked in
             asked.path == "/first"
                 ? [.send(.head(200, ["Content-Length: 1"])), .wait(gate), .send(Array("1".utf8))]
                 : [.send(.answer(200, asked.path))]
         } _: { upstream in
             let url = try UpstreamURL(parsing: upstream.url)
-            var configuration = HTTPUpstreamClient.Configuration(
+            let configuration = HTTPUpstreamClient.Configuration(
                 redirects: RedirectPolicy(configured: [url.origin]))
-            configuration.connectTimeout = .seconds(3)
             let client = try HTTPUpstreamClient(
                 configuration, group: MultiThreadedEventLoopGroup.singleton, logger: Logger(label: "test"))
             let pool = UpstreamPool(
                 transport: client, localHop: nil, metrics: UpstreamMetricsFamily(), bodies: .only(1),
-                logger: Logger(label: "test"))
+                slotClock: clock, logger: Logger(label: "test"))
             func get(_ name: String, limit: Int64 = 1 << 40) async throws -> String {
                 let request = UpstreamRequest(url.appending(name), limit: limit)
                 return String(
@@ -34,8 +33,9 @@ struct DownloadSlotsTests {
             let first = Task { try await get("first") }
             try await waitUntil { upstream.asked.count == 1 }
             let (second, third) = (Task { try await get("second") }, Task { try await get("third") })
-            // Longer than anybody may take to connect.
-            try await Task.sleep(for: .seconds(4))
+            // Both wait for a slot, not in the HTTP client, where the connect timeout would apply.
+            try await clock.waitForSleepers(2)
+            clock.advance(by: .seconds(3600))
             #expect(try await get("small", limit: 1 << 20) == "/small")
             // The configuration of an image is a layer to whoever asks, but a manifest has said how long it is.
             let known = Flow(size: 1000)

@@ -2,7 +2,6 @@ import Logging
 import NIOCore
 import ServerTesting
 import Support
-import Synchronization
 import Testing
 import Upstream
 
@@ -100,17 +99,18 @@ import Upstream
     }
 
     @Test func aRequestThatFindsItRestingWaitsForItsReturn() async throws {
-        let isUnreachable = Mutex(true)
-        let pool = pool(initialBackoff: .milliseconds(20)) { _ in
-            isUnreachable.withLock { $0 }
-                ? .unreachable(upstream: "proxy.test", reason: "connection refused") : nil
+        let probes = Tally()
+        // The first probe opens the circuit breaker. The waiting request triggers the others: the second
+        // fails, and the third succeeds after another backoff.
+        let pool = pool(initialBackoff: .milliseconds(20)) { path in
+            if path == "/" { probes.add() }
+            if probes.value >= 3 { return nil }
+            return .unreachable(upstream: "proxy.test", reason: "connection refused")
         }
         _ = await ask(pool, "a")
         try await waitUntil { pool.isBackingOff(upstream) }
-        async let waiting = ask(pool, "b", waits: true)
-        try await Task.sleep(for: .milliseconds(50))
-        isUnreachable.withLock { $0 = false }
-        #expect(await waiting == nil)
+        #expect(await ask(pool, "b", waits: true) == nil)
+        #expect(probes.value == 3)
     }
 
     @Test func whoeverLeavesWhileAProbeIsOutWaitsNoLonger() async throws {

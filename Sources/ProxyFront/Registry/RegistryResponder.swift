@@ -20,6 +20,7 @@ public final class RegistryResponder: Responder {
     private let directory: RegistryDirectory
     private let access: any AccessControl
     private let source: any RegistrySource
+    private let names: NamePuller
     private let manifests: ManifestEndpoint
     private let blobs: BlobEndpoint
     private let lists: ListEndpoint
@@ -63,7 +64,7 @@ public final class RegistryResponder: Responder {
         let rights = RepositoryAccess(
             access: access, policy: policy, verifiedCredentials: verifiedCredentials,
             manifestStore: manifestStore)
-        let names = NamePuller(
+        names = NamePuller(
             NamePuller.Settings(
                 timeout: settings.refreshTimeout, missFor: settings.missFor,
                 missForAtLeast: settings.missForAtLeast ?? settings.missFor,
@@ -106,6 +107,9 @@ public final class RegistryResponder: Responder {
 
     /// The undelivered pushes of each upstream registry, by name.
     public var pushes: [String: NodeStatus.Registry.Pushes] { queue.states }
+
+    /// The number of manifest and list lookups that are waiting for a fetch, including those that share one.
+    package var pendingLookups: Int { names.waiterCount }
 
     /// Runs one round of the replication of hosted registries that `maintain` runs continuously.
     package func copyHosted() async throws {

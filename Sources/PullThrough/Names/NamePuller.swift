@@ -58,6 +58,9 @@ package final class NamePuller: Sendable {
         refusals = PersistentNegativeCache(coordinator: coordinator, logger: logger)
     }
 
+    /// The number of lookups that are waiting for a fetch, including those that share one.
+    package var waiterCount: Int { questions.waiterCount }
+
     /// Returns the content to serve for a resource.
     /// - Parameters:
     ///   - cached: the cached content, if the client may read it.

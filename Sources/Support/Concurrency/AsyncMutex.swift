@@ -13,6 +13,9 @@ package final class AsyncMutex: Sendable {
 
     package init() {}
 
+    /// The number of callers that are waiting for the lock.
+    package var waiterCount: Int { state.withLock { $0.waiting.count } }
+
     /// Runs `body` while holding the lock.
     package func locked<Result: Sendable>(_ body: () async throws -> Result) async rethrows -> Result {
         await enter()

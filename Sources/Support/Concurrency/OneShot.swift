@@ -19,6 +19,9 @@ package final class OneShot<Value: Sendable>: Sendable {
     /// The value, or nil if it has not been set.
     package var current: Value? { state.withLock { $0.value } }
 
+    /// The number of tasks that are waiting for the value.
+    var waiterCount: Int { state.withLock { $0.waiters.count } }
+
     /// Sets the value and resumes all waiters. Later calls have no effect and return false.
     @discardableResult
     package func fulfil(_ value: Value) -> Bool {

@@ -12,6 +12,12 @@ package final class SingleFlight<Key: Hashable & Sendable, Value: Sendable>: Sen
     /// The number of keys in flight.
     package var count: Int { flights.withLock { $0.count } }
 
+    /// The number of callers that are waiting for a result, across all keys.
+    package var waiterCount: Int {
+        let running: [OneShot<Value>] = flights.withLock { Array($0.values) }
+        return running.reduce(0) { $0 + $1.waiterCount }
+    }
+
     /// Joins the running work for `key`, or starts `work`.
     /// - Parameter timeout: How long to wait, or nil to wait indefinitely.
     /// - Returns: The value, and whether this caller joined work that was already running.

@@ -134,16 +134,14 @@ import Upstream
         try await onHeldTag { node, registry in
             registry.fail { $0.silence = gate }
             registry.forgetAsked()
-            await withTaskGroup(of: Void.self) { group in
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                defer { gate.open() }
                 for turn in 0..<4 {
                     let types = MediaType.manifests[turn...] + MediaType.manifests[..<turn]
                     let accept: Headers = ["Accept": types.joined(separator: ", ")]
                     group.addTask { #expect(await node.ask(tag, headers: accept).body == image.manifest) }
                 }
-                group.addTask {
-                    try? await Task.sleep(for: .milliseconds(50))
-                    gate.open()
-                }
+                try await waitUntil { node.responder.pendingLookups >= 4 }
             }
             #expect(registry.asked.count == 1)
         }
