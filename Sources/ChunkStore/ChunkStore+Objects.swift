@@ -66,7 +66,8 @@ extension ChunkStore {
             }
         }
         throw StoreError.database(
-            code: 5, message: "\(digest) was relocated in the store during every read attempt; try again",
+            code: 5,
+            message: "disk space compaction moved \(digest) during every attempt to read it; try again",
             doing: "reading an object")
     }
 

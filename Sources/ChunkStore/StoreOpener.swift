@@ -194,7 +194,7 @@ struct StoreOpener {
         var unsealed = isSuspected ? nil : rows.last { !$0.sealed }
         if let open = unsealed, !(try cut(open)) {
             logger.error(
-                "the pack file that was being written is missing or truncated",
+                "the store's newest pack file is missing or truncated, so recently stored content may be lost; check the disk",
                 metadata: ["pack": "\(open.id)"])
             try index.setPack(open.id, length: open.length, sealed: true)
             unsealed = nil

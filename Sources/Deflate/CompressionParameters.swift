@@ -124,7 +124,10 @@ extension CompressionParameters {
         let packedEnd = next?.packed ?? size - Int64(trailer.count)
         guard let run, run.isLast == (next == nil), next == nil || mark == next?.mark,
             Int64(run.bytes.count) == packedEnd - first.packed
-        else { throw RecipeMismatch(what: "the blob's chunk list produces different data than the original") }
+        else {
+            throw RecipeMismatch(
+                what: "rebuilding the deduplicated blob produced different data than the original")
+        }
         return run.bytes
     }
 }

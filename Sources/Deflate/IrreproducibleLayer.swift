@@ -17,8 +17,8 @@ public enum IrreproducibleLayer: Int, MetricLabel {
 
     package var text: String {
         switch self {
-        case .encoder: "no known encoder reproduces the compressed data"
-        case .members: "more data follows the first gzip member"
+        case .encoder: "no supported compressor recreates the layer's exact bytes"
+        case .members: "the layer has extra data after its first gzip stream"
         case .damaged: "the compressed data is corrupt"
         case .bomb: "the layer expands to more than \(GzipSource.mostGrowth) times its size"
         case .files: "too many files"

@@ -202,7 +202,10 @@ public final class AccessRules: AccessControl {
             token.hasPrefix(SessionTokenIssuer.prefix) || Digest(of: token.utf8) == commandToken?.digest
         {
             return .failure(
-                .unauthorized(reason: "a token cannot be exchanged for a new token; send credentials"))
+                .unauthorized(
+                    reason:
+                        "a token that a node generated cannot be exchanged for a new one; log in with your credentials"
+                ))
         }
         return .success(
             logins.seal(header, for: purpose, now: Int64(time(nil))))

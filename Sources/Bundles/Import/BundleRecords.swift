@@ -69,7 +69,8 @@ struct BundleRecords: SumDBImportData {
     func lookup(_ module: ModuleIdentity) async throws -> [UInt8] {
         guard let bytes = await read("lookup/\(module)") else {
             throw SourceError(
-                "its checksum database record is corrupt, or was omitted from the bundle and is not cached")
+                "the module's checksum database record is corrupt, or was omitted from the bundle and is not cached: export again without --inventory"
+            )
         }
         return bytes
     }

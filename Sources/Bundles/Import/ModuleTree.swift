@@ -91,7 +91,7 @@ struct CachedRecords: SumDBImportData {
 
     func lookup(_ module: ModuleIdentity) async throws -> [UInt8] {
         guard let bytes = try await read("lookup/\(module.escaped)") else {
-            throw SourceError("its checksum database record cannot be read")
+            throw SourceError("the module's checksum database record in the imported files cannot be read")
         }
         return bytes
     }

@@ -20,7 +20,7 @@ struct ModuleTreeImport: Sendable {
         for records in CachedRecords.all(in: tree) {
             guard let intake = await sums.absorb(records) else {
                 tally.note(
-                    "the source has records of the checksum database \(records.database), which is not configured here"
+                    "skipped the imported records of the checksum database \(records.database), which is not configured on this node"
                 )
                 continue
             }

@@ -132,7 +132,8 @@ struct OCILayoutImport: Sendable {
     private func take(_ plan: Plan) async throws {
         for child in plan.skipped {
             tally.note(
-                "\(plan.image): \(child.platform.map { "\($0)" } ?? "\(child.digest)") is not in the source")
+                "\(plan.image): skipped \(child.platform.map { "\($0)" } ?? "\(child.digest)"), which the image lists but the imported files do not contain"
+            )
         }
         var parts: Set<Digest> = []
         for (index, part) in plan.parts.enumerated() {

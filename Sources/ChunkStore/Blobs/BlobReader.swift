@@ -41,7 +41,7 @@ final class BlobReader: Sendable {
     private func loadRecipe(_ row: BlobRow, with connection: SQLiteConnection) throws -> Lookup {
         // The opener is removed when the store closes, which does not indicate corruption.
         guard let opener = recipes.opener else { throw StoreError.closed }
-        var what = "the blob's chunk list cannot be read"
+        var what = "the chunk list needed to rebuild the deduplicated blob cannot be read"
         do {
             if let reader = try opener.open(row, with: connection) {
                 if let rebuilt = try connection.rebuilt() {
@@ -92,7 +92,7 @@ final class BlobReader: Sendable {
         return .damaged(
             record == nil
                 ? "pack \(location.pack) is missing"
-                : "its entry in pack \(location.pack) failed verification")
+                : "the blob's data in pack file \(location.pack) failed verification")
     }
 
     /// Opens a blob that is stored as a whole file. Returns nil if the file is missing. Blocks.

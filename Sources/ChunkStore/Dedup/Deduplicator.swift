@@ -234,7 +234,8 @@ final class Deduplicator: Sendable {
             return false
         }
         environment.logger.error(
-            "chunk list failed to reproduce its blob", metadata: ["blob": "\(recipe.blob)"])
+            "deduplication failed: the chunks do not rebuild the original blob, so the original file is kept",
+            metadata: ["blob": "\(recipe.blob)"])
         throw StoreError.digestMismatch(expected: recipe.blob, found: rebuilt ?? recipe.blob)
     }
 

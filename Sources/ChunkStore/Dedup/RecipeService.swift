@@ -64,7 +64,8 @@ final class RecipeService: RecipeOpener {
             }
         } catch {
             environment.logger.error(
-                "failed to remove blobs that use a corrupt chunk", metadata: ["reason": "\(error)"])
+                "failed to remove the blobs that share a corrupt piece of deduplicated data",
+                metadata: ["reason": "\(error)"])
         }
     }
 

@@ -72,7 +72,8 @@ struct Rehydrator: Sendable {
         }
         guard hasher.finalize() == reader.recipe.blob else {
             throw StoreError.damaged(
-                reader.recipe.blob, what: "the blob is corrupt: its chunk list produces different data")
+                reader.recipe.blob,
+                what: "rebuilding the deduplicated blob produced data that does not match its digest")
         }
         try storing { () throws(FileError) in try environment.files.synchronize(file) }
         return file

@@ -63,14 +63,14 @@ public struct StoreConfiguration: Sendable {
         try demand(capacity >= 0, "capacity is \(capacity): specify a size in bytes, or 0 for no limit")
         try demand(
             0 < lowWater && lowWater <= highWater && highWater <= 1,
-            "watermarks \(lowWater) and \(highWater) must satisfy 0 < low <= high <= 1")
+            "the eviction thresholds (low \(lowWater), high \(highWater)) must satisfy 0 < low <= high <= 1")
         try demand(reservedFree >= 0, "reserved free space is \(reservedFree): it must not be negative")
         try demand(
             (0...(16 << 20)).contains(smallObjectLimit),
             "small object limit is \(smallObjectLimit): it must be 0 to 16 MiB")
         try demand(
             maintenance.indexingRate > 0 && maintenance.scrubRate >= 0,
-            "maintenance rates are \(maintenance.indexingRate) and \(maintenance.scrubRate): specify bytes per second"
+            "the background indexing rate (\(maintenance.indexingRate) bytes/s) must be positive, and the integrity check rate (\(maintenance.scrubRate) bytes/s) must not be negative"
         )
         try demand(maintenance.interval > .zero, "the maintenance interval must be positive")
         try demand((1...256).contains(threads), "threads is \(threads): it must be 1 to 256")

@@ -61,10 +61,11 @@ public enum StoreError: Error, CustomStringConvertible, Equatable {
         case .lengthMismatch(let expected, let found): "expected \(expected) bytes, found \(found)"
         case .digestMismatch(let expected, let found): "digest mismatch: expected \(expected), got \(found)"
         case .damaged(let digest, let what): "\(digest) is corrupt: \(what)"
-        case .unknownDigest(let digest): "\(digest) is not in the store: publish or put it first"
+        case .unknownDigest(let digest):
+            "\(digest) is not in the store: it was never stored, or was evicted or removed"
         case .incomplete(let present, let size):
-            "incomplete: received \(present) of \(size.map(String.init) ?? "an unknown number of") bytes"
-        case .released: "the ingest (write of a blob to the store) is already finished"
+            "the blob is incomplete: received \(present) of \(size.map(String.init) ?? "an unknown number of") bytes"
+        case .released: "cannot continue writing the blob to the store: the write has already ended"
         case .closed: "the store is closed"
         }
     }

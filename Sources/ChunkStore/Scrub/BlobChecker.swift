@@ -65,7 +65,7 @@ struct BlobChecker: Sendable {
         _ row: BlobRow, with connection: SQLiteConnection, _ pace: (Int) -> Bool
     ) throws -> BlobCheckResult {
         guard let id = row.record, let location = try connection.record(id) else {
-            return .damaged("the blob has no record in any pack file")
+            return .damaged("the store index does not record which pack file contains the blob")
         }
         let record = try blobReader.packFiles.bytesIfThere(location)
         if let record {
@@ -77,7 +77,7 @@ struct BlobChecker: Sendable {
         return .damaged(
             record == nil
                 ? "pack \(location.pack) is missing"
-                : "the blob is corrupt: its pack file entry failed verification")
+                : "the blob's data in its pack file failed verification")
     }
 
     private func checkRecipe(
@@ -88,6 +88,7 @@ struct BlobChecker: Sendable {
         }
         guard let digest = try reader.digest(pace: pace) else { return .stopped }
         return digest == row.digest
-            ? .sound : .damaged("the blob is corrupt: its chunk list produces data with the digest \(digest)")
+            ? .sound
+            : .damaged("rebuilding the deduplicated blob produced different data, with the digest \(digest)")
     }
 }

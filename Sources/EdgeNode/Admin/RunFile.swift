@@ -45,7 +45,9 @@ package struct RunFile: Codable, Sendable, Equatable {
         while true {
             do { try await Task.sleep(for: pause) } catch { return }
             if (try? write(to: path)) != nil {
-                return logger.notice("wrote the run file; commands can reach the node again")
+                return logger.notice(
+                    "wrote the run file (the node's admin address and token); edgenode commands can reach the node again"
+                )
             }
         }
     }

@@ -112,7 +112,7 @@ extension ClientScript {
                         skipped = "note: " name " is not pulled through the node: "
                         if (blocked[t]) { tell(skipped "it is blocked in " from[t]); continue }
                         if (location[t] != "" && location[t] != prefix[t]) { tell(skipped from[t] " redirects it to another location"); continue }
-                        if (isLater[t] && prefix[t] == name) { tell(skipped from[t] " is read later and has a table for it; add the mirror there"); continue }
+                        if (isLater[t] && prefix[t] == name) { tell(skipped from[t] " takes precedence and has a [[registry]] table for it; add the mirror there"); continue }
                         if (u && prefix[u] != name) { tell(skipped "that would disable a table in " from[u]); continue }
                         if (u) tell("note: " from[u] " has its own table for " name "; add the mirror there")
                         at = index(block[b], "\n\n"); head = substr(block[b], 1, at - 1)
@@ -121,7 +121,7 @@ extension ClientScript {
                         printf "\n\n[[registry]]\n%s%s%s%s", head, rest[t], substr(block[b], at), mirrors[t]
                     }
                 }' "$@") || {
-                refuse "$root$target was not written, because it might disable those settings"
+                refuse "$root$target was not written, because it might disable the existing registry settings reported above"
                 return
             }
             put "$target" "$text"

@@ -51,12 +51,12 @@ extension ClientScript {
                 function is_block(at) { return old[at] ~ /: *(#.*)?$/ }
                 # A named entry replaces the entry "*" for its registry, so it inherits the endpoints of that one.
                 function inherit(    at, j) {
-                    if ((at = find("configs", 0)) && find("*", at)) refuse("its configs entry \"*\" would no longer apply")
+                    if ((at = find("configs", 0)) && find("*", at)) refuse("adding the node would disable the \"*\" entry under configs")
                     if (!(at = find("mirrors", 0)) || !(at = find("*", at)) || old[at] ~ /: *[{] *[}] *$/) return
-                    if (find("rewrite", at)) refuse("the rewrite rules of its mirror \"*\" would no longer apply")
+                    if (find("rewrite", at)) refuse("adding the node would disable the rewrite rules of the \"*\" entry under mirrors")
                     j = find("endpoint", at)
                     if (!is_block(at) || find("<<", at) || j && !is_block(j))
-                        refuse("its mirror \"*\" would no longer apply, and is not in the block style that can be copied")
+                        refuse("adding the node would disable the \"*\" entry under mirrors, which can be copied only if it is in YAML block style")
                     for (inherited = 0; j && ++j <= count && (is_blank(old[j]) || old[j] ~ /^ *- /); )
                         if (!is_blank(old[j]) && !(item(old[j]) in own)) fallback[++inherited] = substr(old[j], indent(old[j]) + 1)
                 }

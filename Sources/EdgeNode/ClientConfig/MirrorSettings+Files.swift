@@ -121,7 +121,7 @@ extension MirrorSettings {
                 "install the CA certificate where the client looks for it: install -D -m 644 \(ShellText.word(source)) \(ShellText.word(path))"
             }
             notes.append(
-                "these files can disable the client's existing certificates, mirrors and blocks; --into / keeps them"
+                "copying these files by hand can disable the client's existing certificates, mirrors and registry blocks; use --into / to keep them"
             )
         }
         switch client {

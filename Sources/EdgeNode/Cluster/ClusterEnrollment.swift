@@ -116,7 +116,10 @@ struct ClusterEnrollment {
     private func key(_ seed: [UInt8]) throws(CommandFailure) -> NodeKey {
         do {
             guard let key = try NodeKey(seedBytes: seed) else {
-                throw CommandFailure(.badData, "the invitation key has the wrong length")
+                throw CommandFailure(
+                    .badData,
+                    "invalid token: its key has the wrong length; create a new token with `edgenode cluster invite`"
+                )
             }
             return key
         } catch let failure as CommandFailure {

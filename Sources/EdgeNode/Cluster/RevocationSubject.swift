@@ -48,7 +48,7 @@ enum RevocationSubject: Hashable, Sendable {
         guard start.utf8.count >= NodeID.prefix.utf8.count + shortest else {
             throw CommandFailure(
                 .usage,
-                "\"\(text)\" is not a node name, a public key, a key prefix of at least \(shortest) characters, a serial or a token"
+                "\"\(text)\" is not a node name, a public key, a key prefix of at least \(shortest) characters, an invitation's serial number or a join token"
             )
         }
         let found = Set(
@@ -57,7 +57,7 @@ enum RevocationSubject: Hashable, Sendable {
             throw CommandFailure(
                 .usage,
                 found.isEmpty
-                    ? "no known peer has the name or key prefix \"\(text)\"; specify the full key, a serial or the token"
+                    ? "no known peer has the name or key prefix \"\(text)\"; specify the full key, an invitation's serial number or the join token"
                     : "the keys of \(found.count) nodes begin with \"\(text)\"; specify a longer prefix"
             )
         }

@@ -185,7 +185,11 @@ package struct ClusterRevokeCommand: AsyncParsableCommand {
             "A node's name, public key or key prefix, or an invitation's serial or token.",
             valueName: "node|serial|token"))
     package var subject: String?
-    @Flag(name: .long, help: "Re-sign the unchanged list, for nodes that set cluster.revocation_max_age.")
+    @Flag(
+        name: .long,
+        help:
+            "Re-sign the revocation list without changing it, so that it does not exceed cluster.revocation_max_age."
+    )
     package var renew = false
     @OptionGroup package var options: ConfigurationOptions
     package init() {}
@@ -208,7 +212,7 @@ package struct ClusterRevokeCommand: AsyncParsableCommand {
         }
         let list = try location.admission.revoke(serial: serial, node: node)
         Terminal.show(
-            "revocation list \(list.number): \(pluralize(list.serials.count, "invitation")), \(pluralize(list.keys.count, "key"))"
+            "saved revocation list version \(list.number): \(pluralize(list.serials.count, "invitation")), \(pluralize(list.keys.count, "key"))"
         )
         let isTaken: Bool
         do {
@@ -218,8 +222,8 @@ package struct ClusterRevokeCommand: AsyncParsableCommand {
         }
         Terminal.show(
             isTaken
-                ? "the running node is distributing the list"
-                : "this node will distribute the list when it starts")
+                ? "the running node is sending the revocation list to its peers"
+                : "this node will send the revocation list to its peers when it starts")
     }
 
     /// Returns the nodes that the running node has discovered or rejected.

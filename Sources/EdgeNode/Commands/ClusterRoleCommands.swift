@@ -88,7 +88,10 @@ private struct RoleChange {
         let running = try RunFile.read(from: DataDirectory(location.configuration.node.dataDirectory).runFile)
             .map { NodeClient($0) }
         guard let running, let known = try await running.certificate(of: found) else {
-            throw CommandFailure(.unavailable, "the running node does not know the certificate of \(node)")
+            throw CommandFailure(
+                .unavailable,
+                "cannot change the roles of \(node): the running node has not received that member's certificate; check `edgenode peers`"
+            )
         }
         let next = change(known.roles, roles)
         guard next != known.roles else {

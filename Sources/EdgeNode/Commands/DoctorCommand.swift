@@ -113,7 +113,7 @@ package struct DoctorCommand: AsyncParsableCommand {
         guard let members = try await client.cluster() else {
             if status.aloneBecause == nil, cluster.isInCluster {
                 findings.append(
-                    .bad("cluster", "the node was started without cluster membership", "restart the node"))
+                    .bad("cluster", "the node was started before it joined the cluster", "restart the node"))
             }
             return findings
         }

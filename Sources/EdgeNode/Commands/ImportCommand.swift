@@ -92,7 +92,8 @@ package struct ImportCommand: AsyncParsableCommand {
             "imported \(summary.source): \(pluralize(summary.stored, "object")) added, "
             + "\(ByteSize.rounded(summary.storedBytes)); \(summary.cached) already present"
         if summary.pinnedCount > 0 {
-            text += "; \(pluralize(summary.pinnedCount, "checksum")) pinned on first use"
+            text +=
+                "; \(pluralize(summary.pinnedCount, "checksum")) trusted on first use (later copies must match)"
         }
         if summary.unverified > 0 {
             text += "; \(pluralize(summary.unverified, "file")) awaiting verification by a checksum database"

@@ -74,7 +74,10 @@ struct RecipeCodecTests {
         // Five stored bytes, then the encoder, a header of ten bytes and a trailer of eight.
         var body: [UInt8] = [0, 0, 1, 1, 5, 9, 8, 7, 6, 5, 1, 6, 10]
         body += [UInt8](repeating: 0, count: 10) + [8] + [UInt8](repeating: 0, count: 8) + [5, 0]
-        #expect(throws: RecipeError.malformed("the compressed data has no start mark")) {
+        #expect(
+            throws: RecipeError.malformed(
+                "the compression metadata does not describe the start of the compressed data")
+        ) {
             try Recipe(decoding: Self.envelope(body, size: 5, version: 2))
         }
     }

@@ -125,7 +125,7 @@ struct ExistingSettingsTests {
             ),
             (main + ".d/zz.conf", "[[registry]]\nprefix = \"*.test\"\nblocked = true\n", "blocked"),
             (main, "[[registry]]\nprefix = \"\(corp)\"\nlocation = \"other.test/a\"\n", "redirects"),
-            (main + ".d/zz.conf", "[[registry]]\nlocation = \"\(corp)\"\n", "read later"),
+            (main + ".d/zz.conf", "[[registry]]\nlocation = \"\(corp)\"\n", "takes precedence and has"),
             (
                 "home/a/.config/containers/registries.conf.d/a.conf",
                 "[[registry]]\nprefix = \"*.corp.test\"\ninsecure = true\n", "would disable"

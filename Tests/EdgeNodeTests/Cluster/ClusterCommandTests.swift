@@ -63,12 +63,14 @@ struct ClusterCommandTests {
         _ = try await node.run("cluster", "init")
         let (first, second) = (try await token(of: node), try await token(of: node))
         let bySerial = try await node.run("cluster", "revoke", first.serial)
-        #expect(bySerial.output.hasPrefix("revocation list 1: 1 invitation, 0 keys"), "\(bySerial)")
+        #expect(
+            bySerial.output.hasPrefix("saved revocation list version 1: 1 invitation, 0 keys"), "\(bySerial)")
         let byToken = try await node.run("cluster", "revoke", second.text)
-        #expect(byToken.output.hasPrefix("revocation list 2: 2 invitations, 0 keys"), "\(byToken)")
+        #expect(
+            byToken.output.hasPrefix("saved revocation list version 2: 2 invitations, 0 keys"), "\(byToken)")
         // It is the same invitation.
         let again = try await node.run("cluster", "revoke", second.serial)
-        #expect(again.output.hasPrefix("revocation list 3: 2 invitations, 0 keys"), "\(again)")
+        #expect(again.output.hasPrefix("saved revocation list version 3: 2 invitations, 0 keys"), "\(again)")
 
         let other = try self.node()
         _ = try await other.run("cluster", "init")
@@ -112,9 +114,10 @@ struct ClusterCommandTests {
             #expect(refused.status == 64, "\(refused)")
         }
         let named = try await node.run("cluster", "revoke", "till1")
-        #expect(named.output.hasPrefix("revocation list 1: 0 invitations, 1 key\n"), "\(named)")
+        #expect(named.output.hasPrefix("saved revocation list version 1: 0 invitations, 1 key\n"), "\(named)")
         let revoked = try await node.run("cluster", "revoke", name)
-        #expect(revoked.output.hasPrefix("revocation list 2: 0 invitations, 1 key\n"), "\(revoked)")
+        #expect(
+            revoked.output.hasPrefix("saved revocation list version 2: 0 invitations, 1 key\n"), "\(revoked)")
         let doctor = try await node.run("doctor", "--offline")
         #expect(doctor.output.contains("its key is revoked"), "\(doctor.output)")
         #expect(doctor.output.contains("remove node.key and cluster/"), "\(doctor.output)")

@@ -28,19 +28,23 @@ final class ChunkReader: Sendable {
             guard let record = try packFiles.bytesIfThere(row.record) else { continue }
             guard let (_, bytes) = PackRecord.decode(record) else {
                 throw StoreError.damaged(
-                    blob.digest, what: "the blob is corrupt: its chunk list failed verification")
+                    blob.digest,
+                    what: "the chunk list needed to rebuild the deduplicated blob failed verification")
             }
             let recipe: Recipe
             do { recipe = try Recipe(decoding: bytes) } catch {
                 throw StoreError.damaged(blob.digest, what: "\(error)")
             }
             guard recipe.blob == blob.digest, recipe.size == blob.size else {
-                throw StoreError.damaged(blob.digest, what: "its chunk list belongs to another blob")
+                throw StoreError.damaged(
+                    blob.digest,
+                    what: "the chunk list stored to rebuild the deduplicated blob describes another blob")
             }
             return (recipe, row.runs)
         }
         throw StoreError.damaged(
-            blob.digest, what: "the pack file that contains the blob's chunk list is missing")
+            blob.digest,
+            what: "the pack file with the chunk list needed to rebuild the deduplicated blob is missing")
     }
 
     /// Like `recipe`, but returns a reader that rebuilds the blob.

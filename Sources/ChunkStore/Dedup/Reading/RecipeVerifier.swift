@@ -29,7 +29,9 @@ final class RecipeVerifier: Sendable {
             guard let found else { throw StoreError.closed }
             guard found == blob else {
                 throw StoreError.damaged(
-                    blob, what: "the blob is corrupt: its chunk list produces data with the digest \(found)")
+                    blob,
+                    what: "rebuilding the deduplicated blob produced different data, with the digest \(found)"
+                )
             }
             state.withLock { state in
                 if state.index == index { _ = state.proven.insert((), for: blob, cost: 1) }

@@ -43,7 +43,8 @@ final class RecompressingReader: Sendable {
             }
             let end = min(start + Int64(part.count), range.upperBound)
             guard position < end else {
-                throw RecipeMismatch(what: "the blob is corrupt: its chunk list produces too few bytes")
+                throw RecipeMismatch(
+                    what: "the blob is corrupt: rebuilding it from deduplicated data produced too few bytes")
             }
             bytes += part[Int(position - start)..<Int(end - start)]
             position = end

@@ -57,7 +57,8 @@ final class SegmentSource: BlobSource, Sendable {
         }
         guard bytes.count == layout.range(ofPart: index).count else {
             throw StoreError.damaged(
-                recipe.blob, what: "a segment in its chunk list has the wrong size (\(bytes.count) bytes)")
+                recipe.blob, what: "a part of the deduplicated blob has the wrong size (\(bytes.count) bytes)"
+            )
         }
         latest.withLock { $0 = (index, bytes) }
         return bytes

@@ -36,7 +36,11 @@ final class StoredChunks: Sendable {
         self.chunkReader = chunkReader
         let numbers = try recipe.chunks.map { chunk in
             guard case .number(let number) = chunk.name else {
-                throw StoreError.damaged(recipe.blob, what: "its chunk list belongs to another store")
+                throw StoreError.damaged(
+                    recipe.blob,
+                    what:
+                        "the chunk list needed to rebuild the deduplicated blob was not written for this store"
+                )
             }
             return number
         }
@@ -44,7 +48,7 @@ final class StoredChunks: Sendable {
         locations = try numbers.map { number in
             guard let location = found[number] else {
                 throw StoreError.damaged(
-                    recipe.blob, what: "a chunk in the blob's chunk list is missing from the store")
+                    recipe.blob, what: "a part (chunk) of the deduplicated blob is missing from the store")
             }
             return location
         }
@@ -58,7 +62,8 @@ final class StoredChunks: Sendable {
         for _ in 0..<8 {
             if let locations = try findOnce(runs, with: connection, chunkReader) { return locations }
         }
-        throw StoreError.damaged(blob, what: "a pack file that contains chunks of the blob is missing")
+        throw StoreError.damaged(
+            blob, what: "a pack file that contains parts of the deduplicated blob is missing")
     }
 
     private static func findOnce(
@@ -108,6 +113,9 @@ final class StoredChunks: Sendable {
         if let found, found.digest.bytes == location.id.bytes { return found.bytes }
         chunkReader.recipes.opener?.chunkIsDamaged(location.number)
         throw StoreError.damaged(
-            blob, what: "chunk \(location.id) in pack \(location.record.pack) failed verification")
+            blob,
+            what:
+                "deduplicated data in pack file \(location.record.pack) failed verification (chunk \(location.id))"
+        )
     }
 }

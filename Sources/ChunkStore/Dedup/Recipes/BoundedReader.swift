@@ -14,18 +14,18 @@ package enum RecipeError: Error, Equatable, CustomStringConvertible {
 
     package var description: String {
         switch self {
-        case .truncated(let offset): "the chunk list is truncated at byte \(offset)"
-        case .notARecipe: "not a chunk list: the magic number is missing"
+        case .truncated(let offset): "the chunk list for rebuilding the blob is truncated at byte \(offset)"
+        case .notARecipe: "the chunk list for rebuilding the blob has an invalid header (no magic number)"
         case .newerVersion(let found, let supported):
-            "the chunk list has format \(found), but this version reads up to \(supported): upgrade edgenode"
+            "the chunk list for rebuilding the blob has format \(found), but this version reads up to \(supported): upgrade edgenode"
         case .unknownSegment(let kind):
-            "the chunk list has unknown segment type \(kind): use the edgenode version that wrote it"
+            "the chunk list for rebuilding the blob has an unknown entry type (\(kind)): use the edgenode version that wrote it"
         case .unknownChunkNaming(let code):
-            "the chunk list has unknown chunk naming scheme \(code): use the edgenode version that wrote it"
+            "the chunk list for rebuilding the blob has an unknown chunk ID format (\(code)): use the edgenode version that wrote it"
         case .unknownEncoder(let code, let level):
-            "the chunk list needs unknown encoder \(code), level \(level): use the edgenode version that wrote it"
-        case .malformed(let what): "the chunk list is malformed: \(what)"
-        case .checksum: "chunk list checksum mismatch"
+            "rebuilding the blob needs an unknown compressor (\(code), level \(level)): use the edgenode version that deduplicated it"
+        case .malformed(let what): "the chunk list for rebuilding the blob is malformed: \(what)"
+        case .checksum: "the chunk list for rebuilding the blob is corrupt: checksum mismatch"
         }
     }
 }

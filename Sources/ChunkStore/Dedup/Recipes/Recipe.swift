@@ -76,7 +76,7 @@ package struct Recipe: Hashable, Sendable {
         }
         let layout = try RecipeLayout(chunks: chunks, entries: entries, segments: segments)
         guard layout.size == openSize else {
-            throw .malformed("the segments total \(layout.size) bytes, but the blob has \(openSize)")
+            throw .malformed("its parts total \(layout.size) bytes, but the blob has \(openSize)")
         }
     }
 
@@ -100,7 +100,7 @@ package struct Recipe: Hashable, Sendable {
         guard start < end,
             compression.marks.first == CompressedCheckpoint(mark: DeflateCheckpoint(), packed: start)
         else {
-            throw .malformed("the compressed data has no start mark")
+            throw .malformed("the compression metadata does not describe the start of the compressed data")
         }
         for (mark, next) in zip(compression.marks, compression.marks.dropFirst())
         where mark.packed >= next.packed || mark.mark.uncompressed >= next.mark.uncompressed {

@@ -143,7 +143,7 @@ extension Recipe {
         from reader: inout BoundedReader, atMost most: Int
     ) throws(RecipeError) -> [Segment] {
         let count = try reader.count(bytesEach: 1, of: "segments")
-        guard count <= most else { throw .malformed("\(count) segments exceed the limit of \(most)") }
+        guard count <= most else { throw .malformed("it declares \(count) parts, but the limit is \(most)") }
         var segments: [Segment] = []
         segments.reserveCapacity(count)
         for _ in 0..<count {

@@ -48,10 +48,10 @@ package struct RecipeLayout: Sendable {
             }
         }
         guard nextChunk == chunks.count else {
-            throw .malformed("its segments refer to only \(nextChunk) of its \(chunks.count) chunks")
+            throw .malformed("it uses only \(nextChunk) of the \(chunks.count) chunks that it declares")
         }
         guard nextEntry == entries.count else {
-            throw .malformed("its segments refer to only \(nextEntry) of its \(entries.count) zip entries")
+            throw .malformed("it uses only \(nextEntry) of the \(entries.count) zip entries that it declares")
         }
     }
 
@@ -67,7 +67,7 @@ package struct RecipeLayout: Sendable {
     }
 
     private mutating func append(_ part: Part, _ length: Int64) throws(RecipeError) {
-        guard length > 0 else { throw .malformed("a segment of the blob is empty") }
+        guard length > 0 else { throw .malformed("it describes an empty part of the blob") }
         parts.append(part)
         offsets.append(size)
         size += length
@@ -77,7 +77,7 @@ package struct RecipeLayout: Sendable {
     private mutating func appendChunks(_ count: Int, of chunks: [ChunkReference]) throws(RecipeError) {
         guard count > 0, count <= chunks.count - nextChunk else {
             throw .malformed(
-                "a segment refers to the next \(count) chunks, but the chunk table has "
+                "a part of the blob needs \(count) chunks, but the list declares "
                     + "\(chunks.count - nextChunk) more")
         }
         for _ in 0..<count {
@@ -95,7 +95,7 @@ package struct RecipeLayout: Sendable {
     ) throws(RecipeError) {
         guard count > 0, count <= entries.count - nextEntry else {
             throw .malformed(
-                "a segment refers to the next \(count) zip entries, but the entry table has "
+                "a part of the blob needs \(count) zip entries, but the list declares "
                     + "\(entries.count - nextEntry) more")
         }
         for _ in 0..<count {
