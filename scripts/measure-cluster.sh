@@ -237,10 +237,10 @@ doctor() {
     says 1 1 'datagrams from the peer arrive, but datagrams to it are lost' "datagrams to node 2 get lost"
     mend 2
     deny 2 "ip saddr $(address_of 1) udp length > 1100"
-    says 1 1 'outgoing datagrams of 1,232 bytes are lost' "a narrow path to node 2"
+    says 1 1 'to this peer are lost' "a narrow path to node 2"
     mend 2
     deny 1 "ip saddr $(address_of 2) udp length > 1100"
-    says 1 1 'incoming datagrams of 1,232 bytes are lost' "a narrow path from node 2"
+    says 1 1 'from this peer are lost' "a narrow path from node 2"
     mend 1
     deny 1 "ip saddr $(address_of 3) tcp flags syn"
     says 1 1 'cannot connect to this node' "node 3 cannot connect to node 1"

@@ -74,7 +74,7 @@ final class GitContents: Sendable {
                 return await fetchLock.locked { await fetch(need, pace) }
             }
         } catch {
-            throw .slow("files of \(remote) are still being fetched")
+            throw .slow("timed out waiting for files from \(remote); the fetch continues, so try again later")
         }
         try result.get()
     }

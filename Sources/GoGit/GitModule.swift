@@ -332,13 +332,13 @@ struct GitModule: Sendable {
         do throws(ModuleVersionError) { base = try pseudo.base() } catch { throw refused(error.reason) }
         guard let base else {
             if module.major.isEmpty, version.major == "v1" {
-                throw refused("the major version must be v0 when there is no preceding tag")
+                throw refused("a pseudo-version that is not based on a tag must begin with v0")
             }
             return
         }
         let core = base.isIncompatible ? String(base.text.dropLast(13)) : base.text
         guard !commit.tags.contains(module.tagPrefix + core) else {
-            throw refused("the commit has the tag \(module.tagPrefix + core)")
+            throw refused("the commit has the tag \(module.tagPrefix + core); request that version instead")
         }
         let before = refs.tags(module.tagPrefix + core).filter { tag in
             guard let found = SemanticVersion(tag.name.dropFirst(module.tagPrefix.count)),

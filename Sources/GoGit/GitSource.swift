@@ -34,7 +34,8 @@ public struct GitSource: Hashable, Sendable {
             guard !pattern.text.hasPrefix("re:") else {
                 throw GitSourceError(
                     "modules",
-                    "\(pattern) does not identify which part of a module path is the repository; use a glob")
+                    "\(pattern) is a regular expression, so the repository cannot be derived from a module path; use a glob"
+                )
             }
             // Otherwise clients could choose which hosts the node connects to.
             let host = pattern.text.prefix { $0 != "/" }
@@ -43,7 +44,8 @@ public struct GitSource: Hashable, Sendable {
             if url == nil, isWild, known.split(separator: ".").count < 2 || !host.hasSuffix(known) {
                 throw GitSourceError(
                     "modules",
-                    "\(pattern) would let clients direct this node to any host; specify a domain, or set url")
+                    "\(pattern) would let clients make this node clone from any host; specify a domain, or set url"
+                )
             }
         }
         let parts = folder.split(separator: "/", omittingEmptySubsequences: false)
@@ -63,7 +65,7 @@ public struct GitSource: Hashable, Sendable {
         if let short = modules.patterns.first(where: { !$0.text.contains("/") }), url.contains("{path}") {
             throw GitSourceError(
                 "modules",
-                "\(short) leaves {path} empty; use \(short)/* if the repositories are directly below it"
+                "\(short) has no path after the host, so {path} in url would be empty; use \(short)/* if the repositories are directly below it"
             )
         }
         let example: GitRemote

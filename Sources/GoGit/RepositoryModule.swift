@@ -20,7 +20,7 @@ package struct RepositoryModule: Hashable, Sendable {
         majorSuffix = String(path.majorSuffix)
         stem = root == path.text ? path.text : String(path.text.dropLast(majorSuffix.utf8.count))
         guard root == path.text || stem == root || stem.hasPrefix(root + "/") else {
-            throw .notFound("the repository of \(root) cannot contain the module \(path)")
+            throw .notFound("the module path \(path) is not under the repository root \(root)")
         }
         let rest = root == path.text ? "" : String(stem.dropFirst(root.utf8.count).drop { $0 == "/" })
         let parts = location.isFolderFirst ? [location.folder, rest] : [rest, location.folder]

@@ -20,7 +20,8 @@ public final class HTTPServerMetrics: MetricGroup {
         "edgenode_http_cold_reads_total", "File reads that missed the page cache while sending.")
 
     public let waits = Histogram(
-        "edgenode_http_wait_seconds", "Time to first byte of responses that were not immediate.")
+        "edgenode_http_wait_seconds",
+        "Time to first byte of responses that had to wait, such as for an upstream.")
 
     public let hits = LabeledCounter<Response.Source>(
         "edgenode_served_total", "Content responses, by source.", label: "source")

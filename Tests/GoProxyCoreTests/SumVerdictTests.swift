@@ -50,8 +50,10 @@ struct SumVerdictTests {
         Case("no database, and seen first", pin: right, .pinned),
         Case(
             "no database, and another one seen first", pin: wrong,
-            .mismatch(expected: "the checksum pinned on first use is \(wrong)")),
-        Case("a pin that is damaged", pin: "", .mismatch(expected: "the checksum pinned on first use is ")),
+            .mismatch(expected: "the checksum recorded when this node first saw the file is \(wrong)")),
+        Case(
+            "a pin that is damaged", pin: "",
+            .mismatch(expected: "the checksum recorded when this node first saw the file is ")),
     ]
 
     @Test("follows from the database's record, or from the pin", arguments: cases)

@@ -118,7 +118,7 @@ package struct WarmCommand: AsyncParsableCommand {
             }
         }
         for file in missing.prefix(Self.shownAtMost) {
-            Terminal.printError("edgenode: \(file.name) was fetched but is not cached")
+            Terminal.printError("edgenode: \(file.name) was fetched but is not cached; the store may be full")
         }
         let bytes = summary.files.reduce(0) { $0 + $1.bytes } - missing.reduce(0) { $0 + $1.bytes }
         Terminal.show(

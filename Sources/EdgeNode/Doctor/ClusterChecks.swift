@@ -21,7 +21,12 @@ package struct ClusterChecks {
             return [.good("cluster", "this node is not in a cluster")]
         }
         guard let key else {
-            return [.bad("cluster", "this node cannot take part in the cluster without its key")]
+            return [
+                .bad(
+                    "cluster",
+                    "this node cannot take part in the cluster because node.key is missing or cannot be loaded"
+                )
+            ]
         }
         do {
             if folder.isJoined, configuration.cluster.members.isEmpty {
@@ -71,7 +76,7 @@ package struct ClusterChecks {
             findings.append(
                 .warning(
                     "root key", "\(folder.rootKey) is on this machine",
-                    "once all nodes have joined, move it to a safe place: it is needed only to invite and revoke"
+                    "once all nodes have joined, move this file off the machine: it is needed only to invite and revoke nodes"
                 ))
         }
         return findings
@@ -164,7 +169,7 @@ package struct ClusterChecks {
         } else if there.largestDatagram == nil {
             findings.append(
                 .bad(
-                    "member", "\(name): outgoing datagrams of 1,232 bytes are lost",
+                    "member", "\(name): large UDP packets (1,232 bytes) to this peer are lost",
                     "the path MTU is below 1,280, or a firewall drops fragments: raise the MTU of the tunnel"
                 ))
         }
@@ -178,7 +183,9 @@ package struct ClusterChecks {
             if there.stream != nil {
                 findings.append(
                     .warning(
-                        "member", "\(name): the reverse direction was not tested: \(trial.backFailure ?? "")")
+                        "member",
+                        "\(name): could not test whether this peer can reach this node: \(trial.backFailure ?? "")"
+                    )
                 )
             }
             return findings
@@ -193,7 +200,7 @@ package struct ClusterChecks {
         if there.largestDatagram != nil, back.datagram != nil, back.largestDatagram == nil {
             findings.append(
                 .bad(
-                    "member", "\(name): incoming datagrams of 1,232 bytes are lost",
+                    "member", "\(name): large UDP packets (1,232 bytes) from this peer are lost",
                     "the path MTU is below 1,280: raise the MTU of the tunnel"))
         }
         if findings.isEmpty, let datagram = there.datagram, let stream = there.stream {

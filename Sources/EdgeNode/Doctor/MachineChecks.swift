@@ -110,7 +110,7 @@ package struct MachineChecks {
             return [
                 .bad(
                     "clock",
-                    "the system time \(shown) is before \(kept.ISO8601Format()), which this node has already recorded",
+                    "the system time \(shown) is before \(kept.ISO8601Format()), a time that this node recorded earlier; the clock may have been set back",
                     remedy)
             ]
         }

@@ -71,11 +71,12 @@ struct ParentChecks {
             let answer = try await client.get(UpstreamRequest(url, limit: 64 << 20))
             answer.body.cancel()
             if trial.isOfRegistry, answer.metadata.namespace != Self.registry {
-                return "its responses do not identify the registry; check that the parent is an edgenode"
+                return
+                    "the parent's responses do not say which registry an image comes from; check that the parent is an edgenode"
             }
             guard answer.metadata.isPublic == nil else { return nil }
             return
-                "the parent does not report visibility (it may be an older release), so all of its content would be private here"
+                "the parent does not report which content is public, so this node would treat all of it as private; upgrade the parent if it is an older release"
         } catch {
             guard case .refused(let refusal) = error else { return "\(error)" }
             // Some sites' proxies do not have this particular module.

@@ -68,7 +68,9 @@ package enum UpstreamChecks {
                 "join a cluster (edgenode join), or set the parent's URL")
         }
         return .good(
-            "parent", "cluster members that set cluster.parent; see `edgenode status` for their health")
+            "parent",
+            "the parents are the cluster members that set cluster.parent; see `edgenode status` for their health"
+        )
     }
 
     private static func upstreams(_ configuration: NodeConfiguration, _ secrets: NodeSecrets) throws

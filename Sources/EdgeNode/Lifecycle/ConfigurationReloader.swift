@@ -173,7 +173,7 @@ final class ConfigurationReloader: Sendable {
             self.fronts.withLock { $0 }?.server.replace(self.responder())
             if !names.isEmpty {
                 self.logger.critical(
-                    "revoked credentials that were removed, changed or are unreadable; new ones apply once the configuration loads: run edgenode config check",
+                    "revoked the users and tokens whose credentials were removed, changed or are unreadable; new credentials apply only after a successful reload: run edgenode config check",
                     metadata: ["names": "\(names.joined(separator: ", "))"])
             }
             return isReadable

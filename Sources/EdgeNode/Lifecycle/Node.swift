@@ -155,7 +155,7 @@ package final class Node: Sendable {
         do { try runFile.write(to: folder.runFile) } catch {
             isTold = false
             logger.error(
-                "failed to write the run file; commands cannot reach this node yet",
+                "failed to save this node's address in the data directory; edgenode commands cannot reach the node until the directory is writable",
                 metadata: ["reason": "\(error)"])
         }
         logger.notice("node identity", metadata: ["key": "\(key.id)", "version": "\(Version.text)"])

@@ -229,10 +229,14 @@ final class NodeComponents: Sendable {
         do {
             let count = try await RemoteModules.removePublicFiles(of: added, from: persistent.store)
             if count > 0 {
-                logger.notice("removed cached public files of modules that a parent hosts: \(count)")
+                logger.notice(
+                    "a parent now hosts modules that were cached from a public upstream; cached files removed: \(count)"
+                )
             }
         } catch {
-            logger.error("failed to remove cached public files of modules that a parent hosts: \(error)")
+            logger.error(
+                "a parent now hosts modules that were cached from a public upstream, but removing the cached files failed: \(error)"
+            )
         }
     }
 

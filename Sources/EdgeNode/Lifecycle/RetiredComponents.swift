@@ -61,7 +61,7 @@ final class RetiredComponents: Sendable {
                 }
                 for one in unused { await one.close() }
                 if previous.withLock({ $0.isEmpty }) {
-                    logger.debug("the previous configuration is no longer in use")
+                    logger.debug("all requests that began before the reload have finished")
                 }
             }
         }

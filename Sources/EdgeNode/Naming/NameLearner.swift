@@ -59,7 +59,7 @@ final class NameLearner: NameChecker {
         {
             let location = DamagedFile.setAside(folder.names) ?? "nowhere"
             logger.error(
-                "failed to read \(folder.names); the names of other nodes will be learned again",
+                "failed to read \(folder.names); registry and module names will be fetched again from parents and peers",
                 metadata: ["reason": "\(error)", "kept": "\(location)"])
         }
         var known = stored
@@ -103,7 +103,7 @@ final class NameLearner: NameChecker {
         cluster.gossip.announce(names: bytes)
         if !omitted.isEmpty {
             logger.warning(
-                "cannot announce these names to peers; configure the same tables for them on every member",
+                "cannot announce these registry and module names to peers; add them to the configuration file of every member",
                 metadata: ["names": "\(omitted.joined(separator: ", "))"])
         }
     }
@@ -205,7 +205,7 @@ final class NameLearner: NameChecker {
                 state.withLock { $0.stored = known }
             } catch {
                 logger.error(
-                    "failed to save the names of other nodes; recent changes will be lost on restart",
+                    "failed to save the registry and module names learned from other nodes; recent changes will be lost on restart",
                     metadata: ["reason": "\(error)"])
             }
         }

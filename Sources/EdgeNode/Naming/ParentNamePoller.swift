@@ -116,7 +116,7 @@ final class ParentNamePoller: Sendable {
             state.withLock { $0.hasNoTable = true }
             if !hasNoTable {
                 logger.notice(
-                    "the parent \(parent.name) serves no name table: upgrade it, so that this node learns its aliases, rewrites and hosted modules"
+                    "the parent \(parent.name) does not list its registry and module names: upgrade it, so that this node learns its aliases, rewrites and hosted modules"
                 )
             }
             return

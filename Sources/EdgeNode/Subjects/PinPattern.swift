@@ -106,7 +106,7 @@ package struct PinPattern: Sendable {
         if !knowsNames, text.contains("/"), !text.hasPrefix("library/"), !directory.namesRegistry(text) {
             throw CommandFailure(
                 .unavailable,
-                "\(text): this node cannot tell yet whether its parent hosts it; start the node and let it reach its "
+                "\(text): this node cannot tell yet whether this image is hosted by its parent or by Docker Hub; start the node and let it reach its "
                     + "parent, or specify docker.io/\(text) for the Docker Hub image")
         }
         do throws(RegistryDirectoryError) { return try directory.canonical(image).image } catch {

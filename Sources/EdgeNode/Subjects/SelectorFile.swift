@@ -39,7 +39,8 @@ package enum SelectorFile {
                 return
             }
             guard !file.folders.isEmpty else {
-                throw CommandFailure(.badData, "\(name) does not name a module; the file may be truncated")
+                throw CommandFailure(
+                    .badData, "\(name) has no module or use directive; the file may be truncated")
             }
             let top = word.lastIndex(of: "/").map { String(word[...$0]) } ?? ""
             var modules: [GoModFile] = []

@@ -37,7 +37,9 @@ extension WarmRun {
             return .came(file("\(digest)"))
         case .image(.referrers(let repository, _)):
             guard let index = try? Manifest(parsing: answer.body) else {
-                return .unknown(item, reason: "the response is not a valid referrers list")
+                return .unknown(
+                    item,
+                    reason: "the response is not a valid list of the image's referrers (signatures, SBOMs)")
             }
             return .referrers(repository, index.manifests)
         case .image(.referrer(let image)), .image(.companion(let image)):

@@ -53,7 +53,8 @@ public struct ZipAnomaly: Hashable, Sendable, CustomStringConvertible {
     public var description: String {
         let what =
             switch kind {
-            case .readByDirectory(let reason): "could only be read by its central directory: \(reason)"
+            case .readByDirectory(let reason):
+                "could not be verified during the download, only afterwards: \(reason)"
             case .directoryEntry: "is a directory entry"
             case .nameOutsideModule: "is outside the module directory"
             case .forbiddenName(let reason): "has a name that is not allowed: \(reason)"

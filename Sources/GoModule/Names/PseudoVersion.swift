@@ -49,7 +49,10 @@ public struct PseudoVersion: Hashable, Sendable {
             let patch = core.utf8.reversed().prefix { $0 != UInt8(ascii: ".") }.reversed()
             guard let previous = Self.decremented(Array(patch)) else {
                 throw ModuleVersionError(
-                    version: version.text, reason: "its base version would have a negative patch number")
+                    version: version.text,
+                    reason:
+                        "a pseudo-version of the form vX.Y.Z-0.TIME-COMMIT needs a patch number of at least 1"
+                )
             }
             return try ModuleVersion(core.dropLast(patch.count) + previous + build)
         }
@@ -58,7 +61,8 @@ public struct PseudoVersion: Hashable, Sendable {
         }
         guard build.isEmpty else {
             throw ModuleVersionError(
-                version: version.text, reason: "it has no base version, so it cannot be +incompatible")
+                version: version.text,
+                reason: "a pseudo-version that is not based on a tag cannot be +incompatible")
         }
         return nil
     }

@@ -139,7 +139,7 @@ package struct ModuleImporter: Sendable {
             guard pinned != sum.description else { return false }
             throw ModuleImportError(
                 pin.file,
-                "it is pinned to \(pinned) on this node and to \(sum) in the import; the existing pin is kept"
+                "this node recorded the checksum \(pinned) on first use, but the import has \(sum); the recorded checksum is kept"
             )
         }
         try await pins.pin(sum, of: pin.file.name, origin: origin)
@@ -231,7 +231,8 @@ package struct ModuleImporter: Sendable {
         let isOther = cached.map { $0.h1 != sum.description && $0.digest != digest } ?? false
         if let cached, isOther, cached.verified != .unverified {
             throw refused(
-                "its checksum is \(sum), but the cached file has \(cached.h1 ?? "none") and is kept")
+                "its checksum is \(sum), but the cached file has \(cached.h1 ?? "none"); the cached file is kept"
+            )
         }
         var answer = record.map { SumLookup.sums($0) }
         var pin: String?
@@ -254,13 +255,16 @@ package struct ModuleImporter: Sendable {
         case .mismatch(let expected): throw refused("SECURITY ERROR: its checksum is \(sum), but \(expected)")
         }
         if isOther, verified != .verified {
-            throw refused("different content is cached under that name, and neither can be verified")
+            throw refused(
+                "a different file is already cached for this module version, and neither file can be verified; the cached file is kept"
+            )
         }
         guard verdict == .firstSeen else { return (verified, false) }
         try await pins.pin(sum, of: file.name, origin: claim.origin)
         audit.record(
             AuditEvent(
-                .policy, file.name.text, reason: "first sum seen in an import, pinned",
+                .policy, file.name.text,
+                reason: "first seen in an import; checksum recorded to verify later downloads",
                 origin: claim.origin.text, digest: sum.description))
         return (verified, true)
     }

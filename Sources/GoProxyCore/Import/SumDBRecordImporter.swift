@@ -146,7 +146,8 @@ struct SumDBRecordImporter {
 
     private static func words(of failure: SumDBFailure) -> String {
         switch failure {
-        case .upstream(let failure): "a checksum database tile needed to verify it is missing: \(failure)"
+        case .upstream(let failure):
+            "checksum database data needed to verify the record is missing: \(failure)"
         case .invalid(let reason), .store(let reason): reason
         }
     }

@@ -38,7 +38,8 @@ extension SumDB {
                 try await client.prefetch(missing, of: waiting)
                 if try await !serve(), cache.withLock({ $0.waiting }) == waiting {
                     return postpone(
-                        waiting, "failed to store all checksum database tiles needed to verify it")
+                        waiting,
+                        "failed to store the data needed to verify cached checksums against the update")
                 }
                 lastFailedAdvance.withLock { $0 = nil }
             } catch {
@@ -72,7 +73,7 @@ extension SumDB {
     private func postpone(_ waiting: SignedTreeHead, _ reason: String) {
         lastFailedAdvance.withLock { $0 = .now }
         logger.notice(
-            "\(configuration.name): postponed serving the checksum database's new tree head of size \(waiting.size): \(reason)"
+            "\(configuration.name): postponed a checksum database update (to \(waiting.size) records); clients still get the previous state: \(reason)"
         )
     }
 }

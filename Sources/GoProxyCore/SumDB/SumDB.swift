@@ -135,7 +135,9 @@ package final class SumDB: Sendable {
         } catch UpstreamFailure.refused(let refusal) {
             // A missing tile does not mean that the module is unknown.
             return .failure(
-                .invalid("failed to fetch checksum database tiles: \(UpstreamFailure.refused(refusal))"))
+                .invalid(
+                    "failed to fetch the checksum database data needed to verify the record: \(UpstreamFailure.refused(refusal))"
+                ))
         } catch {
             return .failure(failure(error))
         }

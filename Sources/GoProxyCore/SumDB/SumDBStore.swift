@@ -175,7 +175,8 @@ final class SumDBStore: Sendable {
         } catch {
             logger.log(
                 level: .ofUnstored(error),
-                "\(name): failed to store the latest tree head (size \(head.size)): \(error)")
+                "\(name): failed to store the checksum database's latest signed state (\(head.size) records): \(error)"
+            )
             throw error
         }
     }

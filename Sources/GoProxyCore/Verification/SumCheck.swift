@@ -69,7 +69,8 @@ package struct SumCheck: Sendable {
         origin: Origin
     ) async throws -> Verification {
         if case .invalid(let reason) = record {
-            logger.critical("ALARM: the checksum database for \(module) contradicts itself: \(reason)")
+            logger.critical(
+                "ALARM: the checksum database's response for \(module) failed verification: \(reason)")
         }
         let line = GoSumLine(module: module, subject: resource.kind == .zip ? .zip : .goMod, hash: found)
         let verdict: SumVerdict

@@ -38,7 +38,8 @@ enum SumVerdict: Hashable, Sendable {
             }
             self =
                 pin == found.hash.description
-                ? .pinned : .mismatch(expected: "the checksum pinned on first use is \(pin)")
+                ? .pinned
+                : .mismatch(expected: "the checksum recorded when this node first saw the file is \(pin)")
         }
     }
 }

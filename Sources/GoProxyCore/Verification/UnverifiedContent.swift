@@ -45,7 +45,8 @@ public final class UnverifiedContent: Sendable {
         do {
             for name in try await store.unverifiedNames(prefix: "go/") { add(name) }
         } catch {
-            logger.error("failed to list unverified content from earlier runs: \(error)")
+            logger.error(
+                "failed to list the cached module files that still need checksum verification: \(error)")
         }
     }
 

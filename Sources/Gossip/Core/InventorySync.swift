@@ -99,7 +99,9 @@ package struct InventorySync: Sendable {
         if outcome.wasWrong {
             let node = cluster[position].node
             cluster.report(
-                .alarm("the inventory of \(node) does not match its hash; fetching it again"))
+                .alarm(
+                    "this node's list of the content cached on \(node) is inconsistent; fetching the list again"
+                ))
         }
         follow(position, cluster[position].inventory)
     }
@@ -166,7 +168,7 @@ package struct InventorySync: Sendable {
         do throws(WireError) {
             let page = try InventoryPage(parsing: answer ?? [])
             guard page.tag == cluster[position].tag else {
-                throw .malformed("the inventory page belongs to another cluster member")
+                throw .malformed("the peer sent the cached content list of a different member than requested")
             }
             if let last = try cluster[position].inventory.add(page) {
                 return askForPage(of: position, after: last, &cluster)

@@ -57,7 +57,7 @@ public struct NodeCertificate: Hashable, Sendable {
         try CertificateFormat.expect(Self.kind, in: &reader)
         guard try ClusterID(from: &reader) == invitation.cluster,
             try InvitationSerial(from: &reader) == invitation.serial
-        else { throw .malformed("the two parts of the certificate belong to different invitations") }
+        else { throw .malformed("the node certificate does not match the invitation that it contains") }
         node = try NodeID(from: &reader)
         joined = Date(seconds: try reader.read())
         _ = try reader.readBytes(NodeKey.signatureByteCount)

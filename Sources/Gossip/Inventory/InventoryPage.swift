@@ -23,7 +23,8 @@ package struct InventoryPage: Sendable {
     package init(parsing bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         guard try reader.read() == ExchangeKind.page.rawValue else {
-            throw .malformed("the message is not a page of a peer's cache inventory")
+            throw .malformed(
+                "expected a page of the peer's cached content list, but received another message type")
         }
         tag = try NodeTag(from: &reader)
         epoch = try reader.read()
@@ -35,7 +36,7 @@ package struct InventoryPage: Sendable {
         hasMore = try reader.read(UInt8.self) & 1 != 0
         let count = try reader.readCount(limit: Self.idLimit)
         guard count > 0 || !hasMore else {
-            throw .malformed("a peer's cache inventory has an empty page before the last page")
+            throw .malformed("the peer's cached content list has an empty page before the last page")
         }
         var ids: [UInt64] = []
         for _ in 0..<count {

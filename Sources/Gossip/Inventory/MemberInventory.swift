@@ -162,7 +162,7 @@ package struct MemberInventory: Sendable {
     mutating func add(_ page: InventoryPage) throws(WireError) -> UInt64? {
         let first = snapshot?.sequence ?? page.sequence
         if let last = snapshot?.ids.last, let next = page.ids.first, next <= last {
-            throw .malformed("the IDs in the peer's inventory snapshot are not in ascending order")
+            throw .malformed("the peer's cached content list is not sorted")
         }
         snapshot?.sequence = first
         snapshot?.ids += page.ids
@@ -170,13 +170,13 @@ package struct MemberInventory: Sendable {
             first <= page.sequence
         else {
             throw .malformed(
-                "the peer's inventory snapshot is from a different run of that node (the epoch changed), "
-                    + "has too many IDs, or has a page that is older than its first page")
+                "the peer's cached content list was reset during the transfer, "
+                    + "is too long, or contains an outdated page")
         }
         if page.hasMore { return page.ids.last }
         let whole = InventoryLog(epoch: page.epoch, sequence: first, sorted: ids)
         guard whole.ids.hash == page.hash || first < page.sequence else {
-            throw .malformed("the peer's inventory snapshot does not match its owner's hash")
+            throw .malformed("the peer's cached content list does not match its checksum")
         }
         snapshot = nil
         // The snapshot includes some of the changes made since its first page. All of them are pulled next:

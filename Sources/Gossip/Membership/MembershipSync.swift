@@ -242,13 +242,14 @@ struct MembershipSync: Sendable {
         do throws(WireError) {
             reply = try MembershipSyncReply(parsing: bytes, memberLimit: cluster.configuration.memberLimit)
             guard reply.certifiedRecord.record.node == node else {
-                throw .malformed("the membership record belongs to another node")
+                throw .malformed("the peer sent another node's membership record as its own")
             }
         } catch { throw ExchangeFailure("invalid response: \(error)") }
         let record = reply.certifiedRecord.record
         if node == cluster.own.id {
             guard cluster.own.handleDuplicate(record, now: cluster.now, &cluster.effects) else { return }
-            throw ExchangeFailure("the peer uses this node's own key")
+            throw ExchangeFailure(
+                "the peer has the same node.key as this node; one machine may be a clone of the other")
         }
         if let list = reply.revocations { cluster.enforce(list) }
         cluster.learn(reply.certifiedRecord, isMet: true)

@@ -82,7 +82,7 @@ public final class GossipService: Sendable {
         if let kept, !PersistedState.isWhole(kept, for: trust) {
             let location = file.setAside()
             logger.critical(
-                "gossip state in \(stateFile) is corrupt; members and revocations will be restored from peers",
+                "the saved cluster membership in \(stateFile) is corrupt; members and revocations will be restored from peers",
                 metadata: ["kept": "\(location ?? "nowhere")"])
         }
         let loop = group.next()

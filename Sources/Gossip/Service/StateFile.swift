@@ -37,7 +37,7 @@ final class StateFile: Sendable {
                 guard descriptor >= 0 else {
                     if errno == ENOENT { return continuation.resume(returning: nil) }
                     let reason = String(cString: strerror(errno))
-                    self.logger.error("failed to read gossip state from \(path): \(reason)")
+                    self.logger.error("failed to read the saved cluster membership from \(path): \(reason)")
                     return continuation.resume(returning: [])
                 }
                 defer { close(descriptor) }
@@ -94,7 +94,8 @@ final class StateFile: Sendable {
             guard isNews else { continue }
             if let reason {
                 logger.error(
-                    "failed to save gossip state to \(path): \(reason); it will be lost on restart")
+                    "failed to save the cluster membership to \(path): \(reason); recent changes will be lost on restart"
+                )
             } else {
                 logger.notice("saving gossip state succeeded again")
             }

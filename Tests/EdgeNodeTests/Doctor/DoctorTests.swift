@@ -66,8 +66,9 @@ struct DoctorTests {
 
     @Test("tells a narrow path from a closed one")
     func narrow() {
-        #expect(found(member(there: { $0.largestDatagram = nil })).joined().contains("outgoing datagrams"))
-        #expect(found(member(back: { $0.largestDatagram = nil })).joined().contains("incoming datagrams"))
+        #expect(found(member(there: { $0.largestDatagram = nil })).joined().contains("to this peer are lost"))
+        #expect(
+            found(member(back: { $0.largestDatagram = nil })).joined().contains("from this peer are lost"))
     }
 
     @Test("tells which side cannot connect")

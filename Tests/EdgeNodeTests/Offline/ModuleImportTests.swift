@@ -45,7 +45,8 @@ struct ModuleImportTests {
         }
         let again = try await node.take(path)
         #expect(again.stored == 0 && again.cached == 6 && again.pinnedCount == 0)
-        #expect(node.audit.events.filter { $0.reason?.contains("first sum seen") == true }.count == 4)
+        #expect(
+            node.audit.events.filter { $0.reason?.contains("first seen in an import") == true }.count == 4)
     }
 
     @Test("are public where the operator says so, and never where the configuration says private")
@@ -79,7 +80,7 @@ struct ModuleImportTests {
         let zip = try #require(try await pinned.reference("go/example.com/m@v1.0.0.zip"))
         try await pinned.store.remove(zip.digest, because: "the test says so")
         let later = try await pinned.take(pinned.folder.path + "/other")
-        #expect(later.refusedCount == 1 && later.refused[0].contains("pinned on first use"))
+        #expect(later.refusedCount == 1 && later.refused[0].contains("first saw the file"))
         #expect(try await pinned.reference("go/example.com/m@v1.0.0.zip") == nil)
         #expect(pinned.audit.events.contains { $0.reason?.contains("SECURITY ERROR") == true })
     }
@@ -94,7 +95,7 @@ struct ModuleImportTests {
         let zip = try #require(try await node.reference("go/example.com/m@v1.0.0.zip"))
         try await node.store.remove(zip.digest, because: "the test says so")
         let summary = try await node.take(try tree(other.tree, in: node, "other"))
-        #expect(summary.refusedCount == 1 && summary.refused[0].contains("pinned on first use"))
+        #expect(summary.refusedCount == 1 && summary.refused[0].contains("first saw the file"))
     }
 
     @Test("leave no pin where they are refused")
@@ -104,7 +105,7 @@ struct ModuleImportTests {
         try await node.put([1], as: "go/\(name)", verified: .unverified)
         let module = TestModule("example.com/m", "v1.0.0")
         let summary = try await node.take(try tree(module.tree, in: node))
-        #expect(summary.refusedCount == 1 && summary.refused[0].contains("neither can be verified"))
+        #expect(summary.refusedCount == 1 && summary.refused[0].contains("neither file can be verified"))
         #expect(try await node.reference("gosum/\(name)") == nil)
         #expect(try await node.reference("gosum/example.com/m@v1.0.0.zip") != nil)
     }

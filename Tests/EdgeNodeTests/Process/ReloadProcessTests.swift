@@ -53,7 +53,8 @@ struct ReloadProcessTests {
         _ = try node.folder.write(settings, to: "c.toml")
         #expect(try await node.run("reload", "--config", file).status == 0)
         #expect(try await NodeProcess.get(url + "/api/v1/status").status == 200)
-        _ = try await process.waitForErrors(containing: "the previous configuration is no longer in use")
+        _ = try await process.waitForErrors(
+            containing: "all requests that began before the reload have finished")
         process.signal(SIGTERM)
         #expect(try await process.wait().status == 0)
     }

@@ -60,7 +60,8 @@ final class ScheduledWarming: Sendable {
             state.lists = try [String: WarmRecord](in: file).mapValues { List(record: $0) }
         } catch {
             logger.warning(
-                "failed to read \(file); lists will be warmed at their next scheduled time: \(error)")
+                "failed to read the warming history \(file); lists will be warmed at their next scheduled time: \(error)"
+            )
         }
         self.state = Mutex(state)
         take(plan)
@@ -209,7 +210,9 @@ final class ScheduledWarming: Sendable {
 
     private func keep() {
         do { try state.withLock { $0.lists.mapValues(\.record) }.write(to: file) } catch {
-            logger.warning("failed to write \(file); a run may be repeated after a restart: \(error)")
+            logger.warning(
+                "failed to save the warming history to \(file); lists may be warmed again after a restart: \(error)"
+            )
         }
     }
 
