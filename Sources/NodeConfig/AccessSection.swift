@@ -57,7 +57,7 @@ extension AccessSection: RebuiltSection {
             {
                 table.warn(
                     "grant",
-                    "no content in this rule accepts pushes; add a [[registry.hosted]], a [[go.hosted]], or "
+                    "this rule grants push, but covers nothing that accepts pushes; add a [[registry.hosted]], a [[go.hosted]], or "
                         + "push = [] to a [[registry.upstream]]")
             }
         }

@@ -174,7 +174,8 @@ package struct HashedNames: Hashable, Sendable {
 extension HashedNames: Codable {
     package init(from decoder: any Decoder) throws {
         guard let bytes = Hex.decode(try String(from: decoder)) else {
-            throw WireError.malformed("the hashed names in a node's name table are not hexadecimal")
+            throw WireError.malformed(
+                "another node's list of served registries and modules has hashes that are not hexadecimal")
         }
         try self.init(parsing: bytes)
     }

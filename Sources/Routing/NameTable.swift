@@ -93,13 +93,16 @@ extension NameTable: Codable {
         }
         func bounded<Item>(_ list: [Item], _ limit: Int = NameTable.listLimit) throws -> [Item] {
             guard list.count <= limit else {
-                throw WireError.malformed("a list in the name table is too long (\(list.count) entries)")
+                throw WireError.malformed(
+                    "another node's list of served registries and modules is too long (\(list.count) entries)"
+                )
             }
             return list
         }
         func text(_ text: String) throws -> String {
             guard text.utf8.count <= Self.textLimit else {
-                throw WireError.malformed("a pattern in the name table is longer than 1 KiB")
+                throw WireError.malformed(
+                    "another node's list of served registries and modules has a pattern longer than 1 KiB")
             }
             return text
         }

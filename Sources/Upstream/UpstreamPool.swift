@@ -207,7 +207,7 @@ public final class UpstreamPool: Sendable {
         }
         if isNew {
             logger.warning(
-                "\(Upstream.displayName(parent.name)) does not report visibility (older edgenode releases do not); its content is treated as private until it does"
+                "\(Upstream.displayName(parent.name)) does not say whether content is public, so all its content is treated as private; upgrade edgenode on it"
             )
         }
         return metadata

@@ -84,7 +84,8 @@ extension RegistryConnection {
             let bytes = try await reply.answer.body.whole()
             guard let manifest = try? Manifest(parsing: bytes), manifest.isSubstantial || manifest.isIndex
             else {
-                throw .unusable(upstream: upstream, reason: "the content of the tag \(tag) is not a manifest")
+                throw .unusable(
+                    upstream: upstream, reason: "the referrers tag \(tag) does not point to a valid manifest")
             }
             // GitLab interprets the tag as a digest and returns the subject itself.
             let isList = manifest.isIndex && Digest(digest.algorithm, of: bytes) != digest
@@ -153,7 +154,7 @@ extension RegistryConnection {
             guard let next = LinkHeader.page(target, of: location) else {
                 throw .unusable(
                     upstream: name,
-                    reason: "the next page of the list \(request.path) is at a different location")
+                    reason: "the next-page link of \(request.path) has no valid query string")
             }
             idle += elements.count == before ? 1 : 0
             guard asked.insert(next).inserted, idle <= Self.idlePagesAtMost else {

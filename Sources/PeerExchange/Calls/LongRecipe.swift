@@ -27,7 +27,7 @@ struct LongRecipe {
         let length = try reader.readCount(limit: Self.byteLimit)
         let rest = reader.rest
         guard self.length ?? length == length, !rest.isEmpty, bytes.count + rest.count <= length else {
-            throw .malformed("the peer sent part of a different chunk list")
+            throw .malformed("the parts of the chunk list for a delta transfer do not fit together")
         }
         self.length = length
         bytes += rest

@@ -160,7 +160,7 @@ package enum PeerRequest: Hashable, Sendable {
                         deltaBase: DeltaBaseRange(range: start..<start + Int64(count), location: location)))
             }
             guard DeltaChunkRequest.canBeRead(chunks) else {
-                throw .malformed("the base version for the delta transfer is too large")
+                throw .malformed("the delta transfer request refers to too much data of the base version")
             }
             return .deltas(request, digest, deltaBase: deltaBase, opening: streams, chunks)
         case 12:
@@ -219,7 +219,7 @@ extension [ExpandedRange] {
             (packed, open) = (location.packed.upperBound, location.open.upperBound)
         }
         guard arePossible(in: packed) else {
-            throw .malformed("invalid byte ranges for a layer's nested streams")
+            throw .malformed("invalid byte ranges for the compressed files inside a layer")
         }
     }
 }

@@ -47,7 +47,9 @@ package struct TunneledRequest: Hashable, Sendable {
         guard (0...PeerExchange.sizeLimit).contains(offset), (1...PeerExchange.pieceLength).contains(count),
             target.hasPrefix("/"), Array(target.utf8).withUnsafeBytes(ASCIIText.isTarget)
         else {
-            throw .malformed("invalid request for \(count) bytes of \(target.prefix(40)) at \(offset)")
+            throw .malformed(
+                "invalid request to the parent for \(count) bytes of \(target.prefix(40)) at offset \(offset)"
+            )
         }
         fields = try Self.fields(from: &reader)
     }
@@ -98,7 +100,7 @@ package struct TunneledResponse: Hashable, Sendable {
         status = try reader.read()
         let size: Int64 = try reader.read()
         guard (100...599).contains(status), size <= PeerExchange.sizeLimit else {
-            throw .malformed("invalid response with status \(status) and size \(size)")
+            throw .malformed("the parent sent an invalid status or size (status \(status), \(size) bytes)")
         }
         total = size < 0 ? nil : size
         fields = try TunneledRequest.fields(from: &reader)

@@ -66,7 +66,11 @@ package final class ContentServer: Sendable {
                     await deltas(contentRequest, digest, deltaBase, opening: streams, chunks, for: peer)
                 }
             case .statement(let name):
-                guard isTrusted else { return .denied("this node's revocation list is too old") }
+                guard isTrusted else {
+                    return .denied(
+                        "the serving node's revocation list is too old; run `edgenode cluster revoke --renew`"
+                    )
+                }
                 guard let reference = await content.statement(for: name, for: peer) else { return .notCached }
                 return .ok(SignedStatement(reference, credentials: credentials).encoded)
             }

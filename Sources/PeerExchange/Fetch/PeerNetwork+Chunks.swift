@@ -34,10 +34,12 @@ extension PeerNetwork {
             throw .malformed("\(error)")
         }
         for (id, chunk) in zip(ids, chunks) where !chunk.isEmpty && ChunkID(of: chunk) != id {
-            sentBadData(node, what: "hash mismatch in chunk \(id) of \(request)")
+            sentBadData(node, what: "delta transfer of \(request): chunk \(id) does not match its hash")
             throw .malformed("chunk hash mismatch")
         }
-        guard !chunks.contains(where: \.isEmpty) else { throw .malformed("the peer no longer has a chunk") }
+        guard !chunks.contains(where: \.isEmpty) else {
+            throw .malformed("the peer no longer has data that the delta transfer needs")
+        }
         return chunks
     }
 

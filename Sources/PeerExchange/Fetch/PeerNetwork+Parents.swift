@@ -39,7 +39,9 @@ extension PeerNetwork {
             case .busy(let pause):
                 guard ContinuousClock.now < deadline, !Task.isCancelled else { throw .timedOut }
                 try? await Task.sleep(for: .milliseconds(Int64(min(pause, 5000))))
-            case .notCached, .unsupported: throw .refused("the peer does not act as a parent")
+            case .notCached, .unsupported:
+                throw .refused(
+                    "the peer does not fetch from upstream for other nodes; check its cluster.parent")
             case .denied(let reason), .failed(let reason): throw .refused(reason)
             }
         }

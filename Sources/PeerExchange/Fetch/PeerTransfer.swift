@@ -218,10 +218,11 @@ package final class PeerTransfer: Sendable {
         case .share(let part): pieceLists.note(part)
         case .forgetList: pieceLists.forget(transfer)
         case .wrongList(let node):
-            penalize(node, "the piece list of \(ask) has an invalid signature or differs from another peer's")
+            penalize(
+                node, "the checksums sent for \(ask) have an invalid signature or differ from another peer's")
         case .wrongPiece(let node, let piece):
             observe(node, .sentBadData)
-            penalize(node, "hash mismatch in piece \(piece) of \(ask)")
+            penalize(node, "part \(piece) of \(ask) does not match its checksum")
         }
     }
 

@@ -13,7 +13,7 @@ package enum PeerTransferFailure: Error, Hashable, Sendable, CustomStringConvert
     package var description: String {
         switch self {
         case .nobodyLeft(let reason): "no peer can serve the remaining data: \(reason)"
-        case .orphaned: "no peer is still downloading the content"
+        case .orphaned: "no peer has the rest of the content or is fetching it from upstream"
         case .busy: "all peers that have the content are busy"
         case .stalled: "the transfer from peers stalled"
         case .cancelled: "the transfer was canceled"

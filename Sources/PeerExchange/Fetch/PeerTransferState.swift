@@ -89,7 +89,7 @@ package struct PeerTransferState: Sendable {
                 plan.drop(node)
                 changeSupplier()
             case .contradicts:
-                throw .nobodyLeft("the peers report different piece hashes for the same content")
+                throw .nobodyLeft("the peers report different checksums for the same content")
             }
         }
         waitsForWord = false

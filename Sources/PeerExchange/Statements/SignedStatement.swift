@@ -52,7 +52,8 @@ package struct SignedStatement: Hashable, Sendable {
     package init(parsing bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         guard try reader.read(UInt8.self) == Self.version, try reader.read(UInt8.self) == Self.kind else {
-            throw .malformed("not a version \(Self.version) signed name-to-digest statement")
+            throw .malformed(
+                "the peer's signed answer to a name lookup is not in format version \(Self.version)")
         }
         cluster = try ClusterID(from: &reader)
         signer = try NodeID(from: &reader)

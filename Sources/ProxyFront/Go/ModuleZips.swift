@@ -107,7 +107,8 @@ struct ModuleZips: Sendable {
         let isPrivate =
             sources.check.isPrivate(resource.module)
             || sources.isPrivate(statement.reference.access, from: statement.reference.origin)
-        sources.logger.notice("resolved \(order.name) to \(digest) as reported by \(statement.origin)")
+        sources.logger.notice(
+            "upstream is unreachable; resolved \(order.name) to \(digest) as reported by \(statement.origin)")
         var stated = FetchRequest(
             name: order.name, expected: digest, limit: order.limit, size: statement.reference.size,
             contentType: order.contentType, access: isPrivate ? .private : nil,

@@ -62,7 +62,7 @@ final class VisibilityReview: Sendable {
                     origin: Origin("edgenode")), sync: true)
         } catch {
             logger.error(
-                "failed to review the visibility of cached modules; retrying at the next start: \(error)"
+                "failed to check which cached modules must be private; retrying at the next start: \(error)"
             )
         }
     }
@@ -88,7 +88,7 @@ final class VisibilityReview: Sendable {
         }
         guard count > 0 else { return }
         logger.notice(
-            "marked module files that were fetched with credentials as private until their upstream serves them anonymously (files: \(count))"
+            "cached module files that were fetched with credentials are now private; each becomes public once its upstream serves it anonymously (files: \(count))"
         )
     }
 

@@ -56,7 +56,8 @@ struct BlobLinker: Sendable {
             } catch {
                 guard error.isNotFound else {
                     manifestStore.logger.debug(
-                        "failed to link all content referenced by \(manifest.reference.name): \(error)")
+                        "failed to add the blobs and manifests listed in \(manifest.reference.name) to its repository: \(error)"
+                    )
                     return
                 }
             }

@@ -22,7 +22,8 @@ struct ManifestFetch: Sendable {
             let metadata = try await source.head(reference, of: repository, accept: [], as: requester)
             guard metadata.isOfManifest else {
                 throw .unusable(
-                    upstream: metadata.origin, reason: "the response does not describe a manifest")
+                    upstream: metadata.origin,
+                    reason: "the response to a manifest HEAD request lacks the headers of a manifest")
             }
         }
     }

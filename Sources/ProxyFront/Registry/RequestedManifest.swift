@@ -122,7 +122,8 @@ struct RequestedManifest: RegistryResource {
         } catch {
             guard error.isNotFound else { throw error }
             // A lagging replica is no evidence that the tag is gone.
-            let reason = "it resolves \(repository):\(tag) to \(digest), but does not have that manifest"
+            let reason =
+                "the registry resolves \(repository):\(tag) to \(digest), but does not have that manifest"
             throw .upstream(.unusable(upstream: metadata.origin, reason: reason))
         }
     }

@@ -147,7 +147,8 @@ struct LayerDelta: BodyDelta {
                 bytes = await cached.bytes(id)
                 if bytes == nil { bytes = try await missing.bytes(id) }
                 guard bytes?.count == recipe.chunks[number].length else {
-                    throw PeerFailure.malformed("chunk length does not match the chunk list")
+                    throw PeerFailure.malformed(
+                        "a chunk in the delta transfer has a different length than the peer announced")
                 }
             } else {
                 bytes = recipe.bytes(of: part, layout)
@@ -166,8 +167,8 @@ struct LayerDelta: BodyDelta {
 
 /// The reason why a layer, or the rest of it, is downloaded instead of rebuilt.
 private enum WholeLayer: String, Error, CustomStringConvertible {
-    case noRecipe = "the peer did not send a chunk list in time"
-    case littleHeld = "too few of its chunks are cached"
+    case noRecipe = "the peer did not send a usable list of the layer's chunks in time"
+    case littleHeld = "the layer shares too little data with cached content"
     case slow = "rebuilding the layer from chunks would be slower than downloading it"
 
     var description: String { rawValue }

@@ -38,7 +38,8 @@ final class PieceWriter {
             Digest(.sha256, of: piece).bytes == pieces[number]
         else {
             onMismatch()
-            throw PeerFailure.malformed("the peer's chunk list produces different data than expected")
+            throw PeerFailure.malformed(
+                "the data rebuilt by the delta transfer does not match the peer's checksums")
         }
         try await output(piece, offset)
         offset += Int64(piece.count)

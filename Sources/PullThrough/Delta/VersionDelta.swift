@@ -102,7 +102,7 @@ struct VersionDelta: BodyDelta {
                     delta.network.sentBadData(
                         delta.node,
                         what:
-                            "the chunk list for \(delta.ask) does not match its piece list (the hashes that the peer reported)"
+                            "the data rebuilt by the delta transfer of \(delta.ask) does not match the peer's checksums"
                     )
                 })
             let layout = try RecipeLayout(
@@ -130,7 +130,8 @@ struct VersionDelta: BodyDelta {
             if fetched[id] == nil { try await fetch(from: number) }
             // A malicious recipe may list the same chunk again with a different length.
             guard let bytes = fetched[id], bytes.count == chunk.length else {
-                throw PeerFailure.malformed("chunk length does not match the chunk list")
+                throw PeerFailure.malformed(
+                    "a chunk in the delta transfer has a different length than the peer announced")
             }
             return bytes
         }

@@ -9,7 +9,7 @@ extension Download {
     ///   - signer: the peer that vouched for the bytes received from peers.
     ///   - ingest: the received bytes; nil if they were not stored.
     func wrong(_ found: Digest, signer: PeerName?, in ingest: Ingest?) async -> FetchFailure {
-        await convict(signer, "its data for \(order.name) has digest \(found)")
+        await convict(signer, "digest mismatch for \(order.name): the peer sent data with digest \(found)")
         suspect()
         if let ingest { await clearSuspected(by: ingest) }
         return coordinator.caughtLying(contributors.names, about: order.name, found: found)
@@ -61,7 +61,10 @@ extension Download {
             else { continue }
             named.insert(peer)
             await coordinator.peers?.sentBadData(
-                peer, what: "wrong data for \(order.name) from offset \(part.range.lowerBound)")
+                peer,
+                what:
+                    "the peer sent corrupt data for \(order.name) in the range starting at byte \(part.range.lowerBound)"
+            )
         }
     }
 }

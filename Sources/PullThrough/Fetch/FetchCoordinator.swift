@@ -179,7 +179,8 @@ public final class FetchCoordinator: Sendable {
     ) async throws -> StoredObject {
         if verdict.isHostile {
             logger.warning(
-                "\(reference.name) is authentic but ambiguous: tools may extract different contents")
+                "\(reference.name) passed verification, but is an ambiguous archive: different tools may extract different files from it"
+            )
         }
         let others = names.map { name in
             var other = reference

@@ -25,10 +25,10 @@ public enum FetchFailure: Error, Sendable, Equatable, CustomStringConvertible {
         case .upstream(let failure): failure.description
         case .unvouched(let failure, let holders):
             "\(failure); \(Self.remedy(holders))"
-        case .holdersBusy(let failure): "the peers that have it are busy, and \(failure)"
+        case .holdersBusy(let failure): "the peers that have the content are busy, and \(failure)"
         case .mismatch(let what): what
         case .bytesDiffer(let first, let second, let at):
-            "\(first) stopped after \(at) bytes and \(second) has different content; the download was aborted"
+            "\(first) stopped after \(at) bytes, and the download cannot resume from \(second), whose content differs"
         case .store(let what): "the store failed: \(what)"
         case .tooManyFiles(let what): "the node is busy: \(what)"
         case .notCached: "not cached, and the request forbids fetching from upstream"

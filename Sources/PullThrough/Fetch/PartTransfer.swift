@@ -47,7 +47,9 @@ private struct PartTransfer {
         defer { answer.body.cancel() }
         guard answer.metadata.offset == offset, plan.accepts(answer.metadata.validator) else {
             throw UpstreamFailure.unusable(
-                upstream: source.name, reason: "ranges are not supported, or the content changed")
+                upstream: source.name,
+                reason: "cannot fetch a byte range: the server ignores Range requests, or the content changed"
+            )
         }
         plan.gives(validator: plan.validator)
         download.note(isPrivate: answer.metadata.authenticated)

@@ -108,7 +108,7 @@ final class PieceRemainder: UpstreamBody {
             return ByteBuffer(bytes: whole.dropFirst(Int(offset - piece.range.lowerBound)))
         }
         download.coordinator.logger.notice(
-            "\(download.order.name) at byte \(offset): data from peers does not match the rest of the piece; fetching the whole piece again"
+            "\(download.order.name) at byte \(offset): a part assembled from several sources does not match its checksum; fetching that part again"
         )
         download.arriving.markSuspect(piece)
         state.withLock { state in

@@ -9,7 +9,9 @@ import Synchronization
 /// `base`, and keeps the window from advancing.
 package final class Relay: Sendable {
     struct Gone: Error, CustomStringConvertible {
-        var description: String { "the requested bytes are no longer buffered" }
+        var description: String {
+            "the content is streamed without caching, and the requested bytes have already passed; retry the request"
+        }
     }
 
     private struct State {

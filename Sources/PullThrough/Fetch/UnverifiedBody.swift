@@ -28,7 +28,7 @@ final class UnverifiedBody: BodyProducer {
         let isOpen = left.lowerBound < open
         let isSound = if isOpen { !comparison.hasFailed } else { await comparison.passes() }
         guard isSound else {
-            throw StoreError.damaged(object.digest, what: "the file does not match its digest")
+            throw StoreError.damaged(object.digest, what: "the cached file does not match its digest")
         }
         let end = min(left.upperBound, left.lowerBound + Self.part, isOpen ? open : object.size)
         self.left.withLock { $0 = end..<left.upperBound }

@@ -22,7 +22,7 @@ struct CachedBody: LocalBody {
 
     func read(_ range: Range<Int64>) async throws -> [UInt8] {
         if object.comparison?.hasFailed == true {
-            throw StoreError.damaged(object.digest, what: "the file does not match its digest")
+            throw StoreError.damaged(object.digest, what: "the cached file does not match its digest")
         }
         return try await object.read(range)
     }

@@ -43,7 +43,7 @@ package final class PeerInventory: Sendable {
                     hold(page.flatMap { items(of: $0) }, [])
                     last = end.name.text
                 } catch {
-                    logger.error("failed to announce the inventory to peers: \(error)")
+                    logger.error("failed to list the cached content to announce it to peers: \(error)")
                     return
                 }
             }

@@ -10,7 +10,8 @@ import Synchronization
 /// Public content is served to every peer. Private content is served only to peers with the private role, and
 /// only under its own name. Content that no checksum database has verified is never served.
 package final class StoreContent: LocalContent {
-    private static let privacy = "the content is private, and this node's certificate lacks the private role"
+    private static let privacy =
+        "the content is private, and the requesting node's certificate lacks the private role"
 
     /// Larger blobs are not chunked for peers, because chunking would exceed their timeout.
     private static let largestCut: Int64 = 512 << 20
@@ -245,7 +246,7 @@ package final class StoreContent: LocalContent {
         } catch is CancellationError {
             return nil
         } catch {
-            logger.error("failed to chunk \(digest) for a peer: \(error)")
+            logger.error("failed to prepare \(digest) for a delta transfer to a peer: \(error)")
             return nil
         }
     }
@@ -260,7 +261,7 @@ package final class StoreContent: LocalContent {
             recipes.keep(shared, for: digest)
             return shared
         } catch {
-            logger.error("failed to chunk \(digest) for a peer: \(error)")
+            logger.error("failed to prepare \(digest) for a delta transfer to a peer: \(error)")
             return nil
         }
     }

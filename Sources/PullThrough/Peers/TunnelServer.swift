@@ -48,7 +48,9 @@ package struct TunnelServer: Sendable {
             if status == 206 { status = 200 }
         } catch {
             // The bytes read so far are not a usable response.
-            (status, body, total) = (502, Array("the parent failed to read the body: \(error)\n".utf8), nil)
+            (status, body, total) = (
+                502, Array("the parent failed to read the requested content: \(error)\n".utf8), nil
+            )
         }
         let fields = response.headers.filter { !Self.framing.contains($0.name.lowercased()) }
         return TunneledResponse(

@@ -11,7 +11,8 @@ public final class Metrics: MetricGroup {
     public let uptime = Gauge("edgenode_uptime_seconds", "Seconds since the process started.")
     public let ready = Gauge("edgenode_ready", "1 if the node is ready to serve, 0 otherwise.")
     public let alone = Gauge(
-        "edgenode_cluster_alone", "1 if the node is a cluster member but cannot participate in the cluster.")
+        "edgenode_cluster_alone",
+        "1 if the node is a cluster member but runs standalone; edgenode status shows why.")
 
     public let metadata = NodeInfoMetricsFamily()
 
