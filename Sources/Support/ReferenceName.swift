@@ -38,10 +38,10 @@ public enum ReferenceNameError: Error, Equatable, CustomStringConvertible {
 
     public var description: String {
         switch self {
-        case .empty: "a reference name must not be empty"
+        case .empty: "the name of a cached tag or file must not be empty"
         case .tooLong(let count):
-            "a reference name has at most \(ReferenceName.maximumByteCount) bytes; this one has \(count)"
-        case .controlCharacter: "a reference name must not contain control characters"
+            "the name of a cached tag or file has at most \(ReferenceName.maximumByteCount) bytes; this one has \(count)"
+        case .controlCharacter: "the name of a cached tag or file must not contain control characters"
         }
     }
 }

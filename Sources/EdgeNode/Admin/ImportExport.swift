@@ -58,7 +58,8 @@ package struct ImportExport: Sendable {
 private struct NoTransport: UpstreamTransport {
     func get(_ request: UpstreamRequest) async throws(UpstreamFailure) -> UpstreamResponse {
         throw .unreachable(
-            upstream: "\(request.url.origin)", reason: "upstreams are not contacted while the node is stopped"
+            upstream: "\(request.url.origin)",
+            reason: "the node is not running, so this command works offline; start the node and try again"
         )
     }
 }

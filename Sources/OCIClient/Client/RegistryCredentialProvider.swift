@@ -71,7 +71,8 @@ final class RegistryCredentialProvider: Sendable {
         }
         guard isNew else { return }
         let instead =
-            fixed == nil ? "accessed anonymously" : "accessed with the credentials stored in the file"
+            fixed == nil
+            ? "accessed anonymously" : "accessed with the fallback credentials in registry.docker_config"
         logger.warning("\(error); until the helper works again, \(registry) is \(instead)")
     }
 

@@ -287,8 +287,8 @@ final class SessionHandler: ChannelInboundHandler {
                 ByteBuffer(bytes: message), call: call, isReply: isReply, to: &buffer,
                 allocator: context.channel.allocator)
         } catch {
-            written?.fail(PeerFailure.closed("the peer connection reached its maximum lifetime"))
-            return fail(.closed("the peer connection reached its maximum lifetime"))
+            written?.fail(PeerFailure.closed("the peer connection reached the message limit of its key"))
+            return fail(.closed("the peer connection reached the message limit of its key"))
         }
         self.codec = codec
         touch()

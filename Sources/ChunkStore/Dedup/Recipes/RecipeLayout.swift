@@ -67,7 +67,7 @@ package struct RecipeLayout: Sendable {
     }
 
     private mutating func append(_ part: Part, _ length: Int64) throws(RecipeError) {
-        guard length > 0 else { throw .malformed("it describes an empty part of the blob") }
+        guard length > 0 else { throw .malformed("an entry in the chunk list has a length of 0 bytes") }
         parts.append(part)
         offsets.append(size)
         size += length
