@@ -147,19 +147,27 @@ let package = Package(
                 "Support", "HTTPFront", "Upstream", "ChunkStore", "PullThrough", "OCI", "Access", "Routing",
                 "OCIClient", "Logging",
             ]),
+        library("HostedLog", ["Support"], optimized),
+        library(
+            "Replication",
+            [
+                "Support", "Bandwidth", "Upstream", "ChunkStore", "PeerExchange", "PullThrough", "OCI",
+                "GoModule",
+                "Routing", "GoProxyCore", "RegistryCore", "HostedLog", "Logging",
+            ]),
         library(
             "Hosting",
             [
                 "Support", "Bandwidth", "Deflate", "HTTPFront", "Upstream", "ChunkStore", "PeerExchange",
                 "PullThrough", "OCI", "GoModule", "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit",
-                "OCIClient", "RegistryCore", "Logging", "NIOCore",
+                "OCIClient", "RegistryCore", "HostedLog", "Replication", "Logging", "NIOCore",
             ]),
         library(
             "ProxyFront",
             [
                 "Support", "HTTPFront", "Upstream", "ChunkStore", "PeerExchange", "PullThrough", "OCI",
                 "GoModule", "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit", "OCIClient",
-                "RegistryCore", "Hosting", "Logging",
+                "RegistryCore", "HostedLog", "Replication", "Hosting", "Logging",
             ]),
         library(
             "StatusUI", ["Support", "HTTPFront", "Upstream", "ChunkStore", "Access", "StatusReport"], compact),
@@ -180,7 +188,8 @@ let package = Package(
             [
                 "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange",
                 "PullThrough", "OCI", "GoModule", "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit",
-                "OCIClient", "Hosting", "ProxyFront", "StatusUI", "Bundles", "NodeConfig", "CVersion",
+                "OCIClient", "HostedLog", "Replication", "Hosting", "ProxyFront", "StatusUI", "Bundles",
+                "NodeConfig", "CVersion",
                 "ArgumentParser", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix",
             ], compact),
 
@@ -199,7 +208,8 @@ let package = Package(
             [
                 "Support", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange", "PullThrough",
                 "OCI", "GoModule", "Access", "Routing", "StatusReport", "GoProxyCore", "OCIClient",
-                "ProxyFront", "ModuleTestSupport", "ServerTesting", "Logging", "NIOCore", "NIOPosix",
+                "HostedLog", "Replication", "Hosting", "ProxyFront", "ModuleTestSupport", "ServerTesting",
+                "Logging", "NIOCore", "NIOPosix",
             ]
         ).inTestSupport,
         library("ServerTesting", ["Support", "HTTPFront", "NIOCore", "NIOPosix"]).inTestSupport,
@@ -271,7 +281,8 @@ let package = Package(
             "HostingTests",
             [
                 "Support", "Upstream", "ChunkStore", "PeerExchange", "PullThrough", "OCI", "GoModule",
-                "Access", "Routing", "StatusReport", "GoProxyCore", "OCIClient", "RegistryCore", "Hosting",
+                "Access", "Routing", "StatusReport", "GoProxyCore", "OCIClient", "RegistryCore", "HostedLog",
+                "Replication", "Hosting",
                 "ProxyFront", "ModuleTestSupport", "ProxyTestSupport", "ServerTesting", "Logging", "NIOPosix",
             ]),
         tests(
@@ -295,7 +306,8 @@ let package = Package(
             "EdgeNodeTests",
             [
                 "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange",
-                "PullThrough", "OCI", "GoModule", "Access", "Routing", "StatusReport", "Hosting", "StatusUI",
+                "PullThrough", "OCI", "GoModule", "Access", "Routing", "StatusReport", "HostedLog",
+                "Replication", "Hosting", "StatusUI",
                 "Bundles", "NodeConfig", "EdgeNode", "NodeTestSupport", "ServerTesting", "ArgumentParser",
                 "Logging", "NIOCore",
             ]),

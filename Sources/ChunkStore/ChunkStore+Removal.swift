@@ -3,7 +3,7 @@ import Support
 /// A set of names and blobs to remove in one transaction.
 package struct RemovalBatch: Sendable {
     package var names: Set<String> = []
-    /// Blobs to remove unless a remaining name needs them.
+    /// Blobs to remove unless they are originals or a remaining name needs them.
     package var blobs: Set<Digest> = []
     /// Names whose target is being removed, with their new targets.
     package var moves: [String: Digest] = [:]
@@ -48,7 +48,8 @@ extension ChunkStore {
             }
             var blobs: [Gone] = []
             for digest in removal.blobs.sorted() {
-                guard let row = try connection.blob(digest) else { continue }
+                guard let row = try connection.blob(digest), !self.environment.originals.isOriginal(digest)
+                else { continue }
                 let left = try connection.references(ofBlob: row.id).map(\.name)
                 if left.contains(where: { needs($0.text) }) { continue }
                 removed.bytes += try connection.diskBytes(row)

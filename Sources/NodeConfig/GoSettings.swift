@@ -79,10 +79,12 @@ extension GoSettings: RebuiltSection {
         let pull = section.read("pull", .accessList, or: [])
         let replicas = section.read("replicas", alias: "copies", .integer(1...64), or: 1)
         section.finish()
-        guard let hosted = HostedModules(modules, push: push, pull: pull, replicas: replicas) else {
+        let requiresReplicas = section.read("require_replicas", .flag, or: false)
+        guard var hosted = HostedModules(modules, push: push, pull: pull, replicas: replicas) else {
             section.refuse("modules", "must be a list of glob patterns, such as \"corp.example/*\"")
             return nil
         }
+        hosted.requiresReplicas = requiresReplicas
         return hosted
     }
 

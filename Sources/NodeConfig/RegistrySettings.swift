@@ -133,6 +133,7 @@ extension RegistrySettings: RebuiltSection {
         hosted.pull = section.read("pull", .accessList, or: hosted.pull)
         hosted.quota = section.read("quota", .size(), or: hosted.quota)
         hosted.replicas = section.read("replicas", alias: "copies", .integer(1...64), or: hosted.replicas)
+        hosted.requiresReplicas = section.read("require_replicas", .flag, or: hosted.requiresReplicas)
         hosted.immutableTags = section.read("immutable_tags", .tagPatterns, or: hosted.immutableTags)
         section.finish()
         if name == nil, !section.has("name") {

@@ -12,8 +12,10 @@ public struct HostedModules: Sendable, Equatable {
     public let pull: [AccessRule.Audience]
     /// The minimum number of nodes that store each version.
     public let replicas: Int
+    /// Whether a version is refused if fewer than `replicas` nodes can store it.
+    public var requiresReplicas = false
 
-    /// - Returns: nil if a pattern is not a glob, because the patterns must determine what the store keeps.
+    /// - Returns: nil if a pattern is not a glob, because nodes exchange these patterns as globs.
     public init?(
         _ modules: ModulePatterns, push: [AccessRule.Audience] = [.users], pull: [AccessRule.Audience] = [],
         replicas: Int = 1

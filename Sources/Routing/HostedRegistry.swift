@@ -19,6 +19,8 @@ public struct HostedRegistry: Sendable, Equatable {
     public var quota: Int64 = 0
     /// The number of cluster nodes that store each layer, including this one.
     public var replicas = 1
+    /// Whether a push is refused if fewer than `replicas` nodes can store it.
+    public var requiresReplicas = false
     /// Patterns of tags that cannot be moved after their first push.
     package var immutableTags: [TextPattern] = []
 

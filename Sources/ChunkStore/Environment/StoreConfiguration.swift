@@ -17,6 +17,9 @@ public struct StoreConfiguration: Sendable {
     public var maxUnused: [AgeLimit]
     /// Globs over reference names. Matching references are never evicted or expired, as if they were pinned.
     public var kept: [String] = []
+    /// Whether the store may have originals from an earlier release, which are not in a hosted log yet. Nothing is then
+    /// evicted before `ChunkStore.protect` is called.
+    package var hostsContent = false
     /// Limits for background work: chunk indexing, deduplication and scrubbing.
     public var maintenance = MaintenanceLimits()
     /// Limits for the memory caches.

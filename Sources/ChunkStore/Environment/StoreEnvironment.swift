@@ -14,6 +14,7 @@ package final class StoreEnvironment: Sendable {
     package let pool: BlockingPool
     /// The pool for ingest writes and hashing, so that they do not delay lookups.
     let workers: BlockingPool
+    let originals: Originals
 
     init(
         configuration: StoreConfiguration, layout: StoreLayout, files: any FileSystem, clock: StoreClock,
@@ -26,6 +27,9 @@ package final class StoreEnvironment: Sendable {
         self.logger = logger
         self.pool = pool
         self.workers = workers
+        let hasLog: Bool
+        do { hasLog = try files.size(at: layout.hostedLog) != nil } catch { hasLog = true }
+        originals = Originals(areExpected: hasLog || configuration.hostsContent)
     }
 
     package var configuration: StoreConfiguration { settings.withLock { $0 } }

@@ -53,6 +53,6 @@ extension StoreError {
 
 /// Runs file operations and converts their errors to `StoreError`.
 @inline(__always)
-func storing<Result>(_ body: () throws(FileError) -> Result) throws(StoreError) -> Result {
+package func storing<Result>(_ body: () throws(FileError) -> Result) throws(StoreError) -> Result {
     do { return try body() } catch { throw StoreError(error) }
 }

@@ -113,7 +113,8 @@ final class AgeExpiry: Sendable {
         try await index.writer.transaction { stage -> [(row: BlobRow?, name: ReferenceName)] in
             // Keep names that were pinned or used since the query.
             let pins = PinnedContent(
-                patterns: try self.pinResolver.pinPatterns(stage.connection), reached: known.reached)
+                patterns: try self.pinResolver.pinPatterns(stage.connection), reached: known.reached,
+                originals: known.originals)
             var dropped: [(row: BlobRow?, name: ReferenceName)] = []
             for text in names {
                 guard let name = try? ReferenceName(text),

@@ -227,7 +227,8 @@ final class Evictor: SpaceReclaimer {
                 faults.contains(.evictPinned)
                 ? .nothing
                 : PinnedContent(
-                    patterns: try self.pinResolver.pinPatterns(stage.connection), reached: known.reached)
+                    patterns: try self.pinResolver.pinPatterns(stage.connection), reached: known.reached,
+                    originals: known.originals)
             guard let row = try stage.connection.blob(victim.digest), row.id == victim.id,
                 row.location == victim.location, try !stage.connection.isPinned(row, by: pins)
             else { return nil }
@@ -318,8 +319,9 @@ final class Evictor: SpaceReclaimer {
 
 extension SQLiteConnection {
 
-    /// Whether a pinned name protects the blob, directly or through the pin closure.
+    /// Whether the blob is an original, or a pinned name protects it, directly or through the pin closure.
     func isPinned(_ row: BlobRow, by pins: PinnedContent) throws(StoreError) -> Bool {
+        if pins.originals.isOriginal(row.digest) { return true }
         guard !pins.patterns.isEmpty else { return false }
         if pins.reached.contains(row.digest) { return true }
         return try references(ofBlob: row.id).contains { reference in

@@ -10,12 +10,13 @@ struct PinnedContent: Sendable {
     let patterns: [TextPattern]
     /// The digests returned by the `PinClosure`.
     let reached: Set<Digest>
+    let originals: Originals
 
-    static let nothing = PinnedContent(patterns: [], reached: [])
+    static let nothing = PinnedContent(patterns: [], reached: [], originals: Originals(areExpected: false))
 
     /// Whether a name that points at `digest` is protected.
     func keeps(_ name: String, _ digest: Digest) -> Bool {
-        reached.contains(digest) || patterns.contains { $0.matches(name) }
+        reached.contains(digest) || originals.isOriginal(digest) || patterns.contains { $0.matches(name) }
     }
 }
 
@@ -43,7 +44,7 @@ final class PinResolver: Sendable {
         let patterns = environment.configuration.kept.map { TextPattern($0) } + pins
         if let last, last.patterns == patterns { return last }
         guard !pins.isEmpty, let reach = pinReach.withLock({ $0 }) else {
-            return PinnedContent(patterns: patterns, reached: [])
+            return PinnedContent(patterns: patterns, reached: [], originals: environment.originals)
         }
         let pinned = try await index.readers.read { connection in
             var pinned: [ReferenceName: Reference] = [:]
@@ -55,7 +56,8 @@ final class PinResolver: Sendable {
             }
             return pinned.values.sorted { $0.name.text < $1.name.text }
         }
-        return PinnedContent(patterns: patterns, reached: await reach(pinned))
+        return PinnedContent(
+            patterns: patterns, reached: await reach(pinned), originals: environment.originals)
     }
 }
 

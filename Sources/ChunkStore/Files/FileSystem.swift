@@ -74,7 +74,7 @@ public enum FileAccess: Sendable {
 
 extension FileSystem {
     /// Reads `range`. Returns fewer bytes if the file ends early.
-    func read(_ range: Range<Int64>, of file: OpenFile) throws(StoreError) -> [UInt8] {
+    package func read(_ range: Range<Int64>, of file: OpenFile) throws(StoreError) -> [UInt8] {
         guard !range.isEmpty else { return [] }
         var failure: FileError?
         let bytes = [UInt8](unsafeUninitializedCapacity: Int(range.length)) { buffer, count in

@@ -13,6 +13,7 @@ package struct StoreLayout: Sendable {
     package var damagedIndex: String { root + "/index.damaged" }
     package var catalog: String { root + "/catalog" }
     package var derived: String { root + "/derived.sqlite" }
+    package var hostedLog: String { root + "/hosted.log" }
     package var blobs: String { root + "/blobs" }
     package var ingest: String { root + "/ingest" }
     package var packs: String { root + "/packs" }

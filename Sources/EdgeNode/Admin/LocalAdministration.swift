@@ -1,17 +1,20 @@
 import Bundles
 import ChunkStore
 import HTTPFront
+import Hosting
 import ProxyFront
+import Replication
 import Support
 
 /// Administers a store that this process has open.
 package struct LocalAdministration: StoreAdministration {
+    let hosting: HostingService
     private let store: ChunkStore
     /// Created on demand, because most commands neither import nor export.
     private let transfers: @Sendable () async throws -> ImportExport
 
-    package init(store: ChunkStore, transfers: @escaping @Sendable () async throws -> ImportExport) {
-        self.store = store
+    package init(_ hosting: HostingService, transfers: @escaping @Sendable () async throws -> ImportExport) {
+        (self.hosting, store) = (hosting, hosting.content.store)
         self.transfers = transfers
     }
 
@@ -73,7 +76,9 @@ package struct LocalAdministration: StoreAdministration {
     package func checkIndex() async throws -> [String] { [try await store.checkIndex()].compactMap(\.self) }
 
     package func collect() async throws -> CollectSummary {
-        let freed = try await store.collectGarbage()
+        let before = store.usedBytes
+        try await hosting.collect()
+        let freed = max(0, before - store.usedBytes) + (try await store.collectGarbage())
         let totals = try await store.totals()
         return CollectSummary(freedBytes: freed, storeBytes: totals.usedBytes, objects: totals.objects)
     }

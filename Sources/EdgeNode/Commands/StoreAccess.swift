@@ -1,8 +1,10 @@
 import ArgumentParser
 import ChunkStore
+import Hosting
 import Logging
 import NodeConfig
 import PullThrough
+import StatusReport
 import Support
 
 /// Accesses the store through the running node, or directly if none is running.
@@ -16,10 +18,11 @@ enum StoreAccess {
     ) async throws -> Result {
         try await reach(
             configuration, running: { try await body($0) },
-            alone: { store, audit, folder, logger in
-                let administration = LocalAdministration(store: store) {
+            alone: { hosting, audit, folder, logger in
+                let administration = LocalAdministration(hosting) {
                     try await ImportExport.alone(
-                        configuration, store: store, key: try folder.loadOrCreateKey(), audit: audit,
+                        configuration, store: hosting.content.store, key: try folder.loadOrCreateKey(),
+                        audit: audit,
                         logger: logger)
                 }
                 return try await body(administration)
@@ -33,12 +36,14 @@ enum StoreAccess {
         let names = try PinPattern(configuration)
         return try await reach(
             configuration, running: { try await body($0) },
-            alone: { store, audit, _, _ in try await body(StoreContents(store, names: names, audit: audit)) })
+            alone: { hosting, audit, _, _ in
+                try await body(StoreContents(hosting, names: names, audit: audit))
+            })
     }
 
     private static func reach<Result>(
         _ configuration: NodeConfiguration, running: (NodeClient) async throws -> Result,
-        alone: (ChunkStore, any AuditLog, DataDirectory, Logger) async throws -> Result
+        alone: (HostingService, any AuditLog, DataDirectory, Logger) async throws -> Result
     ) async throws -> Result {
         let folder = DataDirectory(configuration.node.dataDirectory)
         if let file = try RunFile.read(from: folder.runFile) {
@@ -63,7 +68,12 @@ enum StoreAccess {
         }
         store.keepPinnedImagesWhole()
         do {
-            let result = try await alone(store, auditFile ?? NoAuditLog(), folder, logger)
+            let audit: any AuditLog = auditFile ?? NoAuditLog()
+            let coordinator = FetchCoordinator(
+                store: store, metrics: Metrics().content, audit: audit, logger: logger)
+            let hosting = try await HostingService(
+                configuration.hostedTables, coordinator: coordinator, audit: audit, logger: logger)
+            let result = try await alone(hosting, audit, folder, logger)
             await store.close()
             auditFile?.close()
             return result

@@ -1,9 +1,12 @@
 import Access
 import ChunkStore
+import GoModule
 import HTTPFront
+import HostedLog
+import Hosting
 import OCI
 import PullThrough
-import Routing
+import Replication
 import StatusReport
 import Support
 
@@ -26,6 +29,7 @@ package protocol ContentDiagnostics: Sendable {
 
 /// Accesses the content of a store that this process has open.
 package struct StoreContents: ContentsAccess {
+    private let hosting: HostingService
     private let store: ChunkStore
     private let names: PinPattern
     private let audit: any AuditLog
@@ -33,10 +37,11 @@ package struct StoreContents: ContentsAccess {
 
     /// - Parameter knowledge: the diagnostics of a running node, if there is one.
     package init(
-        _ store: ChunkStore, names: PinPattern, audit: any AuditLog,
+        _ hosting: HostingService, names: PinPattern, audit: any AuditLog,
         knowledge: (any ContentDiagnostics)? = nil
     ) {
-        (self.store, self.names, self.audit, self.knowledge) = (store, names, audit, knowledge)
+        (self.hosting, store) = (hosting, hosting.content.store)
+        (self.names, self.audit, self.knowledge) = (names, audit, knowledge)
     }
 
     package func list(_ query: ContentQuery, _ form: ContentListFormat) async throws -> any BodyProducer {
@@ -67,7 +72,10 @@ package struct StoreContents: ContentsAccess {
         }
         if report.pins.isEmpty, !isDryRun {
             for name in report.removed { audit.record(AuditEvent(.remove, name, client: client)) }
-            try await HostedModules.removed(report.removed, of: names.publishedModules, in: store)
+            for key in report.removed.map(HostedKey.module)
+            where hosting.content.hosted.read({ $0.exists(key) }) {
+                try await hosting.content.delete(key, by: nil)
+            }
         }
         report.holders = await knowledge?.holders(of: subject) ?? []
         return report

@@ -9,6 +9,7 @@ import Logging
 import NodeConfig
 import ProxyFront
 import PullThrough
+import Replication
 import Routing
 import StatusReport
 import StatusUI
@@ -75,12 +76,23 @@ final class NodeComponents: Sendable {
             store: store, metrics: metrics.content, audit: audit,
             peers: cluster.map { NetworkPeerClient($0.network, store: store, names: .all) },
             logger: output.logger("delivery"))
+        let hosting: HostingService
+        do {
+            hosting = try await HostingService(
+                configuration.hostedTables, coordinator: coordinator, audit: audit,
+                logger: output.logger("hosting"))
+        } catch {
+            await store.close()
+            await clients.close()
+            auditFile?.close()
+            throw CommandFailure(opening: folder, error)
+        }
         let names = await NameLearner.open(
             configuration, key: key, cluster: cluster, logger: output.logger("names"))
         let persistent = PersistentComponents(
             coordinator: coordinator, metrics: metrics, audit: audit, cluster: cluster, bandwidth: bandwidth,
             key: key,
-            commandSecret: commandSecret, logins: logins, output: output, uploads: UploadSessions(in: store),
+            commandSecret: commandSecret, logins: logins, output: output, hosting: hosting,
             history: (try? await DataDirectory.threads.get().run { TrafficHistory(path: folder.history) })
                 ?? TrafficHistory(path: nil),
             cached: ContentOverviewCache(store), names: names)
@@ -141,6 +153,7 @@ final class NodeComponents: Sendable {
         let front = TunnelServer(secret: persistent.commandSecret) { [weak self] in self?.presentFront }
         let content = StoreContent(
             persistent.coordinator, names: .all, tunnelServer: configuration.cluster.isParent ? front : nil,
+            hosting: { [content = persistent.hosting.content] in await content.answer($0, from: $1) },
             logger: logger
         )
         try await cluster.serve(content, inventory: cluster.inventory(of: persistent.store, logger: logger))
@@ -188,8 +201,7 @@ final class NodeComponents: Sendable {
             next = try await ServingComponents(
                 configuration, secrets: secrets, clients: clients, over: persistent)
             try await prepare()
-            // Must come before clients can push content that only the new list of hosted content protects
-            // from eviction.
+            try await persistent.hosting.content.configure(configuration.hostedTables)
             try persistent.store.takeLimits(of: configuration.storeConfiguration)
         } catch {
             await clients.close()

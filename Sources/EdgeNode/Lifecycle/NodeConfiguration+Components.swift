@@ -5,6 +5,7 @@ import GoProxyCore
 import HTTPFront
 import NodeConfig
 import ProxyFront
+import Replication
 import Support
 import Upstream
 
@@ -24,14 +25,15 @@ extension NodeConfiguration {
             smallObjectLimit: Int(store.smallObjectLimit), deduplicateAfter: store.deduplicateAfter,
             maxUnused: store.maxUnused.map { ChunkStore.AgeLimit(pattern: $0.pattern, age: $0.age) }
                 + [Self.refusalsUnused])
-        configuration.kept =
-            registry.hosted.flatMap(\.patterns) + go.hosted.flatMap(\.patterns)
-            + RegistryServerSettings.pushPatterns
+        configuration.kept = RegistryServerSettings.pushPatterns
+        configuration.hostsContent = !hostedTables.isEmpty
         configuration.maintenance.scrubRate = store.scrubRate
         configuration.memory = ChunkStore.MemoryLimits(bytes: cacheBytes - answerBytes)
         configuration.memory.openFiles = OpenFilesLimit.blobs
         return configuration
     }
+
+    package var hostedTables: HostedTables { HostedTables(registries: registry.hosted, modules: go.hosted) }
 
     /// The memory budget of all in-memory caches.
     private var cacheBytes: Int {

@@ -22,7 +22,7 @@ struct RegistryComponents: Sendable {
         _ configuration: NodeConfiguration, secrets: NodeSecrets, accessControls: AccessControls,
         coordinator: FetchCoordinator,
         pool: UpstreamPool, metrics: Metrics, audit: any AuditLog, failures: ServingFailures,
-        uploads: UploadSessions, output: LogOutput
+        hosting: HostingService, output: LogOutput
     ) throws(CommandFailure) {
         directory = try configuration.registryDirectory(secrets.registries)
         let logger = output.logger("registry")
@@ -46,7 +46,7 @@ struct RegistryComponents: Sendable {
             directory: directory, source: client, coordinator: coordinator, access: accessControls.access,
             policy: accessControls.policy, verifiedCredentials: accessControls.verifiedCredentials,
             settings: settings, audit: audit,
-            failures: failures, uploads: uploads, logger: logger)
+            failures: failures, hosting: hosting, logger: logger)
         coordinator.store.keepPinnedImagesWhole()
     }
 
@@ -60,7 +60,7 @@ struct RegistryComponents: Sendable {
         { [responder] in responder.pushes }
     }
 
-    /// Delivers pushes and maintains hosted registries until the task is cancelled.
+    /// Delivers pushes until the task is cancelled.
     func maintain() async { await responder.maintain() }
 
     /// - Parameter gate: wraps a responder in the name check.

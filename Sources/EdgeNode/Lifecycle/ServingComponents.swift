@@ -31,7 +31,7 @@ struct PersistentComponents: Sendable {
     let output: LogOutput
     /// Recent failures to serve clients.
     let failures = ServingFailures()
-    let uploads: UploadSessions
+    let hosting: HostingService
     let history: TrafficHistory
     let cached: ContentOverviewCache
     let names: NameLearner
@@ -131,15 +131,15 @@ struct ServingComponents: Sendable {
             pool: pool,
             sumAuthority: sums, sumDatabases: sums, access: accessControls.access,
             policy: accessControls.policy, audit: audit,
-            failures: failures, logger: output.logger("go"))
+            failures: failures, hosting: persistent.hosting, logger: output.logger("go"))
         await modules.prepare()
         registry = try RegistryComponents(
             configuration, secrets: secrets, accessControls: accessControls,
             coordinator: persistent.coordinator, pool: pool,
-            metrics: persistent.metrics, audit: audit, failures: failures, uploads: persistent.uploads,
+            metrics: persistent.metrics, audit: audit, failures: failures, hosting: persistent.hosting,
             output: output)
         contents = StoreContents(
-            persistent.store, names: try PinPattern(configuration), audit: audit,
+            persistent.hosting, names: try PinPattern(configuration), audit: audit,
             knowledge: NodeContentDiagnostics(
                 configuration: configuration, accessControls: accessControls, modules: modules, pool: pool,
                 failures: failures,
@@ -162,8 +162,9 @@ struct ServingComponents: Sendable {
     /// Runs background work until the task is cancelled.
     func maintain() async {
         async let images: Void = registry.maintain()
+        async let hosting: Void = persistent.hosting.maintain()
         await modules.maintain()
-        await images
+        _ = await (images, hosting)
     }
 
     /// Returns the routes that every HTTP server serves.
@@ -214,6 +215,6 @@ struct ServingComponents: Sendable {
         let transfers = try ImportExport(
             configuration, store: persistent.store, sums: sums, unverified: modules.unverified, key: key,
             audit: persistent.audit, logger: persistent.output.logger("import"))
-        return LocalAdministration(store: persistent.store) { transfers }
+        return LocalAdministration(persistent.hosting) { transfers }
     }
 }

@@ -1,9 +1,11 @@
 import ChunkStore
 import HTTPFront
+import HostedLog
 import NIOCore
 import OCI
 import PullThrough
 import RegistryCore
+import Replication
 import Support
 
 /// Manifests and tags of hosted registries.
@@ -31,21 +33,30 @@ extension HostedEndpoint {
         }
         let content = try read(bytes, told: admitted.request.headers["Content-Type"])
         if announced == nil { try await checkQuota(admitted, adding: Int64(bytes.count)) }
-        var isQueued = false
+        var warning: String?
         if admitted.registry.isExternal {
-            isQueued = try await pushThrough(
+            let isQueued = try await pushThrough(
                 bytes, as: digest, content.manifest, type: content.type, tags: tags, admitted)
+            if isQueued { warning = "queued: \(admitted.registry.host) does not have this image yet" }
         } else {
-            try await keep(bytes, as: digest, content.manifest, type: content.type, tags: tags, admitted)
+            let push = ManifestPush(
+                to: admitted.repository, bytes: bytes, digest: digest, content: content.manifest,
+                mediaType: content.type,
+                tags: tags)
+            do {
+                warning = try await self.content.push(
+                    push, to: admitted.registry, by: admitted.admission.user
+                ).warning
+            } catch {
+                throw refusal(error, admitted)
+            }
+            service.pushSucceeded(to: admitted.repository)
         }
         let named =
             tags.isEmpty ? ["\(admitted.repository)@\(digest)"] : tags.map { "\(admitted.repository):\($0)" }
         for name in named { record(.push, name, admitted, digest: digest) }
         var response = created("manifests/\(digest)", digest, admitted)
-        if isQueued {
-            response.headers.add(
-                "Warning", "299 - \"queued: \(admitted.registry.host) does not have this image yet\"")
-        }
+        if let warning { response.headers.add("Warning", "299 - \"\(warning)\"") }
         if let subject = content.manifest.subject { response.headers.add("OCI-Subject", "\(subject.digest)") }
         if case .digest = reference {
             // Some clients refuse a response with more than 100 header lines.
@@ -55,29 +66,6 @@ extension HostedEndpoint {
             }
         }
         return response
-    }
-
-    private func keep(
-        _ bytes: [UInt8], as digest: Digest, _ manifest: Manifest, type: String, tags: [Tag],
-        _ admitted: AdmittedChange
-    ) async throws(RegistryError) {
-        // Sync before taking the lock, because merging the peers' state needs it too.
-        if (try? await checkParts(of: manifest, admitted)) == nil {
-            await syncFromPeers(of: admitted.registry)
-        }
-        try await alone(admitted.repository) { () async throws(RegistryError) in
-            try await checkParts(of: manifest, admitted)
-            for tag in tags { try await checkFixed(tag, pointsAt: digest, admitted) }
-            try await checkTypeStays(of: digest, type, admitted)
-            do {
-                let references = try await references(
-                    to: digest, size: Int64(bytes.count), type: type, subject: manifest.subject, tags: tags,
-                    admitted)
-                try await store.keep(bytes, expecting: digest, references: references, sync: true)
-            } catch {
-                throw refusal(error, admitted)
-            }
-        }
     }
 
     private static let manifestTooLarge = RegistryError(
@@ -123,133 +111,17 @@ extension HostedEndpoint {
         return (manifest, type)
     }
 
-    /// Throws if a layer is missing, because the image could never be pulled. An index may lack platforms.
-    private func checkParts(of manifest: Manifest, _ admitted: AdmittedChange) async throws(RegistryError) {
-        for part in manifest.pushedBlobs {
-            let stored: Reference?
-            do {
-                stored = try await store.reference(admitted.repository.referenceName(of: part.digest))
-            } catch {
-                throw refusal(error, admitted)
-            }
-            guard stored == nil,
-                sizeElsewhere(of: part.digest, in: admitted.repository, admitted.registry) == nil
-            else { continue }
-            throw Self.missingBlob(part.digest, in: admitted.repository)
+    func delete(_ key: HostedKey, _ admitted: AdmittedChange) async throws(RegistryError) -> Response {
+        if case .blob(let repository, let digest) = key,
+            content.hosted.read({ $0.manifest(digest, in: repository) }) != nil
+        {
+            throw RegistryError(
+                .notFound, .blobUnknown, "\(digest) is a manifest: delete it at manifests/\(digest)")
         }
-    }
-
-    static func missingBlob(_ digest: Digest, in repository: Repository) -> RegistryError {
-        RegistryError(
-            .notFound, .manifestBlobUnknown,
-            "\(repository) has no blob \(digest), which the manifest references; push the blob first",
-            detail: ["digest": "\(digest)"])
-    }
-
-    private func references(
-        to digest: Digest, size: Int64, type: String, subject: Descriptor?, tags: [Tag],
-        _ admitted: AdmittedChange
-    ) async throws -> [Reference] {
-        let repository = admitted.repository
-        let names =
-            [repository.referenceName(of: digest)] + tags.map { repository.referenceName(of: $0) }
-            + (subject.map { [repository.subjectName(of: digest, subject: $0.digest)] } ?? [])
-        let now = try await time(ofChanging: names, in: admitted.registry)
-        return names.map { name in
-            Reference(
-                name: name, digest: digest, size: size, learned: now, checked: now,
-                origin: .upstream(admitted.registry.host.text), contentType: type, verified: .verified,
-                access: .private)
-        }
-    }
-
-    // MARK: deleting
-
-    package func delete(_ tag: Tag, _ admitted: AdmittedChange) async throws(RegistryError) -> Response {
-        try await alone(admitted.repository) { () async throws(RegistryError) in
-            try await checkFixed(tag, pointsAt: nil, admitted)
-            try await remove(admitted.repository.referenceName(of: tag), or: .manifestUnknown, admitted)
-        }
-        record(.delete, "\(admitted.repository):\(tag)", admitted)
-        return Response(status: .accepted)
-    }
-
-    /// Deletes a manifest and the tags that point to it.
-    package func delete(manifest digest: Digest, _ admitted: AdmittedChange) async throws(RegistryError)
-        -> Response
-    {
-        let repository = admitted.repository
-        try await alone(repository) { () async throws(RegistryError) in
-            guard let stored = await manifestStore.manifest(repository.referenceName(of: digest)) else {
-                throw RegistryError(
-                    .notFound, .manifestUnknown, "\(repository) has no manifest \(digest)")
-            }
-            let prefix = "\(Repository.prefix)\(repository):"
-            let tags: [Reference]
-            do {
-                tags = try await store.references(to: stored.reference.digest).filter {
-                    $0.name.text.hasPrefix(prefix)
-                }
-            } catch {
-                throw refusal(error, admitted)
-            }
-            try await checkUnreached(digest, admitted)
-            let subject = try? await stored.object.parsedManifest().subject
-            let names =
-                tags.map(\.name)
-                + (subject.map { [repository.subjectName(of: digest, subject: $0.digest)] } ?? [])
-            do { for name in names { _ = try await drop(name, of: admitted.registry) } } catch {
-                throw refusal(error, admitted)
-            }
-            // Remove the link last, so that the client can retry the deletion until then.
-            try await remove(stored.reference.name, or: .manifestUnknown, admitted)
-        }
-        record(.delete, "\(repository)@\(digest)", admitted)
-        return Response(status: .accepted)
-    }
-
-    package func delete(blob digest: Digest, _ admitted: AdmittedChange) async throws(RegistryError)
-        -> Response
-    {
-        let repository = admitted.repository
-        await syncFromPeers(of: admitted.registry)
-        try await alone(repository) { () async throws(RegistryError) in
-            try await checkUnreached(digest, admitted)
-            guard await manifestStore.manifest(repository.referenceName(of: digest)) == nil else {
-                throw RegistryError(
-                    .notFound, .blobUnknown, "\(digest) is a manifest: delete it at manifests/\(digest)")
-            }
-            let isExternal = sizeElsewhere(of: digest, in: repository, admitted.registry) != nil
-            try await remove(
-                repository.referenceName(of: digest), or: .blobUnknown, admitted, isExternal: isExternal)
-        }
-        record(.delete, "\(repository)@\(digest)", admitted)
-        return Response(status: .accepted)
-    }
-
-    private func remove(
-        _ name: ReferenceName, or unknown: RegistryError.Code, _ admitted: AdmittedChange,
-        isExternal: Bool = false
-    ) async throws(RegistryError) {
-        let isGone: Bool
-        do { isGone = try await drop(name, of: admitted.registry, isExternal: isExternal) } catch {
+        do { try await content.delete(key, by: admitted.admission.user) } catch {
             throw refusal(error, admitted)
         }
-        guard isGone else {
-            throw RegistryError(
-                .notFound, unknown, "\(name.text.dropFirst(Repository.prefix.count)) does not exist")
-        }
-    }
-}
-
-extension Manifest {
-    /// The distinct config and layers that a registry must have. Layers with their own URLs are excluded (OCI
-    /// image specification 1.1, "Non-Distributable Layers").
-    var pushedBlobs: [Descriptor] {
-        var seen: Set<Digest> = []
-        return ((config.map { [$0] } ?? []) + layers).filter { part in
-            part.urls.isEmpty && !part.mediaType.contains(".nondistributable.")
-                && !part.mediaType.contains(".foreign.") && seen.insert(part.digest).inserted
-        }
+        record(.delete, key.description, admitted)
+        return Response(status: .accepted)
     }
 }

@@ -4,6 +4,7 @@ import HTTPFront
 import OCI
 import PullThrough
 import RegistryCore
+import Replication
 import Support
 import Upstream
 
@@ -77,7 +78,8 @@ extension HostedEndpoint {
                 throw refusal(error, admitted)
             }
             guard await pushes.registryMayHave(part, in: repository, as: identity) else {
-                throw Self.missingBlob(part.digest, in: repository)
+                throw RegistryError(
+                    HostingRefusal.missingBlob(part.digest, repository: repository.description))
             }
         }
     }

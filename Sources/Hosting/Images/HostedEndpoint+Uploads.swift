@@ -4,6 +4,7 @@ import NIOCore
 import OCI
 import PullThrough
 import RegistryCore
+import Replication
 import Support
 import Upstream
 
@@ -61,6 +62,7 @@ extension HostedEndpoint {
             try await linking(digest, size: link.reference.size, source: link.reference.access, admitted) {
                 references in
                 for reference in references { try await store.setReference(reference) }
+                return link.reference.size
             }
         } catch StoreError.unknownDigest {
             return false
@@ -70,18 +72,26 @@ extension HostedEndpoint {
 
     /// Calls `body` with the references that a blob is to be stored under. If the repository has a manifest with the
     /// same digest, its link stays as it is.
-    private func linking<Value: Sendable>(
+    /// - Parameter body: stores the blob and returns its size.
+    @discardableResult
+    private func linking(
         _ digest: Digest, size: Int64, source: Visibility = .public, _ admitted: AdmittedChange,
-        _ body: ([Reference]) async throws -> Value
-    ) async throws -> Value {
+        _ body: ([Reference]) async throws -> Int64
+    ) async throws -> Int64 {
         let references = await references(to: digest, size: size, source: source, admitted)
-        // Larger blobs cannot be manifests, and syncing them would hold the lock for long.
-        guard size <= Manifest.limit else { return try await body(references) }
-        return try await alone(admitted.repository) { () async throws(any Error) -> Value in
+        func link() async throws -> Int64 {
             guard let link = try await store.reference(admitted.repository.referenceName(of: digest)),
                 link.isOfManifest
             else { return try await body(references) }
             return try await body(references.map { $0.name == link.name ? link : $0 })
+        }
+        // If a hosted manifest is pushed at the same time, `addBlob` restores its link.
+        guard admitted.registry.isExternal else {
+            return try await content.addBlob(digest, to: admitted.repository, store: link)
+        }
+        // Larger blobs cannot be manifests, and syncing them would hold the lock for long.
+        guard size <= Manifest.limit else { return try await body(references) }
+        return try await alone(admitted.repository) { () async throws(any Error) -> Int64 in try await link()
         }
     }
 

@@ -3,7 +3,9 @@ import Deflate
 import GoGit
 import GoModule
 import GoProxyCore
+import HostedLog
 import PullThrough
+import Replication
 import Support
 
 import struct FoundationEssentials.Date
@@ -34,63 +36,57 @@ package final class ModulePublisher: Sendable {
     }
 
     private let intake: ModuleImporter
+    package let content: HostedContent
     private let clock: StoreClock
-    /// Held while a version is looked up and stored.
+    /// Held while a version is validated and stored, so that waiting publications hold no parsed data.
     private let turn = AsyncMutex()
 
-    package init(_ intake: ModuleImporter, clock: StoreClock) { (self.intake, self.clock) = (intake, clock) }
-
-    /// - Parameter zip: the whole file.
-    /// - Throws: `Refusal`, or an error from reading the file or writing the store. A failure after the first
-    ///   byte was stored can be repaired by publishing the same zip again.
-    package func publish(_ module: ModuleIdentity, _ zip: FileSlice) async throws -> Outcome {
-        // One at a time, so that waiting publications hold no parsed data.
-        try await turn.locked { try await store(module, zip) }
+    package init(_ intake: ModuleImporter, content: HostedContent, clock: StoreClock) {
+        (self.intake, self.content, self.clock) = (intake, content, clock)
     }
 
-    private func store(_ module: ModuleIdentity, _ zip: FileSlice) async throws -> Outcome {
-        let goMod = try await Self.goMod(of: module, in: zip)
-        var now = clock.now
-        // The timestamp must be later than the removal, regardless of clock skew.
-        if let removed = try await intake.store.removalTime(of: module) {
-            now = max(now, Date(milliseconds: removed.milliseconds + 1))
+    /// - Parameter zip: the whole file.
+    /// - Throws: `Refusal`, `ReplicationError`, or an error from reading the file or writing the store. A failure
+    ///   after the first byte was stored can be repaired by publishing the same zip again.
+    package func publish(
+        _ module: ModuleIdentity, _ zip: FileSlice, by user: String? = nil
+    ) async throws -> (outcome: Outcome, acknowledgement: Acknowledgement) {
+        var outcome = Outcome.published
+        let acknowledgement = try await content.publish(module: HostedGroup(module), by: user) { last in
+            if content.hosted.read({ $0.module("\(module)") != nil }) { outcome = .cached }
+            return try await turn.locked { try await store(module, zip, sum: last?.sum) }
         }
+        return (outcome, acknowledgement)
+    }
+
+    /// - Parameter sum: the checksum that the zip must have.
+    private func store(_ module: ModuleIdentity, _ zip: FileSlice, sum: String?) async throws -> ModuleRecord
+    {
+        let goMod = try await Self.goMod(of: module, in: zip)
+        let now = clock.now
         let info = Array(
             #"{"Version":"\#(module.version)","Time":"\#(CommitTime(Int64(now.timeIntervalSince1970)).text)"}"#
                 .utf8)
         let claim = ModuleClaim(from: .imported, at: now, access: .private)
         do {
-            // A conflicting zip is rejected before anything is stored. The version exists once its zip is
-            // stored.
-            let outcome = try await intake.take(
-                try ModuleFile(module, .zip), from: zip, claim: claim, progress: { _ in },
+            // A conflicting zip is rejected before anything is stored.
+            _ = try await intake.take(
+                try ModuleFile(module, .zip), from: zip,
+                claim: ModuleClaim(from: .imported, at: now, h1: sum, access: .private), progress: { _ in },
                 beforehand: {
                     _ = try await intake.take(try ModuleFile(module, .mod), goMod, claim: claim)
                     _ = try await intake.take(try ModuleFile(module, .info), info, claim: claim)
                 })
-            // Also if the version already existed: this publication overrides a removal that has not arrived
-            // yet.
-            try await intake.store.markPublished(module, at: now)
-            return outcome == .cached ? .cached : .published
         } catch let refusal as ModuleImportError {
             throw Refusal.taken("\(refusal)")
         }
-    }
-
-    /// Adopts a version published on another node, whose zip is already stored. The zip is linked last, which
-    /// makes the version visible.
-    /// - Throws: `ModuleImportError` if this node knows the version with different contents.
-    func copy(
-        _ module: ModuleIdentity, zip: Digest, mod: [UInt8], info: [UInt8], sum: String?, at time: Date
-    ) async throws {
-        let claim = ModuleClaim(from: .imported, at: time, h1: sum, access: .private)
-        let small = ModuleClaim(from: .imported, at: time, access: .private)
-        try await turn.locked {
-            _ = try await intake.take(try ModuleFile(module, .mod), mod, claim: small)
-            _ = try await intake.take(try ModuleFile(module, .info), info, claim: small)
-            _ = try await intake.adopt(try ModuleFile(module, .zip), zip, claim: claim)
-            try await intake.store.markPublished(module, at: time)
+        var files: [ModuleFile.Kind: Reference] = [:]
+        for kind in ModuleFile.Kind.allCases {
+            files[kind] = try await intake.store.reference(try ModuleFile(module, kind).name)
         }
+        // A full store may have evicted a file already.
+        guard let record = ModuleRecord(files) else { throw StoreError.noSpace }
+        return record
     }
 
     /// Validates a zip by the rules of the go command and returns its go.mod.

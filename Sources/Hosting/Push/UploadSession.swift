@@ -24,14 +24,14 @@ package final class UploadSession: Sendable {
     }
 
     package let id: UploadID
-    package let registry: RegistryHost
+    package let repository: Repository
     private let store: ChunkStore
     private let steps = AsyncMutex()
     private let state: Mutex<State>
 
     /// - Parameter parked: the partial upload left on disk, for example from before a restart.
-    init(_ id: UploadID, of registry: RegistryHost, in store: ChunkStore, parked: Ingest? = nil) {
-        (self.id, self.registry, self.store) = (id, registry, store)
+    init(_ id: UploadID, of repository: Repository, in store: ChunkStore, parked: Ingest? = nil) {
+        (self.id, self.repository, self.store) = (id, repository, store)
         let front = parked?.present.first.flatMap { $0.lowerBound == 0 ? $0.upperBound : nil }
         state = Mutex(State(ingest: parked, count: front ?? 0))
     }

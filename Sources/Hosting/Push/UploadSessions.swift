@@ -24,7 +24,17 @@ public final class UploadSessions: Sendable {
     /// Returns the number of bytes received for a registry's unfinished uploads.
     package func bytes(of registry: RegistryHost) -> Int64 {
         let open = sessions.withLock { Array($0.values) }
-        return open.reduce(0) { $1.registry == registry ? $0 + $1.count : $0 }
+        return open.reduce(0) { $1.repository.registry == registry ? $0 + $1.count : $0 }
+    }
+
+    /// The repositories with an upload in progress.
+    var repositories: Set<Repository> { sessions.withLock { Set($0.values.map(\.repository)) } }
+
+    /// Cancels all uploads to some repositories.
+    func cancel(where isIncluded: (Repository) -> Bool) async {
+        for session in sessions.withLock({ Array($0.values) }) where isIncluded(session.repository) {
+            await cancel(session)
+        }
     }
 
     /// - Returns: nil if too many uploads are in progress.
@@ -32,7 +42,7 @@ public final class UploadSessions: Sendable {
         let id = UploadID(
             for: "\(repository)", at: StoreClock.system.milliseconds() / 1000,
             random: (0..<11).map { _ in UInt8.random(in: 0...255) }, algorithm: algorithm)
-        let session = UploadSession(id, of: repository.registry, in: store)
+        let session = UploadSession(id, of: repository, in: store)
         return sessions.withLock { sessions -> UploadSession? in
             guard sessions.count < Self.atMost else { return nil }
             sessions[id] = session
@@ -47,7 +57,7 @@ public final class UploadSessions: Sendable {
         return try await openings.locked {
             if let session = sessions.withLock({ $0[id] }) { return session }
             guard let parked = try await store.parkedUpload(id) else { return nil }
-            let session = UploadSession(id, of: repository.registry, in: store, parked: parked)
+            let session = UploadSession(id, of: repository, in: store, parked: parked)
             sessions.withLock { $0[id] = session }
             return session
         }

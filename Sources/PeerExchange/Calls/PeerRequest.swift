@@ -32,6 +32,8 @@ package enum PeerRequest: Hashable, Sendable {
         ContentRequest, Digest, deltaBase: ContentRequest, opening: [ExpandedRange] = [], [DeltaChunkRequest])
     /// Like `recipe`, starting at a byte offset, for a recipe that is too long for one reply.
     case longRecipe(ContentRequest, Digest, from: Int, upTo: UInt8 = Recipe.layerVersion)
+    /// A message about hosted content, for members with the private role. Its bytes are opaque to this layer.
+    case hosting([UInt8])
 
     package static let chunkLimit = 1024
     /// The maximum size of a request in bytes.
@@ -95,6 +97,9 @@ package enum PeerRequest: Hashable, Sendable {
             digest.write(to: &writer)
             writer.writeNumber(start)
             if version > Recipe.layerVersion { writer.write(version) }
+        case .hosting(let bytes):
+            writer.write(UInt8(14))
+            writer.write(bytes)
         }
         return writer.bytes
     }
@@ -167,6 +172,7 @@ package enum PeerRequest: Hashable, Sendable {
             return .longRecipe(
                 try ContentRequest(from: &reader), try Digest(from: &reader),
                 from: try reader.readCount(limit: LongRecipe.byteLimit), upTo: try version(from: &reader))
+        case 14: return .hosting(Array(reader.rest))
         default: return nil
         }
     }
@@ -228,24 +234,6 @@ extension ReferenceName {
     package init(from reader: inout WireReader) throws(WireError) {
         let text = try reader.readText(limit: PeerRequest.nameByteLimit)
         do { try self.init(text) } catch { throw .malformed("\(error)") }
-    }
-}
-
-extension Digest {
-    package init(from reader: inout WireReader) throws(WireError) {
-        let algorithm: DigestAlgorithm
-        switch try reader.read(UInt8.self) {
-        case 1: algorithm = .sha256
-        case 2: algorithm = .sha512
-        default: throw .malformed("unknown digest algorithm")
-        }
-        let bytes = Array(try reader.readBytes(algorithm.byteCount))
-        do { try self.init(algorithm, bytes: bytes) } catch { throw .malformed("\(error)") }
-    }
-
-    package func write(to writer: inout WireWriter) {
-        writer.write(UInt8(algorithm == .sha256 ? 1 : 2))
-        writer.write(bytes)
     }
 }
 

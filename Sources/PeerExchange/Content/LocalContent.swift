@@ -23,6 +23,10 @@ package protocol LocalContent: Sendable {
     /// Returns the response of this node's HTTP server to a peer's tunneled request, or nil if this node is
     /// not a parent.
     func tunnel(_ request: TunneledRequest, for peer: PeerIdentity) async -> TunneledResponse?
+
+    /// Answers a message about hosted content from a peer with the private role.
+    func hosting(_ request: [UInt8], for peer: PeerIdentity) async -> PeerReply
+
     /// Reads ranges of a base layer that the peer also has, with inner streams decompressed. Returns nil if
     /// the layer is not cached or the peer may not access it.
     func uncompressedBytes(
@@ -33,6 +37,8 @@ package protocol LocalContent: Sendable {
 
 extension LocalContent {
     package func tunnel(_ request: TunneledRequest, for peer: PeerIdentity) async -> TunneledResponse? { nil }
+
+    package func hosting(_ request: [UInt8], for peer: PeerIdentity) async -> PeerReply { .unsupported }
 
     package func uncompressedBytes(
         _ ranges: [Range<Int64>], of layer: ContentRequest, opening streams: [ExpandedRange],

@@ -65,6 +65,11 @@ package final class ContentServer: Sendable {
                 return try await streaming {
                     await deltas(contentRequest, digest, deltaBase, opening: streams, chunks, for: peer)
                 }
+            case .hosting(let bytes):
+                guard peer.mayHavePrivate else {
+                    return .denied("hosted content requires the role `private`")
+                }
+                return await content.hosting(bytes, for: peer)
             case .statement(let name):
                 guard isTrusted else {
                     return .denied(

@@ -3,8 +3,10 @@ import ChunkStore
 import GoModule
 import GoProxyCore
 import HTTPFront
+import HostedLog
 import Hosting
 import PullThrough
+import Replication
 import Support
 
 #if canImport(Glibc)
@@ -43,14 +45,24 @@ extension GoModuleResponder {
         do {
             let announced = request.headers["Content-Length"].flatMap { DecimalNumber.parse($0.utf8) }
             let file = try await receive(upload, announcedSize: announced)
-            let outcome = try await publisher.publish(module, file)
+            let (outcome, acknowledgement) = try await publisher.publish(module, file, by: admission.user)
             if outcome == .published {
                 audit.record(
                     AuditEvent(.push, "go/\(module)", client: request.client, reason: admission.user))
             }
-            return .text(
+            let state = outcome == .cached ? "was already published" : "is published"
+            var response = Response.text(
                 outcome == .cached ? .ok : Status(201),
-                "\(module) \(outcome == .cached ? "was already published" : "is published")")
+                "\(module) \(state)\(acknowledgement.warning.map { "; \($0)" } ?? "")")
+            if let warning = acknowledgement.warning {
+                response.headers.add("Warning", "299 - \"\(warning)\"")
+            }
+            return response
+        } catch let failure as ReplicationError {
+            return .text(
+                failure.isFull ? Status(507, reason: "Insufficient Storage") : .serviceUnavailable,
+                "\(failure)",
+                headers: ["Retry-After": "10"])
         } catch let refusal as ModulePublisher.Refusal {
             if case .taken = refusal {
                 return .text(Status(409), "conflict: \(refusal); published versions are immutable")
@@ -101,13 +113,39 @@ extension GoModuleResponder {
 
     // MARK: reading
 
-    /// Returns whether a file of a hosted module may be requested from peers. Peers still have a version for
-    /// a few seconds after it was removed here.
-    func mayFetchFromPeers(_ resource: GoResource) async -> Bool {
+    /// Fetches the replicas that a request for a hosted module needs and that this node lacks.
+    /// - Returns: an error response if the version exists but its files cannot be fetched.
+    func fetchHosted(_ resource: GoResource, _ admission: Admission) async -> Response? {
+        guard let content = publisher?.content, admission.includesPrivate,
+            sources.upstreams.isHosted(resource.module)
+        else { return nil }
+        await content.replicator.waitUntilReady()
+        guard let version = resource.version else {
+            // Lists are built from the versions in the store.
+            for group in content.incompleteVersions(of: resource.module.text) {
+                try? await content.fetchModule(group)
+            }
+            return nil
+        }
+        guard (try? await coordinator.store.reference(resource.name)) == nil else { return nil }
+        do {
+            try await content.fetchModule(
+                HostedGroup(ModuleIdentity(path: resource.module, version: version)))
+        } catch {
+            // On a full disk, the file can still be relayed from a peer.
+            guard coordinator.store.refusal == nil else { return nil }
+            return GoResponses.problem(error.isLost ? 404 : 503, "\(error)")
+        }
+        return nil
+    }
+
+    /// Returns whether a file of a hosted module may be requested from peers. A peer that does not replicate it may
+    /// still have cached a version that was removed here.
+    func mayFetchFromPeers(_ resource: GoResource) -> Bool {
         guard coordinator.peers != nil else { return false }
         guard let version = resource.version else { return true }
-        let module = ModuleIdentity(path: resource.module, version: version)
-        do { return try await coordinator.store.removalTime(of: module) == nil } catch { return false }
+        let key = HostedKey.module("\(ModuleIdentity(path: resource.module, version: version))")
+        return publisher?.content.hosted.read { $0.record(key) == nil || $0.exists(key) } ?? true
     }
 
     /// Builds the list or `@latest` of a hosted module from the store. Returns nil if the store cannot

@@ -3,9 +3,11 @@ import ChunkStore
 import GoModule
 import GoProxyCore
 import HTTPFront
+import HostedLog
 import Hosting
 import Logging
 import PullThrough
+import Replication
 import StatusReport
 import Support
 import Upstream
@@ -30,8 +32,6 @@ public final class GoModuleResponder: Responder {
     private let sumDatabases: SumDBs?
     /// Accepts published modules. Nil if this node hosts none.
     let publisher: ModulePublisher?
-    /// Replicates published modules to other nodes. Nil if there is no replication.
-    private let replicas: ModuleReplicator?
     private let targets = RequestTargetCache<GoTarget>()
     private let openFiles: PublicFileCache
     /// The pins that the node sets for itself. Evicting a checksum would let the next upstream redefine a
@@ -44,11 +44,12 @@ public final class GoModuleResponder: Responder {
     ///   - access: decides which client may read which module.
     ///   - policy: decides which modules may be served at all.
     ///   - failures: records the requests that fail.
-    public init(
+    package init(
         _ configuration: GoModuleConfiguration, coordinator: FetchCoordinator, pool: UpstreamPool,
         sumAuthority: any SumAuthority, sumDatabases: SumDBs? = nil,
         access: any AccessControl = AccessRules.open, policy: any PolicyControl = NoPolicy(),
-        audit: any AuditLog = NoAuditLog(), failures: ServingFailures = ServingFailures(), logger: Logger
+        audit: any AuditLog = NoAuditLog(), failures: ServingFailures = ServingFailures(),
+        hosting: HostingService? = nil, logger: Logger
     ) {
         self.configuration = configuration
         self.failures = failures
@@ -78,15 +79,13 @@ public final class GoModuleResponder: Responder {
             queriesFreshFor: configuration.queriesFreshFor ?? configuration.freshFor,
             gitFreshFor: configuration.gitFreshFor ?? configuration.freshFor,
             responseTimeout: configuration.responseTimeout, logger: logger)
-        if let sumDatabases, !configuration.hosted.isEmpty {
+        if let sumDatabases, let hosting, !configuration.hosted.isEmpty {
             let intake = ModuleImporter(
                 store: coordinator.store, sums: sumDatabases, privateModules: configuration.privateModules,
                 clock: coordinator.clock, unverified: sources.unverified, audit: audit, logger: logger)
-            let publisher = ModulePublisher(intake, clock: coordinator.clock)
-            self.publisher = publisher
-            replicas = ModuleReplicator(of: configuration.hosted, publisher, coordinator, logger: logger)
+            publisher = ModulePublisher(intake, content: hosting.content, clock: coordinator.clock)
         } else {
-            (publisher, replicas) = (nil, nil)
+            publisher = nil
         }
         names = NamePuller(
             NamePuller.Settings(
@@ -127,18 +126,17 @@ public final class GoModuleResponder: Responder {
     public func prepare() async { await review.run() }
 
     /// The replication status of published modules, or nil if they are stored only on this node.
-    public var published: NodeStatus.Modules? { replicas?.status }
-
-    /// Runs one round of the replication that `maintain` runs continuously.
-    package func copyPublished() async throws { try await replicas?.round() }
-
-    /// Periodically retries verification of unverified content, and replicates published modules, until the
-    /// task is cancelled.
-    public func maintain() async {
-        async let copying: Void? = replicas?.run()
-        await recheck()
-        _ = await copying
+    public var published: NodeStatus.Modules? {
+        guard let health = publisher?.content.health(), health.isKnown,
+            let replicas = configuration.hosted.map(\.replicas).max(), replicas > 1
+        else { return nil }
+        return NodeStatus.Modules(
+            versions: health.moduleVersions, replicas: replicas,
+            missingReplicas: health.problems.count { $0.key.group.registry == nil })
     }
+
+    /// Periodically retries verification of unverified content, until the task is cancelled.
+    public func maintain() async { await recheck() }
 
     private func recheck() async {
         do {
@@ -299,6 +297,7 @@ public final class GoModuleResponder: Responder {
 
     private func find(_ resource: GoResource, _ request: Request, _ admission: Admission) async -> Found {
         var cached: NamedContent?
+        if let response = await fetchHosted(resource, admission) { return .response(response) }
         do throws(FetchFailure) { cached = try await coordinator.readable(resource.name) } catch {
             return .response(GoResponses.response(error))
         }
@@ -310,7 +309,7 @@ public final class GoModuleResponder: Responder {
         }
         if publisher != nil, sources.upstreams.isHosted(resource.module) {
             if let content = await hosted(resource, admission) { return .content(content, stale: nil) }
-            if cached == nil, await !mayFetchFromPeers(resource) {
+            if cached == nil, !mayFetchFromPeers(resource) {
                 return .response(failed(.notCached, resource, admission))
             }
         }

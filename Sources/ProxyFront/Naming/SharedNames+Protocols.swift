@@ -1,6 +1,6 @@
 import GoProxyCore
-import Hosting
 import PullThrough
+import Replication
 
 extension SharedNames {
     /// The shared names of every protocol that the node serves.

@@ -1,9 +1,11 @@
 import ChunkStore
 import HTTPFront
+import HostedLog
 import Hosting
 import OCI
 import PullThrough
 import RegistryCore
+import Replication
 import Support
 
 /// Read requests for hosted registries that the fast path for cached images does not serve.
@@ -19,11 +21,10 @@ extension HostedEndpoint {
         let repository = admitted.repository
         // Checked first, so that missing content gets the same error.
         guard admitted.admission.includesPrivate else { throw admitted.privacyError }
+        await content.replicator.waitUntilReady()
         switch admitted.asked.endpoint {
         case .manifest(let reference):
-            guard let stored = await manifestStore.manifest(repository.referenceName(of: reference)) else {
-                throw missing(.manifestUnknown, admitted)
-            }
+            let stored = try await manifest(reference, admitted)
             var tag: Tag?
             if case .tag(let named) = reference { tag = named }
             try await rights.obey(.image(repository, tag: tag, digest: stored.reference.digest))
@@ -39,6 +40,28 @@ extension HostedEndpoint {
         }
     }
 
+    private func manifest(_ reference: ManifestReference, _ admitted: AdmittedRequest)
+        async throws(RegistryError) -> NamedContent
+    {
+        if let stored = await manifestStore.manifest(admitted.repository.referenceName(of: reference)) {
+            return stored
+        }
+        let found: NamedContent?
+        do { found = try await content.manifest(reference, in: admitted.repository) } catch {
+            throw unavailable(error, .manifestUnknown)
+        }
+        guard let found else { throw missing(.manifestUnknown, admitted) }
+        return found
+    }
+
+    /// Content that is lost gets 404, so that a client pushes it again.
+    private func unavailable(_ error: any Error, _ code: RegistryError.Code) -> RegistryError {
+        if let error = error as? HostedContent.Unavailable, error.isLost {
+            return RegistryError(.notFound, code, "\(error)")
+        }
+        return RegistryError(.serviceUnavailable, .unavailable, "\(error)", headers: ["Retry-After": "10"])
+    }
+
     /// Serves a blob from this node or from a replica, without consulting the policy.
     func blob(
         _ digest: Digest, _ admitted: AdmittedRequest, _ blobs: BlobEndpoint
@@ -49,20 +72,26 @@ extension HostedEndpoint {
         {
             return blobs.cached(stored.object, admitted, as: stored.reference.access)
         }
-        guard let registry = admitted.upstream.hosted,
-            let link = try? await replicaLink(to: digest, in: admitted.repository, registry)
-        else { throw missing(.blobUnknown, admitted) }
+        let remote: (FetchRequest, size: Int64)?
+        do { remote = try await content.remoteBlob(digest, in: admitted.repository) } catch {
+            // A client that checks before a push must be told to send the blob.
+            guard admitted.request.method == .get else { throw missing(.blobUnknown, admitted) }
+            throw unavailable(error, .blobUnknown)
+        }
+        guard let (order, size) = remote else { throw missing(.blobUnknown, admitted) }
         guard admitted.request.method == .get else {
             var headers = RegistryResponses.headers(digest, type: MediaType.octets)
             headers.add("Accept-Ranges", "bytes")
-            headers.add("Content-Length", String(link.size))
+            headers.add("Content-Length", String(size))
             return admitted.given(
                 Response(status: .ok, headers: headers, body: .none, servedFrom: .peer), as: .private)
         }
         let range = admitted.request.headers["Range"].flatMap { RangeRequest($0) }
-        let order = order(for: link)
         switch await coordinator.open(order, firstByte: range?.firstByte ?? 0, count: range?.byteCount) {
-        case .failure: throw missing(.blobUnknown, admitted)
+        case .failure:
+            let name = admitted.target.subject
+            throw unavailable(
+                content.unavailable(name, part: digest, of: HostedGroup(admitted.repository)), .blobUnknown)
         case .success(.cached(let reference, let object)):
             return blobs.cached(object, admitted, as: reference.access)
         case .success(.streaming(let head, let subscription, let joined)):
@@ -116,25 +145,24 @@ extension HostedEndpoint {
     {
         let repository = admitted.repository
         try await rights.obey(.image(repository, tag: nil, digest: nil))
-        let prefix = "\(Repository.prefix)\(repository):"
-        let names: SortedNames
-        do {
-            names = SortedNames(
-                try await store.references(prefix: prefix).lazy.map {
-                    String($0.name.text.dropFirst(prefix.count))
-                })
-            if names.count == 0 {
-                let links = "\(Repository.prefix)\(repository)@"
-                guard try await !store.references(prefix: links, next: { _ in nil }).isEmpty else {
-                    throw missing(.nameUnknown, admitted)
-                }
+        let (name, group) = (repository.description, HostedGroup(repository))
+        func exists() -> Bool {
+            content.hosted.read {
+                $0.uses.isUsed(by: group) || $0.uploads.all.contains { $0.repository == name }
             }
-        } catch let error as RegistryError {
-            throw error
-        } catch {
-            throw RegistryError(.internalServerError, .unknown, "failed to list tags: \(error)")
         }
-        let (entries, hasMore) = names.entries(page) { rights.shows($0, of: repository) }
+        if !exists() { await content.replicator.catchUp(on: group) }
+        guard exists() else { throw missing(.nameUnknown, admitted) }
+        let tags = content.hosted.sortedTags(of: name)
+        let start = page.last.map { last in tags.partitioningIndex { SortedNames.precedes(last, $0) } } ?? 0
+        var (entries, hasMore) = ([String](), false)
+        for tag in tags[start...] where rights.shows(tag, of: repository) {
+            guard entries.count < page.count ?? .max else {
+                hasMore = true
+                break
+            }
+            entries.append(tag)
+        }
         var headers = Headers()
         if hasMore, let last = entries.last {
             headers.add(

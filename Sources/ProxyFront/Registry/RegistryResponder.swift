@@ -41,20 +41,19 @@ public final class RegistryResponder: Responder {
     ///   - policy: decides which content may be served at all.
     ///   - verifiedCredentials: caches the results of checking client credentials.
     ///   - failures: records the requests that fail.
-    public init(
+    package init(
         directory: RegistryDirectory, source: any RegistrySource, coordinator: FetchCoordinator,
         access: any AccessControl, policy: any PolicyControl = NoPolicy(),
         verifiedCredentials: VerifiedCredentialCache = VerifiedCredentialCache(),
         settings: RegistryServerSettings = RegistryServerSettings(), audit: any AuditLog = NoAuditLog(),
-        failures: ServingFailures = ServingFailures(), uploads: UploadSessions? = nil, logger: Logger
+        failures: ServingFailures = ServingFailures(), hosting: HostingService, logger: Logger
     ) {
         (self.directory, self.access, self.source, self.audit) = (directory, access, source, audit)
         self.failures = failures
         let connections = source as? any RegistryConnections
-        let uploads = uploads ?? UploadSessions(in: coordinator.store)
         queue = PushQueue(
             source: source, connection: { connections?.connection(to: $0) }, coordinator: coordinator,
-            logins: PushCredentialStore(path: settings.pushCredentials), backlog: uploads.backlog,
+            logins: PushCredentialStore(path: settings.pushCredentials), backlog: hosting.uploads.backlog,
             audit: audit,
             logger: logger)
         logins = LoginCheck(
@@ -87,7 +86,7 @@ public final class RegistryResponder: Responder {
             ? HostedEndpoint(
                 directory: directory, manifestStore: manifestStore, rights: rights,
                 pushers: verifiedCredentials.cache(for: .push),
-                uploads: uploads, pushes: queue, audit: audit,
+                service: hosting, pushes: queue, audit: audit,
                 logger: logger) : nil
     }
 
@@ -95,12 +94,8 @@ public final class RegistryResponder: Responder {
         hosted != nil && (method == .put || method == .patch || method == .post)
     }
 
-    /// Delivers queued pushes and maintains hosted registries until the task is cancelled.
-    public func maintain() async {
-        async let coordinator: Void = queue.run()
-        await hosted?.maintain()
-        await coordinator
-    }
+    /// Delivers queued pushes until the task is cancelled.
+    public func maintain() async { await queue.run() }
 
     /// The status of each hosted registry, by name.
     public var hosting: [String: NodeStatus.Registry.HostingStatus] { hosted?.states ?? [:] }
@@ -111,20 +106,8 @@ public final class RegistryResponder: Responder {
     /// The number of manifest and list lookups that are waiting for a fetch, including those that share one.
     package var pendingLookups: Int { names.waiterCount }
 
-    /// Runs one round of the replication of hosted registries that `maintain` runs continuously.
-    package func copyHosted() async throws {
-        for replicas in hosted?.startReplication() ?? [] {
-            try await replicas.exchange()
-            _ = try await replicas.fill()
-            try await replicas.exchange()
-        }
-    }
-
-    /// Runs the daily cleanup of `maintain` now, removing unfinished work older than `age`.
-    package func tidyHosted(after age: Duration) async {
-        await queue.sweep(after: age)
-        await hosted?.sweep(after: age)
-    }
+    /// Drops the blobs that were uploaded for upstream registries more than `age` ago and never got a manifest.
+    package func sweepPushes(after age: Duration) async { await queue.sweep(after: age) }
 
     public func respond(to request: Request) -> Answer {
         guard request.method == .get || request.method == .head else {

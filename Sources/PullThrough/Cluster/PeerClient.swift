@@ -46,6 +46,15 @@ package protocol PeerClient: Sendable {
     /// Fetches a small object from a specific peer, which made a statement about it.
     func whole(_ ask: ContentRequest, limit: Int, at peer: PeerName) async -> PeerFile?
 
+    /// Returns a body that a specific peer has in full, which gossip may not have announced yet.
+    func body(_ ask: ContentRequest, at peer: PeerName) async -> (any PeerBody)?
+
+    /// The other members that may have private content, whether or not they are reachable.
+    var privateMembers: [PeerMember] { get }
+
+    /// Sends a message about hosted content to a peer. Returns nil if the peer sends nothing for `silence`.
+    func callHosting(_ request: [UInt8], at peer: PeerName, silence: Duration) async -> PeerReply?
+
     /// The partial pieces left by interrupted transfers from peers.
     var begunPieces: PartialPieceStore? { get }
 
@@ -56,6 +65,11 @@ package protocol PeerClient: Sendable {
 extension PeerClient {
     package func cached(_ names: [ReferenceName], isVerifiable: Bool) async -> Set<ReferenceName> { [] }
     package var own: PeerName? { nil }
+    package var privateMembers: [PeerMember] { [] }
+    package func body(_ ask: ContentRequest, at peer: PeerName) async -> (any PeerBody)? { nil }
+    package func callHosting(_ request: [UInt8], at peer: PeerName, silence: Duration) async -> PeerReply? {
+        nil
+    }
     package var mayHavePrivate: Bool { true }
     package var begunPieces: PartialPieceStore? { nil }
     package func statements(of name: ReferenceName) async -> [PeerStatement] { [] }
@@ -88,6 +102,21 @@ package struct PeerName: Hashable, Sendable, CustomStringConvertible {
     package var origin: Origin { .peers([text]) }
 
     package var description: String { origin.text }
+}
+
+/// Another member of the cluster.
+package struct PeerMember: Hashable, Sendable {
+    package let name: PeerName
+    /// The name to show to operators.
+    package let label: String
+    /// Whether the member is in this node's zone.
+    package let isNear: Bool
+    /// False if gossip considers the member down.
+    package let isAlive: Bool
+
+    package init(_ name: PeerName, label: String, isNear: Bool, isAlive: Bool) {
+        (self.name, self.label, self.isNear, self.isAlive) = (name, label, isNear, isAlive)
+    }
 }
 
 /// A small object received from a peer, not yet verified.

@@ -13,8 +13,22 @@ package struct PeerFetchRequest: Sendable {
     /// Set if a parent may be asked to fetch the body first, so that it can send a delta instead of the whole
     /// body.
     package var fromParent: ParentMembers.File?
+    /// Peers that are known to have the body. They are asked first.
+    package var holders: [PeerName] = []
 
     package init(ask: ContentRequest, admitsPrivate: Bool, loginOrigins: Set<String> = []) {
         (self.ask, self.admitsPrivate, self.loginOrigins) = (ask, admitsPrivate, loginOrigins)
+    }
+}
+
+extension PeerClient {
+    /// Chooses the source of a body, preferring its known holders until a transfer from peers has failed.
+    func choose(for wanted: PeerFetchRequest, having present: [Range<Int64>], localZoneFailed: Bool) async
+        -> PeerChoice
+    {
+        for holder in wanted.holders where !localZoneFailed && present.isEmpty {
+            if let body = await body(wanted.ask, at: holder) { return .peers(body, lease: nil) }
+        }
+        return await choose(wanted.ask, having: present, localZoneFailed: localZoneFailed)
     }
 }

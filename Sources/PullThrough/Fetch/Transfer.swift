@@ -103,7 +103,7 @@ struct Transfer {
             return .notOffered(isLeased: false)
         }
         var choice = await peers.choose(
-            wanted.ask, having: ingest?.present ?? [], localZoneFailed: localZoneFailed)
+            for: wanted, having: ingest?.present ?? [], localZoneFailed: localZoneFailed)
         if case .upstream(let lease, _) = choice, !localZoneFailed, let file = wanted.fromParent,
             let body = await peers.brought(wanted.ask, file)
         {

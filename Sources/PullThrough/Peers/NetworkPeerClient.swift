@@ -112,6 +112,31 @@ package final class NetworkPeerClient: PeerClient {
         return PeerFile(bytes: object.bytes, metadata: object.metadata, peer: peer)
     }
 
+    package func body(_ request: ContentRequest, at peer: PeerName) async -> (any PeerBody)? {
+        guard let node = peer.node, case .cached(let transfer) = await network.offer(request, by: node) else {
+            return nil
+        }
+        return NetworkBody(transfer, delta: delta(request, transfer, at: node))
+    }
+
+    package var privateMembers: [PeerMember] {
+        let own = network.gossip.credentials
+        return network.gossip.members.filter {
+            $0.roles.contains(.private) && $0.state != .left && $0.node != own.id
+        }
+        .map { member in
+            let name = PeerName(member.node)
+            return PeerMember(
+                name, label: member.name ?? String(name.text.prefix(12)), isNear: member.zone == own.zone,
+                isAlive: member.state != .dead)
+        }
+    }
+
+    package func callHosting(_ request: [UInt8], at peer: PeerName, silence: Duration) async -> PeerReply? {
+        guard let node = peer.node else { return nil }
+        return await network.callHosting(request, at: node, silence: silence)
+    }
+
     package func sentBadData(_ peer: PeerName, what: String) async {
         guard let node = peer.node else { return }
         network.sentBadData(node, what: what)

@@ -10,6 +10,9 @@ import Synchronization
 /// Public content is served to every peer. Private content is served only to peers with the private role, and
 /// only under its own name. Content that no checksum database has verified is never served.
 package final class StoreContent: LocalContent {
+    /// Answers a peer's message about hosted content.
+    package typealias HostingHandler = @Sendable (_ request: [UInt8], _ peer: PeerName) async -> PeerReply
+
     private static let privacy =
         "the content is private, and the requesting node's certificate lacks the private role"
 
@@ -21,6 +24,7 @@ package final class StoreContent: LocalContent {
     private let coordinator: FetchCoordinator
     private let names: SharedNames
     private let tunnelServer: TunnelServer?
+    private let hostingHandler: HostingHandler?
     private let logger: Logger
     private let made: SynthesizedResponses
     /// The IDs of downloads without a digest that were served to peers. The peers' transfers continue under
@@ -48,8 +52,10 @@ package final class StoreContent: LocalContent {
 
     /// - Parameter tunnelServer: serves the peers that use this node as their parent; nil if it is not a parent.
     package init(
-        _ coordinator: FetchCoordinator, names: SharedNames, tunnelServer: TunnelServer? = nil, logger: Logger
+        _ coordinator: FetchCoordinator, names: SharedNames, tunnelServer: TunnelServer? = nil,
+        hosting: HostingHandler? = nil, logger: Logger
     ) {
+        hostingHandler = hosting
         self.tunnelServer = tunnelServer
         store = coordinator.store
         made = SynthesizedResponses(coordinator.store, names)
@@ -159,6 +165,10 @@ package final class StoreContent: LocalContent {
 
     package func tunnel(_ request: TunneledRequest, for peer: PeerIdentity) async -> TunneledResponse? {
         await tunnelServer?.answer(request, for: peer)
+    }
+
+    package func hosting(_ request: [UInt8], for peer: PeerIdentity) async -> PeerReply {
+        await hostingHandler?(request, PeerName(peer.id)) ?? .unsupported
     }
 
     // MARK: statements

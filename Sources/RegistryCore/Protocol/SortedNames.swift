@@ -64,6 +64,12 @@ package struct SortedNames: Sendable {
         }
     }
 
+    /// Whether one name comes before another in the specification's tag order.
+    package static func precedes(_ first: String, _ second: String) -> Bool {
+        var (first, second) = (first, second)
+        return first.withUTF8 { a in second.withUTF8 { b in precedes(a, 0..<a.count, b, 0..<b.count) } }
+    }
+
     private static func precedes(
         _ a: UnsafeBufferPointer<UInt8>, _ first: Range<Int>, _ b: UnsafeBufferPointer<UInt8>,
         _ second: Range<Int>

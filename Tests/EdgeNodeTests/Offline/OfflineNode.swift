@@ -4,9 +4,11 @@ import EdgeNode
 import Foundation
 import Gossip
 import HTTPFront
+import Hosting
 import Logging
 import NodeConfig
 import PullThrough
+import StatusReport
 import Support
 import Synchronization
 
@@ -40,7 +42,11 @@ final class OfflineNode: Sendable {
         let audit = audit
         self.key = key
         self.store = store
-        administration = LocalAdministration(store: store) {
+        let coordinator = FetchCoordinator(
+            store: store, metrics: Metrics().content, audit: audit, logger: logger)
+        let hosting = try await HostingService(
+            configuration.hostedTables, coordinator: coordinator, audit: audit, logger: logger)
+        administration = LocalAdministration(hosting) {
             try await ImportExport.alone(configuration, store: store, key: key, audit: audit, logger: quiet)
         }
     }

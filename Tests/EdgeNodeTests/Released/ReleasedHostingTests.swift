@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@testable import Hosting
+@testable import Replication
 @testable import StatusReport
 @testable import StatusUI
 

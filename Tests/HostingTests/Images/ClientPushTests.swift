@@ -117,7 +117,7 @@ struct ClientPushTests {
             let pushed = try await site.ask(
                 "PUT", "cache/manifests/main", ["Content-Type: \(type)"], body: Array(index.utf8))
             #expect(pushed.status == 201)
-            await site.front.node.responder.tidyHosted(after: .zero)
+            await site.front.node.sweep(after: .zero)
             for blob in blobs {
                 let got = try await site.ask("GET", "cache/blobs/\(Digest(of: blob))")
                 #expect(got.status == 200 && got.body == blob)

@@ -35,14 +35,10 @@ struct HostedFront: Sendable {
             settings.access = rules
             settings.directory = directory
             if let mesh { settings.peers = { _ in mesh.reach(of: node) } }
-            let patterns = hosted.patterns
-            settings.store = { store in
-                store.kept = patterns
-                store.capacity = capacity
-            }
+            settings.store = { $0.capacity = capacity }
         }
         try await RegistryNode.running(FakeRegistry(), settings) { running in
-            mesh?.add(node, running.coordinator)
+            mesh?.add(node, running.coordinator, hosting: running.hosting)
             try await RegistryFront.serving(running) { try await body(HostedFront(front: $0)) }
         }
     }

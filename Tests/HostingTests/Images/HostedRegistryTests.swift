@@ -197,14 +197,13 @@ struct HostedRegistryTests {
             let store = site.front.node.store
             let isEvicted = try await store.evict(image.layerDigest())
             #expect(!isEvicted)
-            await site.front.node.responder.tidyHosted(after: .zero)
+            await site.front.node.sweep(after: .zero)
             let layer = try await site.ask("HEAD", "app/blobs/\(image.layerDigest())")
             let left = try await site.ask("HEAD", "app/blobs/\(Digest(of: stray))")
             #expect(layer.status == 200 && left.status == 404)
             let upload = try await site.ask("GET", location)
             #expect(upload.status == 404)
-            let isFree = try await store.evict(Digest(of: stray))
-            #expect(isFree)
+            #expect(try await store.holding(Digest(of: stray)) == nil)
         }
     }
 }

@@ -2,6 +2,7 @@ import ChunkStore
 import Foundation
 import Hosting
 import PeerExchange
+import Replication
 import Routing
 import ServerTesting
 import Support
@@ -30,7 +31,7 @@ struct RegistryReplicatorTests {
     }
 
     private func compare(_ fronts: [HostedFront]) async throws {
-        for front in fronts + fronts { try await front.front.node.responder.copyHosted() }
+        for front in fronts + fronts { await front.front.node.hosting.content.replicateNow() }
     }
 
     private func missing(_ front: HostedFront) -> Int? {

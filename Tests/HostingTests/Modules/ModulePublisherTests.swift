@@ -21,7 +21,8 @@ struct ModulePublisherTests {
             let intake = ModuleImporter(
                 store: node.store, sums: sums, privateModules: try ModulePatterns(["corp.test"]),
                 audit: node.audit, logger: logger)
-            try await body(ModulePublisher(intake, clock: node.clock.storeClock), node)
+            try await body(
+                ModulePublisher(intake, content: node.hosting.content, clock: node.clock.storeClock), node)
         }
     }
 
@@ -33,7 +34,8 @@ struct ModulePublisherTests {
         #expect(written == module.zip.count)
         return try await publisher.publish(
             ModuleIdentity(path: try ModulePath(module.path), version: try ModuleVersion(module.version)),
-            FileSlice(file: file, range: 0..<Int64(module.zip.count)))
+            FileSlice(file: file, range: 0..<Int64(module.zip.count))
+        ).outcome
     }
 
     @Test("has all its files once its zip is there, and none when other contents are known of it")

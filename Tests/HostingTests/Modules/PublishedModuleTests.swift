@@ -1,6 +1,8 @@
 import ChunkStore
 import Foundation
+import HostedLog
 import PullThrough
+import Replication
 import ServerTesting
 import Support
 import Testing
@@ -38,7 +40,7 @@ struct PublishedModuleTests {
         settings.peers = { _ in mesh.reach(of: number) }
         mesh.change(number) { $0.roles = [.private, .resolver] }
         try await TestNode.running(settings) { node in
-            mesh.add(number, node.coordinator)
+            mesh.add(number, node.coordinator, hosting: node.hosting)
             try await nodes(count, replicas: replicas, on: mesh, started: started + [node], body)
         }
     }
@@ -53,14 +55,11 @@ struct PublishedModuleTests {
 
     /// What `edgenode rm` does.
     private func remove(at node: TestNode) async throws {
-        let report = try #require(try await ContentRemoval.run(.version(try identity()), in: node.store))
-        try await HostedModules.removed(
-            report.removed, of: node.responder.configuration.hosted, in: node.store,
-            clock: node.clock.storeClock)
+        try await node.hosting.content.delete(.module("\(try identity())"), by: nil)
     }
 
     private func replicate(_ nodes: [TestNode]) async throws {
-        for node in nodes + nodes { try await node.responder.copyPublished() }
+        for node in nodes + nodes { await node.hosting.content.replicateNow() }
     }
 
     private func download(at node: TestNode) async throws -> [Int] {

@@ -1,8 +1,10 @@
 import ChunkStore
 import Gossip
+import Hosting
 import Logging
 import PeerExchange
 import PullThrough
+import Replication
 import Support
 import Synchronization
 
@@ -24,6 +26,7 @@ final class PeerMesh: Sendable {
 
     private struct State {
         var contents: [Int: StoreContent] = [:]
+        var hosting: [Int: HostedContent] = [:]
         var faults: [Int: Faults] = [:]
         var leases: [ContentRequest: Int] = [:]
         var blamed: [String] = []
@@ -40,11 +43,11 @@ final class PeerMesh: Sendable {
         state.withLock { body(&$0.faults[node, default: Faults()]) }
     }
 
-    func add(_ node: Int, _ coordinator: FetchCoordinator) {
+    func add(_ node: Int, _ coordinator: FetchCoordinator, hosting: HostingService? = nil) {
         var logger = Logger(label: "test")
         logger.logLevel = .critical
         let content = StoreContent(coordinator, names: .all, logger: logger)
-        state.withLock { $0.contents[node] = content }
+        state.withLock { ($0.contents[node], $0.hosting[node]) = (content, hosting?.content) }
     }
 
     func reach(of node: Int) -> any PeerClient { Reach(mesh: self, node: node) }
@@ -80,6 +83,27 @@ final class PeerMesh: Sendable {
     func find(_ ask: ContentRequest, at node: Int, for other: Int) async -> FindResult {
         guard let content = state.withLock({ $0.contents[node] }) else { return .notCached }
         return await content.find(ask, for: identity(of: other))
+    }
+
+    fileprivate func members(besides node: Int) -> [PeerMember] {
+        let isCutOff = faults(of: node).isStopped
+        return state.withLock { $0.hosting.keys.sorted() }.filter {
+            $0 != node && faults(of: $0).roles.contains(.private)
+        }
+        .map {
+            PeerMember(
+                Self.name(of: $0), label: "node \($0)", isNear: true,
+                isAlive: !isCutOff && !faults(of: $0).isStopped)
+        }
+    }
+
+    /// A stopped node neither answers nor sends messages about hosted content.
+    fileprivate func callHosting(_ request: [UInt8], at peer: PeerName, from node: Int) async -> PeerReply? {
+        guard let (other, content) = state.withLock({ $0.hosting.first { Self.name(of: $0.key) == peer } }),
+            !faults(of: node).isStopped, !faults(of: other).isStopped
+        else { return nil }
+        guard identity(of: node).mayHavePrivate else { return .denied("private") }
+        return await content.answer(request, from: Self.name(of: node))
     }
 
     fileprivate func gave(_ node: Int) { state.withLock { $0.given[node, default: 0] += 1 } }
@@ -168,6 +192,12 @@ private struct Reach: PeerClient {
     }
 
     var own: PeerName? { PeerMesh.name(of: node) }
+
+    var privateMembers: [PeerMember] { mesh.members(besides: node) }
+
+    func callHosting(_ request: [UInt8], at peer: PeerName, silence: Duration) async -> PeerReply? {
+        await mesh.callHosting(request, at: peer, from: node)
+    }
 
     func statements(of name: ReferenceName) async -> [PeerStatement] {
         var found: [PeerStatement] = []

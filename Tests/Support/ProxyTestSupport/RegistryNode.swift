@@ -2,11 +2,13 @@ import Access
 import ChunkStore
 import Foundation
 import HTTPFront
+import Hosting
 import Logging
 import OCI
 import OCIClient
 import ProxyFront
 import PullThrough
+import Replication
 import Routing
 import ServerTesting
 import StatusReport
@@ -48,6 +50,7 @@ struct RegistryNode: Sendable {
 
     let store: ChunkStore
     let coordinator: FetchCoordinator
+    let hosting: HostingService
     let responder: RegistryResponder
     let metrics: Metrics
     let clock: TestClock
@@ -88,14 +91,18 @@ struct RegistryNode: Sendable {
         front.retryPauses = [.milliseconds(1)]
         front.refreshTimeout = .seconds(30)
         settings.front(&front)
+        let hosting = try await HostingService(
+            HostedTables(registries: settings.upstreams.compactMap(\.hosted)), coordinator: coordinator,
+            audit: audit,
+            logger: logger)
         let node = RegistryNode(
-            store: store, coordinator: coordinator,
+            store: store, coordinator: coordinator, hosting: hosting,
             responder: RegistryResponder(
                 directory: try RegistryDirectory(settings.upstreams, defaultHost: .dockerHub),
                 source: settings.source ?? registry, coordinator: coordinator, access: settings.access,
                 policy: settings.policy,
                 verifiedCredentials: VerifiedCredentialCache(settings.verifiedCredentials), settings: front,
-                audit: audit, logger: logger),
+                audit: audit, hosting: hosting, logger: logger),
             metrics: metrics, clock: clock, audit: audit)
         do {
             let result = try await body(node)
@@ -143,6 +150,12 @@ struct RegistryNode: Sendable {
     }
 
     struct PullFailed: Error { let what: String }
+
+    /// Does the hourly clean-up now, for everything older than `age`.
+    func sweep(after age: Duration) async {
+        await responder.sweepPushes(after: age)
+        await hosting.sweep(after: age)
+    }
 
     /// Waits until nothing is in flight.
     func waitUntilQuiet() async throws {

@@ -3,11 +3,13 @@ import ChunkStore
 import Foundation
 import GoProxyCore
 import HTTPFront
+import Hosting
 import Logging
 import NIOCore
 import NIOPosix
 import ProxyFront
 import PullThrough
+import Replication
 import ServerTesting
 import StatusReport
 import Support
@@ -45,6 +47,7 @@ struct TestNode: Sendable {
     let store: ChunkStore
     let pool: UpstreamPool
     let coordinator: FetchCoordinator
+    let hosting: HostingService
     let responder: GoModuleResponder
     let metrics: Metrics
     let clock: TestClock
@@ -86,13 +89,15 @@ struct TestNode: Sendable {
         settings.go(&go)
         let databases = try await SumDBs(
             settings.databases, coordinator: coordinator, pool: pool, audit: audit, logger: logger)
+        let hosting = try await HostingService(
+            HostedTables(modules: go.hosted), coordinator: coordinator, audit: audit, logger: logger)
         let node = TestNode(
-            store: store, pool: pool, coordinator: coordinator,
+            store: store, pool: pool, coordinator: coordinator, hosting: hosting,
             responder: GoModuleResponder(
                 go, coordinator: coordinator, pool: pool,
                 sumAuthority: settings.databases.isEmpty ? settings.authority : databases,
                 sumDatabases: databases, access: settings.access, policy: settings.rules,
-                audit: audit, logger: logger),
+                audit: audit, hosting: hosting, logger: logger),
             metrics: metrics, clock: clock, audit: audit)
         do {
             let result = try await body(node)

@@ -1,0 +1,30 @@
+import Support
+
+extension ChunkStore {
+    /// Sets the source that tells which blobs are originals. The store never evicts, expires or removes those.
+    package func protect(_ originals: any OriginalContent) { environment.originals.attach(originals) }
+
+    /// Returns the digests whose blobs are not stored. It runs after all pending evictions, so a blob that became an
+    /// original before this call and is not returned stays in the store.
+    package func absentBlobs(among digests: [Digest]) async throws -> [Digest] {
+        try await index.writer.transaction(frees: true) { stage in
+            try digests.filter { try stage.connection.blob($0) == nil }
+        }
+    }
+
+    /// Sets references in one durable commit, skipping those whose blob is not stored.
+    package func setReferences(_ references: [Reference]) async throws {
+        let (cache, events) = (cache, events)
+        _ = try await index.writer.transaction { stage -> [(Reference, RecordLocation?)] in
+            try references.compactMap { reference in
+                guard let row = try stage.connection.blob(reference.digest) else { return nil }
+                try stage.connection.setReference(reference, blob: row.id, now: stage.now)
+                let location = try row.record.flatMap { try stage.connection.record($0) }
+                return (reference.pointing(at: row.digest, size: row.size), location)
+            }
+        } visible: { committed in
+            for (reference, location) in committed { cache.committed(nil, [reference], at: location) }
+            events.named(committed.map(\.0))
+        }
+    }
+}

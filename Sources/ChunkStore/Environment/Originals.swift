@@ -1,0 +1,25 @@
+import Support
+import Synchronization
+
+/// Tells the store which blobs are originals: content that was pushed to this node and cannot be fetched again.
+/// The methods are called on the store's threads, including inside transactions, and must not call the store.
+package protocol OriginalContent: Sendable {
+    func isOriginal(_ digest: Digest) -> Bool
+    /// Whether the blob is an original of which no other node is known to have a replica.
+    func isSoleCopy(_ digest: Digest) -> Bool
+}
+
+/// The store's view of its originals. If a store has a hosted log, or is about to get one, every blob counts as an
+/// original until that log has been read, so nothing can be evicted in the meantime.
+final class Originals: OriginalContent {
+    private let source = Mutex<(any OriginalContent)?>(nil)
+    private let areExpected: Bool
+
+    init(areExpected: Bool) { self.areExpected = areExpected }
+
+    func attach(_ content: any OriginalContent) { source.withLock { $0 = content } }
+
+    func isOriginal(_ digest: Digest) -> Bool { source.withLock { $0 }?.isOriginal(digest) ?? areExpected }
+
+    func isSoleCopy(_ digest: Digest) -> Bool { source.withLock { $0 }?.isSoleCopy(digest) ?? areExpected }
+}

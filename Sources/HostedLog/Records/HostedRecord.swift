@@ -1,0 +1,143 @@
+import Support
+
+/// Identifies one write to a key.
+package struct WriteID: Hashable, Comparable, Sendable {
+    /// The writer of the names that were adopted from references or from the lists of an earlier release. Its counter
+    /// is the time of the change, so that all nodes adopt the same change as the same write.
+    package static let legacyWriter: UInt64 = 0
+
+    /// The random ID of the log to which the write was first appended.
+    package let writer: UInt64
+    /// Increases with each write of this writer to the key.
+    package let counter: UInt64
+
+    package init(writer: UInt64, counter: UInt64) { (self.writer, self.counter) = (writer, counter) }
+
+    package static func < (left: WriteID, right: WriteID) -> Bool {
+        (left.writer, left.counter) < (right.writer, right.counter)
+    }
+}
+
+/// One write to a key.
+package struct HostedVersion: Hashable, Sendable {
+    package var id: WriteID
+    package var presence: Presence
+    package var value: HostedValue
+    /// The writer's wall clock, in milliseconds since 1970. It orders only writes that did not see each other.
+    package var time: Int64
+    /// Like `time`, but later than that of every write that this one replaced. Earlier releases order by it.
+    package var legacyTime: Int64
+    /// For a write-once name, the number of nodes that agreed that it was unused; otherwise 0.
+    package var witnesses: UInt8
+}
+
+/// The state of one key: a multi-value register with a version vector.
+///
+/// A write replaces all writes that its node had seen. Writes that did not see each other are all kept, and every node
+/// chooses the same `winner` among them. `merged(with:)` is commutative, associative and idempotent, so nodes converge
+/// in whatever order they exchange records.
+package struct HostedRecord: Hashable, Sendable {
+    package var key: HostedKey
+    /// The last write of each writer that this record has seen, sorted by writer.
+    package var seen: [WriteID]
+    /// The writes that no other has replaced, sorted by ID.
+    package var versions: [HostedVersion]
+
+    package init(_ key: HostedKey) { (self.key, seen, versions) = (key, [], []) }
+
+    func counter(of writer: UInt64) -> UInt64 { seen.first { $0.writer == writer }?.counter ?? 0 }
+
+    package func merged(with other: HostedRecord) -> HostedRecord {
+        var merged = HostedRecord(key)
+        for id in (seen + other.seen).sorted() {
+            if merged.seen.last?.writer == id.writer { merged.seen.removeLast() }
+            merged.seen.append(id)
+        }
+        for version in versions {
+            if let twin = other.versions.first(where: { $0.id == version.id }) {
+                // Two nodes can adopt one legacy change with different details.
+                let isOwn = twin == version || version.encoded.lexicographicallyPrecedes(twin.encoded)
+                merged.versions.append(isOwn ? version : twin)
+            } else if other.counter(of: version.id.writer) < version.id.counter {
+                merged.versions.append(version)
+            }
+        }
+        merged.versions += other.versions.filter { counter(of: $0.id.writer) < $0.id.counter }
+        merged.versions.sort { $0.id < $1.id }
+        return merged
+    }
+
+    /// The write that is in effect. Of concurrent writes the latest wins, but of those to a write-once name the one
+    /// with the most witnesses, and then the earliest.
+    package var winner: HostedVersion? {
+        guard versions.count > 1 else { return versions.first }
+        let live = versions.filter { $0.presence == .live }
+        let latest = versions.filter { live.isEmpty || $0.presence != .released }
+            .max { ($0.time, $0.id) < ($1.time, $1.id) }
+        guard latest?.presence == .live else { return latest }
+        let writeOnce = live.filter { $0.witnesses > 0 }
+        return writeOnce.min { ($1.witnesses, $0.time, $0.id) < ($0.witnesses, $1.time, $1.id) } ?? latest
+    }
+
+    /// The value of the winner, unless that is a deletion.
+    package var value: HostedValue? { winner.flatMap { $0.presence == .live ? $0.value : nil } }
+
+    /// The concurrent writes that lost and have other contents than the winner.
+    package var losers: [HostedVersion] {
+        guard versions.count > 1, let value else { return [] }
+        return versions.filter {
+            $0.presence == .live
+                && ($0.value.target != value.target || $0.value.module?.sum != value.module?.sum)
+        }
+    }
+
+    /// The time under which earlier releases know this state.
+    package var legacyTime: Int64 { versions.map(\.legacyTime).max() ?? 0 }
+}
+
+/// A write that has not been given an ID yet.
+package struct HostedChange: Hashable, Sendable {
+    package var key: HostedKey
+    package var presence: Presence
+    package var value: HostedValue
+    package var isWriteOnce: Bool
+
+    package init(_ key: HostedKey, _ presence: Presence, _ value: HostedValue, isWriteOnce: Bool = false) {
+        (self.key, self.presence, self.value, self.isWriteOnce) = (key, presence, value, isWriteOnce)
+    }
+}
+
+/// The origin of a write.
+package struct Author: Sendable {
+    package var writer: UInt64
+    /// In milliseconds since 1970.
+    package var time: Int64
+    /// The number of nodes, including this one, whose state was known when the write was checked.
+    package var witnesses: Int
+
+    package init(writer: UInt64, time: Int64, witnesses: Int = 1) {
+        (self.writer, self.time, self.witnesses) = (writer, time, witnesses)
+    }
+}
+
+extension HostedRecord {
+    /// The highest time and counter that a record may have. Both can be incremented without overflow.
+    static let timeLimit: Int64 = 1 << 50
+
+    /// Returns the record in which `change` replaces all writes of this one.
+    package func applying(_ change: HostedChange, by author: Author) -> HostedRecord {
+        let time = min(max(author.time, 1), Self.timeLimit)
+        // Starting at the time keeps a log that was restored from a file copy from repeating its own IDs.
+        let next = min(max(counter(of: author.writer) + 1, UInt64(time)), UInt64(Self.timeLimit))
+        let id = WriteID(writer: author.writer, counter: next)
+        var record = HostedRecord(key)
+        record.seen = (seen.filter { $0.writer != id.writer } + [id]).sorted()
+        record.versions = [
+            HostedVersion(
+                id: id, presence: change.presence, value: change.value, time: time,
+                legacyTime: min(max(time, legacyTime + 1), Self.timeLimit),
+                witnesses: change.isWriteOnce ? UInt8(clamping: max(1, author.witnesses)) : 0)
+        ]
+        return record
+    }
+}

@@ -1,0 +1,86 @@
+import Support
+
+/// The state as a log: suffixes for peers, and compaction.
+extension HostedState {
+    /// The number of runs that compaction keeps. A peer whose cursor is older reads the whole log again.
+    private static let runLimit = 256
+
+    /// Returns the records that changed after a cursor, in log order.
+    ///
+    /// A cursor from a log that was lost, or from beyond the end of a log that was restored from a copy, is moved back
+    /// to the last position that both histories share.
+    /// - Parameters:
+    ///   - scope: a hash of everything that `isWanted` depends on.
+    ///   - take: returns false to end the page before a record.
+    package func suffix(
+        after cursor: LogCursor, scope: UInt64, where isWanted: (HostedKey) -> Bool,
+        take: (HostedRecord) -> Bool
+    ) -> (cursor: LogCursor, hasMore: Bool) {
+        var end = cursor.scope == scope ? sharedPosition(cursor) : 0
+        var hasMore = false
+        for (position, key) in order[order.partitioningIndex { [end] in $0.position > end }...] {
+            if let entry = entries[key], entry.position == position, isWanted(key), !take(entry.record) {
+                hasMore = true
+                break
+            }
+            end = position
+        }
+        var next = LogCursor()
+        next.position = hasMore ? end : position
+        (next.run, next.scope) = (runs.last { $0.start < next.position }?.id ?? 0, scope)
+        return (next, hasMore)
+    }
+
+    /// Returns the position up to which a peer with this cursor has read this log.
+    package func sharedPosition(_ cursor: LogCursor) -> UInt64 {
+        guard let run = runs.lastIndex(where: { $0.id == cursor.run }) else { return 0 }
+        return min(cursor.position, run + 1 < runs.count ? runs[run + 1].start : position)
+    }
+
+    /// Forgets superseded positions, and the deletions that are no longer needed.
+    ///
+    /// The deletion of a module version is kept forever, because the version must never get other contents.
+    /// - Parameters:
+    ///   - time: deletions before this time may be forgotten.
+    ///   - readByAll: the position up to which all peers have read this log. Later deletions are kept.
+    package mutating func compact(forgettingBefore time: Int64, readByAll: UInt64) {
+        var kept: [(position: UInt64, key: HostedKey)] = []
+        for (position, key) in order {
+            guard let entry = entries[key], entry.position == position else { continue }
+            let isExpired = !entry.isCounted && position <= readByAll && entry.record.legacyTime < time
+            if isExpired, position < self.position, isForgettable(key) {
+                entries[key] = nil
+            } else {
+                kept.append((position, key))
+            }
+        }
+        (order, runs) = (kept, runs.suffix(Self.runLimit))
+    }
+
+    private func isForgettable(_ key: HostedKey) -> Bool {
+        switch key {
+        case .tag: true
+        // Pushing the manifest again must not bring back a tag that its deletion hides.
+        case .manifest(let repository, let digest): tags(of: digest, in: repository).isEmpty
+        case .blob(_, let digest): !uses.contains(digest, in: key.group)
+        case .module: false
+        }
+    }
+
+    /// Calls `body` with the entries of the shortest log that produces this state.
+    package func forEachLogEntry(_ body: (LogEntry) throws -> Void) rethrows {
+        for run in runs { try body(.run(id: run.id, start: run.start)) }
+        for (position, key) in order {
+            if let entry = entries[key], entry.position == position {
+                try body(.record(entry.record, position: position))
+            }
+        }
+        for (peer, cursor) in cursors.sorted(by: { $0.key < $1.key }) {
+            try body(.cursor(peer: peer, cursor))
+        }
+        let pending = uploads.all.sorted { ($0.blob.digest, $0.repository) < ($1.blob.digest, $1.repository) }
+        for upload in pending {
+            try body(.upload(repository: upload.repository, upload.blob, time: upload.time))
+        }
+    }
+}

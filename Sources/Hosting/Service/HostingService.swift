@@ -1,0 +1,75 @@
+import ChunkStore
+import HostedLog
+import Logging
+import OCI
+import PullThrough
+import Replication
+import Support
+import Synchronization
+
+/// The state of hosting that lasts across configuration reloads: the hosted content and the uploads in progress.
+package final class HostingService: Sendable {
+    /// How long `edgenode gc` spares the uploads of a repository to which nothing is being pushed.
+    private static let collectionGrace = Duration.seconds(600)
+
+    package let content: HostedContent
+    package let uploads: UploadSessions
+    private let clock: StoreClock
+    private let logger: Logger
+    /// The repositories whose last push was refused for lack of quota or space.
+    private let refused = Mutex<Set<Repository>>([])
+
+    package init(
+        _ tables: HostedTables, coordinator: FetchCoordinator, audit: any AuditLog, logger: Logger
+    ) async throws {
+        content = try await HostedContent(tables, coordinator: coordinator, audit: audit, logger: logger)
+        uploads = UploadSessions(in: coordinator.store)
+        self.logger = logger
+        clock = coordinator.clock
+    }
+
+    /// Runs replication and garbage collection until the task is cancelled. Start it again after a reload.
+    package func maintain() async {
+        await withDiscardingTaskGroup { tasks in
+            tasks.addTask { await self.content.run() }
+            while (try? await Task.sleep(for: .seconds(3600))) != nil {
+                await sweep(after: UploadSessions.lifetime)
+            }
+        }
+    }
+
+    /// Notes that a push failed for lack of quota or space, so that the blobs it has uploaded stop counting.
+    func pushWasRefused(to repository: Repository) async {
+        refused.withLock { if $0.count < UploadSessions.atMost { $0.insert(repository) } }
+        await content.hosted.releaseUploads { $0.repository == repository.description }
+    }
+
+    func pushSucceeded(to repository: Repository) { refused.withLock { _ = $0.remove(repository) } }
+
+    /// Removes the unfinished uploads and the unreferenced blobs that are older than `age`.
+    package func sweep(after age: Duration) async {
+        await uploads.sweep(unusedFor: age)
+        let end = clock.milliseconds() - age.components.seconds * 1000
+        await content.hosted.releaseUploads { $0.time <= end }
+        do { try await content.hosted.deleteUnusedBlobs(linkedUpTo: end) } catch {
+            logger.error("garbage collection of hosted content failed: \(error)")
+        }
+    }
+
+    /// Deletes the blobs of deleted images and of failed pushes now. Pushes in progress are left alone.
+    package func collect() async throws {
+        let failed = refused.withLock { refused in
+            defer { refused = [] }
+            return refused
+        }
+        await uploads.cancel { failed.contains($0) }
+        let (names, active) = (Set(failed.map(\.description)), Set(uploads.repositories.map(\.description)))
+        let end = clock.milliseconds() - Self.collectionGrace.components.seconds * 1000
+        let recent = Set(content.hosted.read { $0.uploads.all }.filter { $0.time > end }.map(\.repository))
+        await content.hosted.releaseUploads {
+            names.contains($0.repository)
+                || !active.contains($0.repository) && !recent.contains($0.repository)
+        }
+        try await content.hosted.deleteUnusedBlobs(linkedUpTo: .max)
+    }
+}

@@ -1,0 +1,112 @@
+import ChunkStore
+import HostedLog
+import OCI
+import PullThrough
+import Support
+
+/// Reads of hosted content that this node's index cannot answer by itself.
+extension HostedContent {
+    /// Content exists, but no reachable node has its bytes.
+    package struct Unavailable: Error, CustomStringConvertible {
+        package let name: String
+        /// Whether no node has it at all.
+        package let isLost: Bool
+
+        package var description: String {
+            isLost
+                ? "\(name) was pushed, but its data is corrupt or lost on every node; push it again or run `edgenode restore`"
+                : "\(name) is stored only on nodes that are currently unreachable; try again later"
+        }
+    }
+
+    /// Returns the error for a part of a group that could not be fetched.
+    package func unavailable(_ name: String, part digest: Digest, of group: HostedGroup) -> Unavailable {
+        let mayBeElsewhere =
+            tables.isReplicated(group)
+            && replicator.peers().contains {
+                $0.mayShare(group) && (!$0.isCounted || $0.holdings.contains(digest))
+            }
+        return Unavailable(name: name, isLost: !mayBeElsewhere)
+    }
+
+    /// Returns a manifest that has no reference on this node. The peers are asked before the answer is nil.
+    /// - Throws: `Unavailable`.
+    package func manifest(_ reference: ManifestReference, in repository: Repository) async throws
+        -> NamedContent?
+    {
+        let group = HostedGroup(repository)
+        func resolve() -> (Digest, ManifestRecord)? {
+            hosted.read { state in
+                let digest: Digest? =
+                    switch reference {
+                    case .tag(let tag): state.target(ofTag: tag.text, in: group.description)
+                    case .digest(let digest): digest
+                    }
+                return digest.flatMap { digest in
+                    state.manifest(digest, in: group.description).map { (digest, $0) }
+                }
+            }
+        }
+        if resolve() == nil { await replicator.catchUp(on: group) }
+        guard let (digest, record) = resolve() else { return nil }
+        let name = repository.reference(
+            repository.referenceName(of: reference), to: digest, record, time: hosted.clock.milliseconds())
+        if let object = try? await store.object(digest) { return NamedContent(name, object) }
+        for peer in await replicator.locate([digest], in: group)[digest]?.holders ?? [] {
+            guard let bytes = await replicator.manifestBytes(digest, of: group, from: peer) else { continue }
+            return NamedContent(bytes, as: name, from: .peer)
+        }
+        // It may have been deleted in the meantime.
+        guard resolve() != nil else { return nil }
+        throw unavailable("\(repository)@\(digest)", part: digest, of: group)
+    }
+
+    /// Returns the request that fetches a blob from the reachable peers that have it, with the blob's size.
+    /// - Returns: nil if the repository has no such blob.
+    /// - Throws: `Unavailable`.
+    package func remoteBlob(_ digest: Digest, in repository: Repository) async throws(Unavailable) -> (
+        FetchRequest, size: Int64
+    )? {
+        let group = HostedGroup(repository)
+        let location = await replicator.locate([digest], in: group)[digest]
+        if location != nil, hosted.read({ !$0.uses.contains(digest, in: group) }) {
+            await replicator.catchUp(on: group)
+        }
+        let (isListed, isExcluded) = hosted.read { state in
+            (
+                state.uses.contains(digest, in: group),
+                state.isDeleted(blob: digest, in: group.description)
+                    || state.manifest(digest, in: group.description) != nil
+            )
+        }
+        guard !isExcluded else { return nil }
+        guard let location else {
+            if isListed { throw unavailable("\(repository)@\(digest)", part: digest, of: group) }
+            return nil
+        }
+        return replicator.request(
+            for: HostedBlob(digest, size: location.size), of: group, holders: location.holders
+        )
+        .map { ($0, location.size) }
+    }
+
+    /// Returns the versions of a module of which this node lacks a file.
+    package func incompleteVersions(of path: String) -> [HostedGroup] {
+        guard !tables.scope.modules.isEmpty else { return [] }
+        let counts = replicator.takeCensus().counts.filter {
+            !$0.isStoredHere && $0.group.module?.path.text == path
+        }
+        return Array(Set(counts.map(\.group)))
+    }
+
+    /// Fetches the files of a module version, if it exists and this node lacks them.
+    /// - Throws: `Unavailable`.
+    package func fetchModule(_ group: HostedGroup) async throws(Unavailable) {
+        if hosted.read({ $0.module(group.description) == nil }) { await replicator.catchUp(on: group) }
+        guard let files = hosted.read({ $0.module(group.description)?.files }) else { return }
+        guard await replicator.fetch(files, of: group, preferring: nil) != .stored,
+            let missing = files.first(where: { !hosted.holds($0.digest) })
+        else { return }
+        throw unavailable(group.description, part: missing.digest, of: group)
+    }
+}

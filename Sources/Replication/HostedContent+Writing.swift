@@ -1,0 +1,300 @@
+import ChunkStore
+import HostedLog
+import OCI
+import PullThrough
+import Routing
+import Support
+import Synchronization
+
+/// The reason why a change to hosted content is refused. Nothing has changed.
+package enum HostingRefusal: Error, Equatable, CustomStringConvertible {
+    case missingBlob(Digest, repository: String)
+    /// An immutable tag would be moved or deleted.
+    case immutable(HostedKey, target: Digest)
+    /// A manifest or blob that an immutable tag needs would be changed or deleted.
+    case protected(Digest, by: HostedKey)
+    case notFound(HostedKey)
+    case quota(registry: RegistryHost, used: Int64, limit: Int64)
+    case tooManyParts(limit: Int)
+
+    package var description: String {
+        switch self {
+        case .missingBlob(let digest, let repository):
+            "\(repository) has no blob \(digest), which the manifest references; push the blob first"
+        case .immutable(let key, let target):
+            "\(key) stays at \(target): the tag matches `immutable_tags` of \(key.group.registry ?? "")"
+        case .protected(let digest, let key):
+            "\(digest) belongs to \(key), which matches `immutable_tags` of \(key.group.registry ?? ""); "
+                + "remove that pattern to change or delete it"
+        case .notFound(let key): "\(key) does not exist"
+        case .quota(let registry, let used, let limit):
+            "quota exceeded: \(registry) uses \(used) of \(limit) bytes, and this upload does not fit; "
+                + "delete images, or raise `quota` of that [[registry.hosted]]"
+        case .tooManyParts(let limit):
+            "the manifest lists more than \(limit) layers and platforms, which is the limit in a replicated registry"
+        }
+    }
+}
+
+/// How many nodes store a write that was acknowledged.
+package struct Acknowledgement: Sendable, Equatable {
+    package let replicas: Int
+    package let wanted: Int
+
+    /// A notice for the client if too few nodes were reachable.
+    package var warning: String? {
+        replicas < wanted
+            ? "under-replicated: stored on \(replicas) of \(wanted) nodes, because no other is reachable"
+            : nil
+    }
+}
+
+/// A manifest to be pushed. Its blobs must be in the repository, on this node or on a reachable peer.
+package struct ManifestPush: Sendable {
+    package var repository: Repository
+    package var bytes: [UInt8]
+    package var digest: Digest
+    package var content: Manifest
+    package var mediaType: String
+    package var tags: [Tag]
+
+    package init(
+        to repository: Repository, bytes: [UInt8], digest: Digest, content: Manifest, mediaType: String,
+        tags: [Tag]
+    ) {
+        (self.repository, self.bytes, self.digest) = (repository, bytes, digest)
+        (self.content, self.mediaType, self.tags) = (content, mediaType, tags)
+    }
+}
+
+/// Changes to hosted content. Each returns only once the change is durable on as many nodes as its table asks for,
+/// or on all that are reachable. They throw `HostingRefusal`, `ReplicationError` or the store's errors; after the last
+/// two, the change may still take effect.
+extension HostedContent {
+    /// The most parts of a manifest whose record is certain to fit into a message between nodes.
+    private static let partLimit = 10_000
+    /// Smaller blobs are replicated together with their manifest.
+    private static let earlyReplicationSize: Int64 = 1 << 20
+
+    /// Adds a blob to a repository, where it is protected until a manifest lists it or the upload expires.
+    /// - Parameter store: stores the blob under the repository's link to it, and returns its size.
+    @discardableResult
+    package func addBlob(
+        _ digest: Digest, to repository: Repository, store: () async throws -> Int64
+    ) async throws -> Int64 {
+        let group = HostedGroup(repository)
+        let blob = try await hosted.reserving([digest]) {
+            let blob = HostedBlob(digest, size: try await store())
+            try await hosted.addUploads([blob], to: repository, isDurable: true)
+            return blob
+        }
+        let key = HostedKey.blob(repository: group.description, digest)
+        if hosted.read({ $0.isDeleted(blob: digest, in: group.description) }) {
+            try await hosted.commit { _ in [HostedChange(key, .live, .empty)] }
+            await replicator.announce(group)
+        }
+        // The blob may be one that existing images have lost.
+        if hosted.read({ $0.uses.size(of: digest) != nil }) { await hosted.refresh([digest]) }
+        if blob.size >= Self.earlyReplicationSize { replicator.placeEarly(blob, of: group) }
+        return blob.size
+    }
+
+    /// - Parameter user: who pushed, for `onChange`.
+    package func push(_ push: ManifestPush, to registry: HostedRegistry, by user: String?) async throws
+        -> Acknowledgement
+    {
+        let group = HostedGroup(push.repository)
+        let parts = push.content.possibleBlobs
+        guard registry.replicas == 1 || parts.count + push.content.manifests.count <= Self.partLimit else {
+            throw HostingRefusal.tooManyParts(limit: Self.partLimit)
+        }
+        try await replicator.prepareWrite(to: group)
+        return try await hosted.reserving(parts + [push.digest]) {
+            let record = ManifestRecord(
+                push.content, size: Int64(push.bytes.count), mediaType: push.mediaType,
+                uploaded: try await uploadedParts(of: push))
+            try checkQuota(of: registry, adding: record.blobs, to: group)
+            // Checked early too, so that a refused push sends nothing to peers.
+            try hosted.read { try $0.check(push, in: registry) }
+            // The blobs are replicated first, so that no node serves a tag whose image could still be lost.
+            if !record.blobs.isEmpty { try await replicator.place(record.blobs, of: group, readsLog: false) }
+            try await store.keep(push.bytes, expecting: push.digest, references: [], sync: true)
+            try await change(group, isWriteOnce: push.tags.contains(where: registry.isImmutable), by: user) {
+                state in
+                try state.check(push, in: registry)
+                return state.pushing(
+                    record, as: push.digest, to: group.description, tags: push.tags.map(\.text),
+                    isImmutable: registry.isImmutable(tag:))
+            }
+            return try await replicate(.manifest(repository: group.description, push.digest))
+        }
+    }
+
+    /// Returns the sizes of the manifest's blobs that the repository has on any reachable node.
+    private func uploadedParts(of push: ManifestPush) async throws -> [Digest: Int64] {
+        let (group, parts) = (HostedGroup(push.repository), push.content.possibleBlobs)
+        var sizes = try await hosted.linkedBlobs(parts, in: push.repository)
+        let elsewhere = parts.filter { sizes[$0] == nil }
+        if !elsewhere.isEmpty {
+            await replicator.catchUp(on: group)
+            sizes.merge(await replicator.locate(elsewhere, in: group).mapValues(\.size)) { own, _ in own }
+        }
+        if let missing = push.content.pushedBlobs.first(where: { sizes[$0.digest] == nil }) {
+            throw HostingRefusal.missingBlob(missing.digest, repository: group.description)
+        }
+        return sizes
+    }
+
+    /// Checks the blobs that are still stored but no longer count, such as those of a deleted image.
+    private func checkQuota(of registry: HostedRegistry, adding blobs: [HostedBlob], to group: HostedGroup)
+        throws
+    {
+        guard registry.quota > 0 else { return }
+        let added = hosted.read { state in
+            blobs.filter {
+                !state.uses.contains($0.digest, inRegistry: registry.host.text)
+                    && !state.uploads.contains($0.digest, in: group.description)
+            }.reduce(0) { $0 + $1.size }
+        }
+        let used = hosted.usedBytes(of: registry.host)
+        guard added > 0, added > registry.quota - used else { return }
+        throw HostingRefusal.quota(registry: registry.host, used: used, limit: registry.quota)
+    }
+
+    /// Publishes a module version.
+    /// - Parameter store: gets the version's last contents, even if it was deleted since, and must throw if the new
+    ///   ones differ. It stores the files and returns them.
+    package func publish(
+        module group: HostedGroup, by user: String?,
+        store: (_ last: ModuleRecord?) async throws -> ModuleRecord
+    ) async throws -> Acknowledgement {
+        let key = HostedKey.module(group.description)
+        try await replicator.prepareWrite(to: group)
+        let changes = try await replicator.exclusively(group, isWriteOnce: true) { witnesses in
+            // The existing files are kept if any node has them, so that a version's bytes never change.
+            let existing = hosted.read { $0.module(group.description) }
+            _ = await replicator.fetch(existing?.files ?? [], of: group, preferring: nil)
+            let record = try await store(hosted.read { $0.record(key)?.winner?.value.module })
+            return try await hosted.reserving(record.files.map(\.digest)) {
+                guard try await self.store.absentBlobs(among: record.files.map(\.digest)).isEmpty else {
+                    throw StoreError.noSpace
+                }
+                let changes = try await hosted.commit(witnesses: witnesses) { _ in
+                    [HostedChange(key, .live, .module(record), isWriteOnce: true)]
+                }
+                return existing == nil ? changes : []
+            }
+        }
+        await notify(changes, user)
+        return try await replicate(key)
+    }
+
+    /// Makes the module versions that an import has stored into hosted content.
+    package func adoptImportedModules() async throws {
+        for key in try await hosted.adoptModuleReferences() {
+            await hosted.refresh(hosted.read { $0.blobs(of: key) }.map(\.digest))
+            await notify(
+                hosted.read { $0.module(key.description) }.map { [HostedChange(key, .live, .module($0))] }
+                    ?? [], nil)
+            _ = try await replicate(key)
+        }
+    }
+
+    /// Deletes a tag, a manifest, a blob or a module version, as a client does.
+    package func delete(_ key: HostedKey, by user: String?) async throws {
+        let registry = tables.registry(of: key.group)
+        var isUploaded = false
+        if case .blob(_, let digest) = key, let repository = key.group.repository {
+            isUploaded = try await !hosted.linkedBlobs([digest], in: repository).isEmpty
+            if !isUploaded { isUploaded = await !replicator.locate([digest], in: key.group).isEmpty }
+        }
+        try await delete(in: key.group, by: user) { state in
+            // Clients that delete an index go on to delete its platforms.
+            let isReleased = key.isManifest && state.record(key)?.winner?.presence == .released
+            guard state.exists(key) || isUploaded || isReleased else { throw HostingRefusal.notFound(key) }
+            if let registry { try state.checkDeletion(of: key, in: registry) }
+            return state.deleting(key)
+        }
+        if case .blob(let repository, let digest) = key {
+            await hosted.releaseUploads { $0.repository == repository && $0.blob.digest == digest }
+        }
+    }
+
+    /// Applies the deletions that `plan` chooses once all writes of reachable peers to the group are known.
+    @discardableResult
+    package func delete(
+        in group: HostedGroup, by user: String?, _ plan: (HostedState) throws -> [HostedChange]
+    ) async throws -> [HostedChange] {
+        let changes = try await change(group, isWriteOnce: false, by: user, plan)
+        // A deletion must succeed even if all peers are full, so it does not insist on replicas.
+        if !changes.isEmpty { await replicator.announce(group) }
+        return changes
+    }
+
+    @discardableResult
+    private func change(
+        _ group: HostedGroup, isWriteOnce: Bool, by user: String?,
+        _ plan: (HostedState) throws -> [HostedChange]
+    ) async throws -> [HostedChange] {
+        let changes = try await replicator.exclusively(group, isWriteOnce: isWriteOnce) { witnesses in
+            try await hosted.commit(witnesses: witnesses, plan)
+        }
+        await notify(changes, user)
+        return changes
+    }
+
+    private func notify(_ changes: [HostedChange], _ user: String?) async {
+        if !changes.isEmpty { await changeHandler.withLock { $0 }?(changes, user) }
+    }
+
+    private func replicate(_ key: HostedKey) async throws -> Acknowledgement {
+        guard let wanted = tables.replicas(of: key.group), wanted > 1 else {
+            return Acknowledgement(replicas: 1, wanted: 1)
+        }
+        await replicator.announce(key.group)
+        let replicas = try await replicator.place(
+            hosted.read { $0.blobs(of: key) }, of: key.group, readsLog: true)
+        return Acknowledgement(replicas: replicas, wanted: wanted)
+    }
+}
+
+extension HostedKey {
+    fileprivate var isManifest: Bool { if case .manifest = self { true } else { false } }
+}
+
+/// `immutable_tags` protects a tag and everything that it reaches: manifests, platforms, configurations and layers.
+extension HostedState {
+    fileprivate func check(_ push: ManifestPush, in registry: HostedRegistry) throws(HostingRefusal) {
+        let repository = push.repository.description
+        for tag in push.tags where registry.isImmutable(tag) {
+            guard let target = target(ofTag: tag.text, in: repository), target != push.digest else {
+                continue
+            }
+            throw .immutable(.tag(repository: repository, tag.text), target: target)
+        }
+        // Clients would read the same bytes differently under another media type.
+        guard let known = manifest(push.digest, in: repository), known.mediaType != push.mediaType else {
+            return
+        }
+        try checkDeletion(of: .manifest(repository: repository, push.digest), in: registry)
+    }
+
+    /// Throws if an immutable tag forbids the deletion.
+    package func checkDeletion(of key: HostedKey, in registry: HostedRegistry) throws(HostingRefusal) {
+        guard !registry.immutableTags.isEmpty else { return }
+        switch key {
+        case .tag(let repository, let tag):
+            guard registry.isImmutable(tag: tag), let target = target(ofTag: tag, in: repository) else {
+                return
+            }
+            throw .immutable(key, target: target)
+        case .manifest(let repository, let digest), .blob(let repository, let digest):
+            guard
+                let tag = immutableTag(
+                    reaching: digest, in: repository, isImmutable: registry.isImmutable(tag:))
+            else { return }
+            throw .protected(digest, by: .tag(repository: repository, tag))
+        case .module: break
+        }
+    }
+}

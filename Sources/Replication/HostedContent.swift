@@ -1,0 +1,138 @@
+import ChunkStore
+import HostedLog
+import Logging
+import PeerExchange
+import PullThrough
+import Support
+import Synchronization
+
+/// The images and modules that were pushed to this node or to its replicas (docs/hosting.md). It lasts as long as
+/// the store is open, and every change to hosted content goes through it.
+package final class HostedContent: Sendable {
+    /// Answers a peer's `ReplicationRequest.upload`.
+    package typealias UploadHandler = @Sendable (_ request: [UInt8]) async -> [UInt8]
+    /// Is told about the changes that were made at this node, once they are in its log.
+    package typealias ChangeHandler = @Sendable (_ changes: [HostedChange], _ user: String?) async -> Void
+
+    package let hosted: HostedStore
+    package let replicator: Replicator
+    let logger: Logger
+    let changeHandler = Mutex<ChangeHandler?>(nil)
+    private let legacy: LegacyReplicator
+    private let uploadHandler = Mutex<UploadHandler?>(nil)
+
+    /// Reads the log, migrates what an earlier release stored, and protects all of it from eviction.
+    package init(
+        _ tables: HostedTables, coordinator: FetchCoordinator, audit: any AuditLog, logger: Logger
+    ) async throws {
+        hosted = try await HostedStore(
+            coordinator.store, clock: coordinator.clock, audit: audit, logger: logger)
+        replicator = Replicator(hosted, coordinator: coordinator, logger: logger)
+        legacy = LegacyReplicator(replicator)
+        self.logger = logger
+        try await hosted.configure(tables, isFirst: true)
+        coordinator.store.protect(Protection(replicator: replicator))
+    }
+
+    package var store: ChunkStore { hosted.store }
+    package var tables: HostedTables { hosted.tables }
+
+    /// Applies the tables of a new configuration. Content whose table is gone stays protected.
+    package func configure(_ tables: HostedTables) async throws {
+        try await hosted.configure(tables, isFirst: false)
+    }
+
+    package func onChange(_ handler: @escaping ChangeHandler) { changeHandler.withLock { $0 = handler } }
+
+    package func onUpload(_ handler: @escaping UploadHandler) { uploadHandler.withLock { $0 = handler } }
+
+    /// Answers a peer with the private role.
+    package func answer(_ bytes: [UInt8], from peer: PeerName) async -> PeerReply {
+        let request: ReplicationRequest?
+        do { request = try ReplicationRequest.decode(bytes) } catch { return .failed("\(error)") }
+        // `unsupported` would say that this node has no hosted log.
+        guard let request else { return .failed("this release does not know the request") }
+        guard case .upload(let upload) = request else { return await replicator.answer(request, from: peer) }
+        guard let handler = uploadHandler.withLock({ $0 }) else { return .notCached }
+        return .ok(await handler(upload))
+    }
+
+    /// Replicates, repairs and compacts until the task is cancelled. Start it again after `configure`.
+    package func run() async {
+        guard !tables.isEmpty else { return }
+        let isReplicated = !tables.scope.isEmpty && replicator.client != nil
+        if isReplicated, replicator.client?.mayHavePrivate == false {
+            logger.warning(
+                "cannot replicate hosted content: this node needs the role `private` (edgenode cluster grant NODE private)"
+            )
+        }
+        await withDiscardingTaskGroup { tasks in
+            tasks.addTask { await Self.repeating(every: .seconds(1)) { await self.keepUp() } }
+            guard isReplicated else { return }
+            tasks.addTask { [replicator] in
+                await replicator.waitUntilReady()
+                await Self.repeating(every: .seconds(1)) {
+                    replicator.pollDuePeers()
+                    return true
+                }
+            }
+            for layers in [false, true] {
+                tasks.addTask {
+                    await Self.repeating(every: .seconds(1)) { await self.replicator.repair(layers: layers) }
+                }
+            }
+            tasks.addTask {
+                await Self.repeating(every: .seconds(3)) { await self.exchangeWithEarlierReleases() }
+            }
+        }
+    }
+
+    /// Does one round of everything that `run` does for replication, without delays.
+    package func replicateNow() async {
+        await replicator.syncAll()
+        _ = await exchangeWithEarlierReleases()
+        _ = await keepUp()
+        for layers in [false, true] { await replicator.repair(layers: layers, waits: false) }
+    }
+
+    private func keepUp() async -> Bool {
+        await hosted.refresh()
+        if hosted.needsCompaction { await hosted.compact(readByAll: replicator.readByAll) }
+        // A failure was reported when the entries were first refused.
+        return (try? await hosted.flush()) != nil && !hosted.needsCompaction
+    }
+
+    private func exchangeWithEarlierReleases() async -> Bool {
+        do { try await legacy.round() } catch {
+            if !Task.isCancelled {
+                logger.error("failed to replicate with peers of an earlier release: \(error)")
+            }
+            return false
+        }
+        return true
+    }
+
+    /// - Parameter step: returns false if it failed, which delays the next step.
+    private static func repeating(every interval: Duration, _ step: () async -> Bool) async {
+        while !Task.isCancelled {
+            let start = ContinuousClock.now
+            let isDone = await step()
+            // A step that has much to look at every time must not use a whole core.
+            let pause = max(interval, min((.now - start) * 10, interval * 10))
+            try? await Task.sleep(for: isDone ? pause : interval * 10)
+        }
+    }
+}
+
+/// Tells the store which blobs are hosted. The store outlives its user, so this does not retain it.
+private struct Protection: OriginalContent {
+    weak var replicator: Replicator?
+
+    func isOriginal(_ digest: Digest) -> Bool { replicator?.hosted.isOriginal(digest) ?? true }
+
+    func isSoleCopy(_ digest: Digest) -> Bool {
+        guard let replicator else { return true }
+        return isOriginal(digest)
+            && !replicator.table.withLock { $0.values.contains { $0.holdings.contains(digest) } }
+    }
+}

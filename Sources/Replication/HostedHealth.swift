@@ -1,0 +1,95 @@
+import HostedLog
+import Support
+import Synchronization
+
+/// The state of the hosted content that should exist, by the names that users know.
+package struct HostedHealth: Sendable, Equatable {
+    package enum Condition: Sendable, Comparable {
+        /// It can be pulled, but some part has fewer replicas than its table asks for.
+        case underReplicated
+        /// Some part is on no reachable node, but an unreachable one may have it.
+        case unavailable
+        /// Some part is on no node.
+        case missing
+    }
+
+    package struct Problem: Sendable, Equatable {
+        /// A tag, a manifest that neither a tag nor an index leads to, or a module version.
+        package let key: HostedKey
+        package let condition: Condition
+        /// The number of reachable nodes that store the worst part.
+        package let replicas: Int
+        package let wanted: Int
+    }
+
+    /// False until the peers have been asked after a start. `problems` is then empty, which does not mean healthy.
+    package var isKnown = true
+    /// The worst first, then by name.
+    package var problems: [Problem] = []
+    /// For each registry, the number of layers and configurations with too few replicas, including those with none.
+    package var shortBlobs: [String: Int] = [:]
+    /// The number of existing module versions that a table covers.
+    package var moduleVersions = 0
+    /// The registries and module paths that have content in the store but no table in the configuration, sorted.
+    package var unconfigured: [String] = []
+    /// Why the log cannot be written, if changes from peers are only in memory.
+    package var saveFailure: String?
+}
+
+extension HostedContent {
+    /// Counts the replicas. If nothing is wrong, the cost depends only on what has changed since the last call.
+    package func health() -> HostedHealth {
+        let isKnown = replicator.isReady
+        let counts = isKnown ? replicator.takeCensus().counts.filter(\.isShort) : []
+        return hosted.memory.withLock { memory in
+            var health = HostedHealth(isKnown: isKnown, saveFailure: memory.saveFailure)
+            var unconfigured: Set<String> = []
+            for group in memory.state.uses.groups {
+                if memory.tables.replicas(of: group) == nil {
+                    unconfigured.insert(String(group.registry ?? group.description.prefix { $0 != "@" }))
+                } else if case .module = group {
+                    health.moduleVersions += 1
+                }
+            }
+            health.unconfigured = unconfigured.sorted()
+            guard !counts.isEmpty else { return health }
+            var short: [HostedGroup: [Digest: ReplicaCensus.Count]] = [:]
+            var layers: [String: Set<Digest>] = [:]
+            for count in counts {
+                short[count.group, default: [:]][count.blob.digest] = count
+                guard let registry = count.group.registry, !count.isWantedEverywhere || count.reachable == 0
+                else { continue }
+                layers[String(registry), default: []].insert(count.blob.digest)
+            }
+            health.shortBlobs = layers.mapValues(\.count)
+            health.problems = Self.problems(short, in: memory.state)
+            return health
+        }
+    }
+
+    private static func problems(
+        _ short: [HostedGroup: [Digest: ReplicaCensus.Count]], in state: HostedState
+    ) -> [HostedHealth.Problem] {
+        func condition(_ count: ReplicaCensus.Count) -> HostedHealth.Condition {
+            count.reachable > 0 ? .underReplicated : count.mayBeElsewhere ? .unavailable : .missing
+        }
+        var problems: [(name: String, problem: HostedHealth.Problem)] = []
+        for key in state.records.lazy.map(\.key) {
+            guard let counts = short[key.group] else { continue }
+            if case .manifest(let repository, let digest) = key,
+                !state.tags(of: digest, in: repository).isEmpty
+                    || state.isListedByIndex(digest, in: repository)
+            {
+                continue
+            }
+            let parts = state.blobs(of: key).compactMap { counts[$0.digest] }
+            guard let worst = parts.max(by: { (condition($0), $1.reachable) < (condition($1), $0.reachable) })
+            else { continue }
+            let problem = HostedHealth.Problem(
+                key: key, condition: condition(worst), replicas: worst.reachable, wanted: worst.wanted)
+            problems.append((key.description, problem))
+        }
+        return problems.sorted { ($1.problem.condition, $0.name) < ($0.problem.condition, $1.name) }.map(
+            \.problem)
+    }
+}
