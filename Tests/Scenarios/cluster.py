@@ -1,0 +1,36 @@
+"""A cluster of real nodes on loopback, each with an address of its own."""
+
+import json
+import os
+import random
+
+from harness import Scenario, wait_until
+
+
+def status(node):
+    return json.loads(node.ask("GET", "/api/v1/status").body)["node"]
+
+
+def alive_peers(node):
+    return sum(peer["state"] == "alive" for peer in status(node).get("peers") or [])
+
+
+class ClusterScenario(Scenario):
+    def cluster(self, count, configuration):
+        """Starts `count` nodes with the role `private`, and waits until all see each other.
+
+        `node.base` is the part of a node's configuration that a later `node.configure` must keep.
+        """
+        network = f"127.{random.SystemRandom().randrange(100, 250)}.{os.getpid() % 250}"
+        nodes = [self.node() for _ in range(count)]
+        for number, node in enumerate(nodes, 1):
+            node.base = f'[node]\nname = "n{number}"\n[cluster]\nlisten = "{network}.{number}:22891"\n'
+            node.configure(node.base + configuration)
+        nodes[0].command("cluster", "init", "--role", "private")
+        token = nodes[0].command("cluster", "invite", "--reusable", "--role", "private").stdout
+        for node in nodes[1:]:
+            node.command("join", "-", stdin=token)
+        for node in nodes:
+            node.start()
+        wait_until(lambda: all(alive_peers(node) == count - 1 for node in nodes), "the nodes see each other")
+        return nodes
