@@ -121,14 +121,15 @@ package final class NetworkPeerClient: PeerClient {
 
     package var privateMembers: [PeerMember] {
         let own = network.gossip.credentials
+        // A node leaves whenever it stops cleanly, and it still has its replicas then.
         return network.gossip.members.filter {
-            $0.roles.contains(.private) && $0.state != .left && $0.node != own.id
+            $0.roles.contains(.private) && $0.node != own.id
         }
         .map { member in
             let name = PeerName(member.node)
             return PeerMember(
                 name, label: member.name ?? String(name.text.prefix(12)), isNear: member.zone == own.zone,
-                isAlive: member.state != .dead)
+                isAlive: member.state != .dead && member.state != .left)
         }
     }
 
