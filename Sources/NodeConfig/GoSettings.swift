@@ -78,8 +78,8 @@ extension GoSettings: RebuiltSection {
         let push = section.read("push", .accessList, or: [.users])
         let pull = section.read("pull", .accessList, or: [])
         let replicas = section.read("replicas", alias: "copies", .integer(1...64), or: 1)
-        section.finish()
         let requiresReplicas = section.read("require_replicas", .flag, or: false)
+        section.finish()
         guard var hosted = HostedModules(modules, push: push, pull: pull, replicas: replicas) else {
             section.refuse("modules", "must be a list of glob patterns, such as \"corp.example/*\"")
             return nil
