@@ -21,12 +21,7 @@ extension HostedContent {
 
     /// Returns the error for a part of a group that could not be fetched.
     package func unavailable(_ name: String, part digest: Digest, of group: HostedGroup) -> Unavailable {
-        let mayBeElsewhere =
-            tables.isReplicated(group)
-            && replicator.peers().contains {
-                $0.mayShare(group) && (!$0.isCounted || $0.holdings.contains(digest))
-            }
-        return Unavailable(name: name, isLost: !mayBeElsewhere)
+        Unavailable(name: name, isLost: peerReplica(of: digest, in: group) == .absent)
     }
 
     /// Returns a manifest that has no reference on this node. The peers are asked before the answer is nil.

@@ -18,6 +18,7 @@ package final class HostedContent: Sendable {
     package let replicator: Replicator
     let logger: Logger
     let changeHandler = Mutex<ChangeHandler?>(nil)
+    let isClusterMember = Atomic(false)
     private let legacy: LegacyReplicator
     private let uploadHandler = Mutex<UploadHandler?>(nil)
 
@@ -61,11 +62,6 @@ package final class HostedContent: Sendable {
     package func run() async {
         guard !tables.isEmpty else { return }
         let isReplicated = !tables.scope.isEmpty && replicator.client != nil
-        if isReplicated, replicator.client?.mayHavePrivate == false {
-            logger.warning(
-                "cannot replicate hosted content: this node needs the role `private` (edgenode cluster grant NODE private)"
-            )
-        }
         await withDiscardingTaskGroup { tasks in
             tasks.addTask { await Self.repeating(every: .seconds(1)) { await self.keepUp() } }
             guard isReplicated else { return }

@@ -24,6 +24,9 @@ package struct HostedHealth: Sendable, Equatable {
 
     /// False until the peers have been asked after a start. `problems` is then empty, which does not mean healthy.
     package var isKnown = true
+    /// False if the node is a cluster member that knows no peer, for example because it is not running. Replicated
+    /// content that it lacks is then unavailable, never missing.
+    package var knowsPeers = true
     /// The worst first, then by name.
     package var problems: [Problem] = []
     /// For each registry, the number of layers and configurations with too few replicas, including those with none.
@@ -34,15 +37,41 @@ package struct HostedHealth: Sendable, Equatable {
     package var unconfigured: [String] = []
     /// Why the log cannot be written, if changes from peers are only in memory.
     package var saveFailure: String?
+
+    package static let unknown = HostedHealth(isKnown: false)
+}
+
+/// What is known about the replicas of a blob on other nodes.
+package enum PeerReplica: Sendable, Comparable {
+    case absent
+    /// A node that is unreachable or unknown may have one.
+    case possible
+    case reachable
 }
 
 extension HostedContent {
+    /// Records whether the node belongs to a cluster, even if it cannot take part in it now.
+    package func setClusterMember(_ isMember: Bool) { isClusterMember.store(isMember, ordering: .relaxed) }
+
+    private var knowsPeers: Bool { !isClusterMember.load(ordering: .relaxed) || !replicator.peers().isEmpty }
+
+    package func peerReplica(of digest: Digest, in group: HostedGroup) -> PeerReplica {
+        guard tables.isReplicated(group) else { return .absent }
+        guard knowsPeers else { return .possible }
+        let holders = replicator.peers().filter {
+            $0.mayShare(group) && (!$0.isCounted || $0.holdings.contains(digest))
+        }
+        return holders.isEmpty
+            ? .absent : holders.contains { $0.isReachable && $0.isCounted } ? .reachable : .possible
+    }
+
     /// Counts the replicas. If nothing is wrong, the cost depends only on what has changed since the last call.
     package func health() -> HostedHealth {
-        let isKnown = replicator.isReady
+        let (isKnown, knowsPeers) = (replicator.isReady, self.knowsPeers)
         let counts = isKnown ? replicator.takeCensus().counts.filter(\.isShort) : []
-        return hosted.memory.withLock { memory in
-            var health = HostedHealth(isKnown: isKnown, saveFailure: memory.saveFailure)
+        var health = hosted.memory.withLock { memory in
+            var health = HostedHealth(
+                isKnown: isKnown, knowsPeers: knowsPeers, saveFailure: memory.saveFailure)
             var unconfigured: Set<String> = []
             for group in memory.state.uses.groups {
                 if memory.tables.replicas(of: group) == nil {
@@ -62,18 +91,23 @@ extension HostedContent {
                 layers[String(registry), default: []].insert(count.blob.digest)
             }
             health.shortBlobs = layers.mapValues(\.count)
-            health.problems = Self.problems(short, in: memory.state)
+            health.problems = Self.problems(short, in: memory.state, knowsPeers: knowsPeers)
             return health
         }
+        // Sorting many names is slow, and requests wait for the lock.
+        health.problems = health.problems.map { (name: $0.key.description, problem: $0) }
+            .sorted { ($1.problem.condition, $0.name) < ($0.problem.condition, $1.name) }.map(\.problem)
+        return health
     }
 
     private static func problems(
-        _ short: [HostedGroup: [Digest: ReplicaCensus.Count]], in state: HostedState
+        _ short: [HostedGroup: [Digest: ReplicaCensus.Count]], in state: HostedState, knowsPeers: Bool
     ) -> [HostedHealth.Problem] {
         func condition(_ count: ReplicaCensus.Count) -> HostedHealth.Condition {
-            count.reachable > 0 ? .underReplicated : count.mayBeElsewhere ? .unavailable : .missing
+            if count.reachable > 0 { return .underReplicated }
+            return count.mayBeElsewhere || !knowsPeers && count.wanted > 1 ? .unavailable : .missing
         }
-        var problems: [(name: String, problem: HostedHealth.Problem)] = []
+        var problems: [HostedHealth.Problem] = []
         for key in state.records.lazy.map(\.key) {
             guard let counts = short[key.group] else { continue }
             if case .manifest(let repository, let digest) = key,
@@ -87,9 +121,8 @@ extension HostedContent {
             else { continue }
             let problem = HostedHealth.Problem(
                 key: key, condition: condition(worst), replicas: worst.reachable, wanted: worst.wanted)
-            problems.append((key.description, problem))
+            problems.append(problem)
         }
-        return problems.sorted { ($1.problem.condition, $0.name) < ($0.problem.condition, $1.name) }.map(
-            \.problem)
+        return problems
     }
 }

@@ -77,3 +77,26 @@ tests:
             exp_annotations:
               summary: The store of b has been full for an hour
               description: Too much content is pinned, or the store is too small. Review edgenode pins, or raise store.capacity.
+
+  - interval: 1m
+    input_series:
+      # a loses two tags after an hour; b never counts its replicas, and so has no series for missing content.
+      - {series: 'edgenode_hosted_missing{instance="a"}', values: "0x60 2x60"}
+      - {series: 'edgenode_hosted_health_known{instance="a"}', values: "0 1x120"}
+      - {series: 'edgenode_hosted_health_known{instance="b"}', values: "0x120"}
+    alert_rule_test:
+      - {alertname: EdgenodeHostedMissing, eval_time: 30m}
+      - alertname: EdgenodeHostedMissing
+        eval_time: 70m
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a}
+            exp_annotations:
+              summary: "a reports hosted tags or module versions that no node has (missing: 2)"
+              description: Run edgenode status for the names. Push them again, or run edgenode restore DIR.
+      - alertname: EdgenodeHostedHealthUnknown
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: b}
+            exp_annotations:
+              summary: b has not counted the replicas of its hosted content
+              description: Missing content is not reported. Check the log for repeated restarts, and run edgenode doctor.

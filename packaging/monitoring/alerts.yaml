@@ -45,7 +45,9 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.instance }} returned corrupt data"
-          description: The corrupt data was not served, and cached content is fetched again. Replace the disk.
+          description: >-
+            The corrupt data was not served. Cached content needs no action, and replicated content is repaired from a peer. Run
+            edgenode alarms for the hosted tags and queued pushes that need a new push or a restore. Replace the disk.
       - alert: EdgenodeContentMismatch
         expr: increase(edgenode_mismatches_total[1h]) > 0
         labels: {severity: critical}
@@ -115,6 +117,50 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} failed to prefetch files of the list {{ $labels.list }} (missing: {{ $value }})"
           description: These files will be unavailable during a WAN outage. Run edgenode status for the last error.
+
+      # Hosted content (docs/hosting-health.md)
+      - alert: EdgenodeHostedMissing
+        expr: edgenode_hosted_missing > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} reports hosted tags or module versions that no node has (missing: {{ $value }})"
+          description: Run edgenode status for the names. Push them again, or run edgenode restore DIR.
+      - alert: EdgenodeHostedUnavailable
+        expr: edgenode_hosted_unavailable > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach any replica of some hosted content (unavailable: {{ $value }})"
+          description: Start or reconnect the other nodes. If they are lost, push the content again or run edgenode restore DIR.
+      - alert: EdgenodeHostedUnderReplicated
+        expr: edgenode_hosted_under_replicated > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports hosted content with too few replicas (under-replicated: {{ $value }})"
+          description: Check that enough nodes are running with the same table, the role private and free space. Run edgenode doctor.
+      - alert: EdgenodeHostedUnconfigured
+        expr: edgenode_hosted_unconfigured > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} stores hosted content that has no table in its configuration"
+          description: Run edgenode status for the names. Restore the table, or delete the content with edgenode rm --yes NAME.
+      - alert: EdgenodeHostedHealthUnknown
+        expr: edgenode_hosted_health_known == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has not counted the replicas of its hosted content"
+          description: Missing content is not reported. Check the log for repeated restarts, and run edgenode doctor.
+      - alert: EdgenodeHostedLogUnwritable
+        expr: edgenode_hosted_log_writable == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write its log of hosted content"
+          description: Changes from peers are kept only in memory. Free disk space or repair the disk.
 
       # Clusters
       - alert: EdgenodeAlone

@@ -4,6 +4,7 @@ import HTTPFront
 import Hosting
 import ProxyFront
 import Replication
+import StatusReport
 import Support
 
 /// Administers a store that this process has open.
@@ -60,17 +61,31 @@ package struct LocalAdministration: StoreAdministration {
     package func verify(
         _ progress: @escaping @Sendable (WorkProgress) -> Void
     ) async throws -> VerifySummary {
+        let content = hosting.content
+        // This fails if the index is corrupt, which the verification must still get to repair.
+        let queued = (try? await content.queuedPushNames()) ?? [:]
         let report = try await store.verify { state in
             progress(
                 WorkProgress(
                     done: Int(clamping: state.blobs), total: Int(clamping: state.totalBlobs),
                     bytes: state.bytes))
         }
-        return VerifySummary(
+        var summary = VerifySummary(
             objects: Int(clamping: report.blobs), bytes: report.bytes,
-            damaged: (report.damagedIndex.map { ["the index: \($0)"] } ?? [])
-                + report.damaged.map { "\($0.digest): \($0.what)" },
-            isComplete: report.isComplete)
+            damaged: report.damagedIndex.map { ["the index: \($0)"] } ?? [], isComplete: report.isComplete)
+        await content.replicator.waitUntilReady()
+        var originals = 0
+        for damage in report.damaged {
+            let consequence = await content.consequence(
+                ofCorrupt: damage.digest, names: queued[damage.digest] ?? [])
+            if consequence != nil { originals += 1 }
+            summary.damaged.append("\(damage.digest): \(damage.what)" + (consequence.map { "; \($0)" } ?? ""))
+        }
+        await content.hosted.refresh()
+        let health = try await HostedHealthMonitor.threads.get().run { content.health() }
+        summary.hosted = HostedStatus(health, limit: 1000)
+        (summary.damagedOriginals, summary.knowsPeers) = (originals, health.knowsPeers)
+        return summary
     }
 
     package func checkIndex() async throws -> [String] { [try await store.checkIndex()].compactMap(\.self) }

@@ -1,14 +1,21 @@
 import Bundles
 import HTTPFront
+import StatusReport
 
 /// The result of verifying the whole store.
 package struct VerifySummary: Codable, Sendable, Equatable {
     package var objects: Int
     package var bytes: Int64
-    /// One line for each corrupt object. These objects were removed and will be fetched again on demand.
+    /// One line for each corrupt object. These objects are no longer served.
     package var damaged: [String]
     /// False if verification was stopped early.
     package var isComplete: Bool
+    /// How many of the corrupt objects belong to hosted content or queued pushes. Nil from an earlier release.
+    package var damagedOriginals: Int?
+    /// The health of hosted content after the verification. Nil from an earlier release.
+    package var hosted: HostedStatus?
+    /// False if the node is a cluster member, but no peer could be asked for its replicas.
+    package var knowsPeers: Bool?
 
     package init(objects: Int, bytes: Int64, damaged: [String], isComplete: Bool) {
         self.objects = objects

@@ -46,7 +46,8 @@ package struct ConfigCommand: ParsableCommand {
             if let first = mistakes.first {
                 throw CommandFailure(first.status, mistakes.map(\.message).joined(separator: "\n"))
             }
-            for warning in configuration.unknownNameWarnings {
+            let hosting = configuration.hostingWarnings(as: configuration.storedMembership)
+            for warning in configuration.unknownNameWarnings + hosting.map(\.description) {
                 Terminal.printError("edgenode: warning: \(warning)")
             }
             Terminal.show("\(file ?? "the defaults (no configuration file)"): no errors")

@@ -8,7 +8,7 @@ package struct DoctorCommand: AsyncParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "doctor",
         abstract:
-            "Diagnose problems with the disk, key, clock, certificates, upstreams and peers.",
+            "Diagnose problems with the disk, key, clock, certificates, hosted content, upstreams and peers.",
         discussion: """
             If a node is running, also tests UDP and TCP connectivity to and from every cluster member, \
             with datagrams of normal and maximum size. Changes nothing. Exits with 1 if any check is marked \
@@ -80,6 +80,7 @@ package struct DoctorCommand: AsyncParsableCommand {
         var findings = [
             Finding.warning("node", "no node is running with this data directory", "edgenode run")
         ]
+        findings += HostingChecks.findings(cluster.configuration)
         findings += await machine.addresses()
         if cluster.isInCluster { findings += await cluster.seeds(except: []) }
         return findings
@@ -104,6 +105,7 @@ package struct DoctorCommand: AsyncParsableCommand {
                     "restart the node"))
         }
         findings += status.problems.map { .bad("node", $0) }
+        findings += HostingChecks.findings(status.hosted)
         findings += status.alarms.map { .bad("alarm", $0, "see the node's log") }
         // An older node does not support this call.
         if let damage = try? await client.checkIndex() {

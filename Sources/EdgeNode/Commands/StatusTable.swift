@@ -71,6 +71,7 @@ enum StatusTable {
                         + (missing > 0 ? ", \(missing) not yet replicated to \(modules.replicas) nodes" : "")
                 ))
         }
+        if let hosted = node.hosted { rows.append(("hosted", hosted.summary)) }
         for download in node.inFlight {
             let total = download.totalBytes.map { " of \(ByteSize.rounded($0))" } ?? ""
             rows.append(
@@ -83,6 +84,8 @@ enum StatusTable {
             rows.append(
                 ("warming", "\(list.name): \(list.words(size: ByteSize.rounded, time: WarmProgress.time))"))
         }
+        for notice in node.hosted?.cautions ?? [] { rows.append(("WARNING", notice.description)) }
+        for notice in node.hosted?.problems ?? [] { rows.append(("PROBLEM", notice.description)) }
         for problem in node.problems { rows.append(("PROBLEM", problem)) }
         for alarm in node.alarms { rows.append(("ALARM", alarm)) }
         let width = rows.map(\.0.count).max() ?? 0

@@ -73,6 +73,7 @@ enum StoreAccess {
                 store: store, metrics: Metrics().content, audit: audit, logger: logger)
             let hosting = try await HostingService(
                 configuration.hostedTables, coordinator: coordinator, audit: audit, logger: logger)
+            hosting.content.setClusterMember(configuration.isClusterMember)
             let result = try await alone(hosting, audit, folder, logger)
             await store.close()
             auditFile?.close()

@@ -1,5 +1,6 @@
 import ArgumentParser
 import NodeConfig
+import StatusReport
 import Support
 
 package struct VerifyCommand: AsyncParsableCommand {
@@ -7,8 +8,9 @@ package struct VerifyCommand: AsyncParsableCommand {
         commandName: "verify",
         abstract: "Verify all content in the store against its digests.",
         discussion: """
-            Corrupt objects are removed and fetched again on demand. Works while the node is running. Exits \
-            with 1 if any object was corrupt.
+            Corrupt objects are no longer served. Cached content is fetched again on demand. Hosted content is \
+            repaired from a peer; if no node has it, its tags and module versions are listed as missing. Works \
+            while the node is running. Exits with 1 if any object was corrupt or hosted content is missing.
             """)
 
     @OptionGroup package var options: ConfigurationOptions
@@ -27,15 +29,41 @@ package struct VerifyCommand: AsyncParsableCommand {
         Terminal.show(
             "verified \(pluralize(report.objects, "object")), \(ByteSize.rounded(report.bytes)): \(report.damaged.count) corrupt"
         )
-        guard report.isComplete else {
-            throw CommandFailure(.incomplete, "verification was interrupted; run it again")
+        if let hosted = report.hosted { Self.show(hosted, knowsPeers: report.knowsPeers ?? true) }
+        let failures = Self.failures(report)
+        guard failures.isEmpty else { throw CommandFailure(.incomplete, failures.joined(separator: "\n")) }
+    }
+
+    private static func show(_ hosted: HostedStatus, knowsPeers: Bool) {
+        for item in hosted.missing?.items ?? [] { Terminal.printError("missing: \(item.name)") }
+        var warnings = [hosted.unconfiguredNotice?.description]
+        if knowsPeers {
+            warnings.append(hosted.unavailableNotice?.description)
+        } else if let count = hosted.unavailable?.total, count > 0 {
+            warnings.append(
+                "no peer could be asked, so the parts that this node does not store were not checked for "
+                    + "\(pluralize(count, "hosted tag or module version", "hosted tags or module versions")); "
+                    + "run `edgenode status` while the cluster is running")
         }
-        guard report.damaged.isEmpty else {
-            throw CommandFailure(
-                .incomplete,
-                "removed \(pluralize(report.damaged.count, "corrupt object")); cached content is fetched again on demand"
+        for case let warning? in warnings { Terminal.printError("edgenode: warning: \(warning)") }
+    }
+
+    private static func failures(_ report: VerifySummary) -> [String] {
+        var failures = report.isComplete ? [] : ["verification was interrupted; run it again"]
+        let originals = report.damagedOriginals ?? 0
+        if case let cached = report.damaged.count - originals, cached > 0 {
+            failures.append(
+                "removed \(pluralize(cached, "corrupt object")); cached content is fetched again on demand")
+        }
+        if originals > 0 {
+            failures.append(
+                "found \(pluralize(originals, "corrupt object")) in pushed content; see the lines above for the repair"
             )
         }
+        if let notice = report.hosted?.missing.flatMap(HostedStatus.notice(missing:)) {
+            failures.append(notice.description)
+        }
+        return failures
     }
 }
 

@@ -164,6 +164,7 @@ package final class Node: Sendable {
                 group.addTask { await parts.maintain() }
                 group.addTask { await parts.clearAway() }
                 group.addTask { await parts.keepHistory() }
+                group.addTask { await parts.health.run() }
                 group.addTask { await reloader.follow() }
                 group.addTask { await parts.names.run() }
                 group.addTask { await warming.run() }

@@ -21,6 +21,7 @@ import Upstream
 final class NodeComponents: Sendable {
     let metrics: Metrics
     let status: NodeStatusSource
+    let health: HostedHealthMonitor
     private let persistent: PersistentComponents
     private let auditFile: FileAuditLog?
     private let serving: Mutex<ServingComponents>
@@ -121,9 +122,13 @@ final class NodeComponents: Sendable {
     private init(
         _ serving: ServingComponents, over persistent: PersistentComponents, auditFile: FileAuditLog?
     ) {
+        health = HostedHealthMonitor(
+            persistent.hosting.content, configuration: serving.configuration, cluster: persistent.cluster,
+            logger: persistent.output.logger("hosting"))
         status = NodeStatusSource(
             coordinator: persistent.coordinator, upstreams: serving.upstreams, cluster: persistent.cluster,
-            name: serving.configuration.node.shownName, metrics: persistent.metrics, output: persistent.output
+            name: serving.configuration.node.shownName, hosted: persistent.hosting.content, health: health,
+            metrics: persistent.metrics, output: persistent.output
         )
         metrics = persistent.metrics
         (self.persistent, self.auditFile) = (persistent, auditFile)
@@ -214,6 +219,7 @@ final class NodeComponents: Sendable {
         }
         persistent.bandwidth.take(configuration.bandwidth.rates)
         previous.take(last.clients)
+        await health.configure(configuration)
     }
 
     /// Like `renew`, for a configuration that differs only in its inherited names. No file is reread.

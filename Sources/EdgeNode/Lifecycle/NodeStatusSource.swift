@@ -1,7 +1,9 @@
 import ChunkStore
+import Hosting
 import NodeConfig
 import OCIClient
 import PullThrough
+import Replication
 import StatusReport
 import Support
 import Synchronization
@@ -11,6 +13,7 @@ import Upstream
 final class NodeStatusSource: StatusSource {
     private let store: ChunkStore
     private let coordinator: FetchCoordinator
+    private let health: HostedHealthMonitor
     private let asked: Mutex<Upstreams>
     private let cluster: ClusterRuntime?
     private let output: LogOutput
@@ -29,20 +32,16 @@ final class NodeStatusSource: StatusSource {
         let ofModules: [Upstream]
         let registries: RegistryClient
         let ofRegistries: [Upstream]
-        /// Returns the status of the registries that this node hosts.
-        let hosting: @Sendable () -> [String: NodeStatus.Registry.HostingStatus]
-        /// Returns the status of the modules that this node hosts.
-        let published: @Sendable () -> NodeStatus.Modules?
         /// Returns the pushes that are queued for upstream registries.
         let pushes: @Sendable () -> [String: NodeStatus.Registry.Pushes]
     }
 
     init(
         coordinator: FetchCoordinator, upstreams: Upstreams, cluster: ClusterRuntime? = nil,
-        name: String? = nil,
+        name: String? = nil, hosted: HostedContent, health: HostedHealthMonitor,
         metrics: Metrics, output: LogOutput
     ) {
-        self.name = name
+        (self.name, self.health) = (name, health)
         self.cluster = cluster
         if let cluster {
             metrics.peers.set { cluster.peers }
@@ -53,13 +52,22 @@ final class NodeStatusSource: StatusSource {
         asked = Mutex(upstreams)
         self.output = output
         let logger = output.logger("store")
-        store.observe { [weak self] event in
+        store.observe { [weak self, weak hosted] event in
             switch event {
             case .evicted(_, let size):
                 self?.counts.withLock { $0 = ($0.evicted + 1, $0.evictedBytes + size) }
             case .damaged(let digest, let what, let names):
                 metrics.damaged.add()
-                logger.critical("\(Self.damage(to: names)) (\(digest): \(what))")
+                guard let hosted, hosted.isOriginal(digest, names: names) else {
+                    return logger.critical("\(Self.damage(to: names)) (\(digest): \(what))")
+                }
+                // Finding the affected tags reads the store, which an observer must not do.
+                Task {
+                    let consequence = await hosted.consequence(ofCorrupt: digest, names: names)
+                    logger.critical(
+                        "pushed content is corrupt on disk and is not served: \(consequence ?? "it has been deleted since"). Check dmesg; the disk may need to be replaced (\(digest): \(what))"
+                    )
+                }
             case .deduplicated: metrics.deduplicated.add()
             case .irreproducible(_, let reason): metrics.irreproducible.add(reason)
             case .alarm(let text): logger.critical("\(text)")
@@ -68,7 +76,7 @@ final class NodeStatusSource: StatusSource {
         }
     }
 
-    /// Returns a message that names the images and modules affected by corrupt content, and the remedy.
+    /// Returns a message that names the cached images and modules affected by corrupt content, and the remedy.
     private static func damage(to names: [ReferenceName]) -> String {
         let owners = Set(
             names.map { name in
@@ -100,7 +108,11 @@ final class NodeStatusSource: StatusSource {
 
     func alarmsSeen(until time: String) { output.alarmsSeen(until: time) }
 
-    func status() async -> NodeStatus {
+    func status() async -> NodeStatus { await status(with: await health.report()) }
+
+    func readiness() async -> NodeStatus { await status(with: HostedHealthMonitor.Report()) }
+
+    private func status(with hosting: HostedHealthMonitor.Report) async -> NodeStatus {
         var status = NodeStatus(
             version: Version.text, uptimeSeconds: Int((ContinuousClock.now - start) / .seconds(1)))
         status.name = name
@@ -110,11 +122,11 @@ final class NodeStatusSource: StatusSource {
         }
         status.upstreams = upstreamStates
         do {
-            status.registries = try await registryStates
+            status.registries = try await registryStates(hosting: hosting.registries)
         } catch {
             status.notReadyBecause = status.notReadyBecause ?? "cannot read the store: \(error)"
         }
-        status.modules = asked.withLock { $0 }.published()
+        (status.modules, status.hosted) = (hosting.modules, hosting.hosted)
         status.inFlight = coordinator.underWay
         status.peers = cluster?.peers
         let certificates = [
@@ -173,29 +185,29 @@ final class NodeStatusSource: StatusSource {
 
     /// The states of the registries that have cached content, have reported a rate limit, or are not being
     /// contacted for a reason specific to them.
-    private var registryStates: [NodeStatus.Registry] {
-        get async throws {
-            var cached = try await store.cachedImages()
-            let pushes = asked.withLock { $0 }.pushes()
-            var states: [NodeStatus.Registry] = asked.withLock { $0 }.registries.status.compactMap { known in
-                var state = NodeStatus.Registry(
-                    name: known.registry.text, isAsked: known.isAsked, rateLimit: known.limit,
-                    rateLimitRemaining: known.remaining, resumesInSeconds: known.resumesIn,
-                    cached: cached.removeValue(forKey: known.registry.text) ?? CachedImageTotals())
-                state.pushes = pushes[state.name]
-                let isNews = !known.isAsked && !known.isParentUnreachable || known.remaining != nil
-                return isNews || state.cached != CachedImageTotals() || state.pushes != nil ? state : nil
-            }
-            for (name, metadata) in asked.withLock({ $0 }).hosting() {
-                var state = NodeStatus.Registry(
-                    name: name, isAsked: false,
-                    cached: cached.removeValue(forKey: name) ?? CachedImageTotals())
-                state.hosting = metadata
-                states.append(state)
-            }
-            // Content can still be cached after its registry was removed from the configuration.
-            states += cached.map { NodeStatus.Registry(name: $0.key, isAsked: false, cached: $0.value) }
-            return states.sorted { $0.name < $1.name }
+    private func registryStates(hosting: [String: NodeStatus.Registry.HostingStatus]) async throws
+        -> [NodeStatus.Registry]
+    {
+        var cached = try await store.cachedImages()
+        let pushes = asked.withLock { $0 }.pushes()
+        var states: [NodeStatus.Registry] = asked.withLock { $0 }.registries.status.compactMap { known in
+            var state = NodeStatus.Registry(
+                name: known.registry.text, isAsked: known.isAsked, rateLimit: known.limit,
+                rateLimitRemaining: known.remaining, resumesInSeconds: known.resumesIn,
+                cached: cached.removeValue(forKey: known.registry.text) ?? CachedImageTotals())
+            state.pushes = pushes[state.name]
+            let isNews = !known.isAsked && !known.isParentUnreachable || known.remaining != nil
+            return isNews || state.cached != CachedImageTotals() || state.pushes != nil ? state : nil
         }
+        for (name, metadata) in hosting {
+            var state = NodeStatus.Registry(
+                name: name, isAsked: false,
+                cached: cached.removeValue(forKey: name) ?? CachedImageTotals())
+            state.hosting = metadata
+            states.append(state)
+        }
+        // Content can still be cached after its registry was removed from the configuration.
+        states += cached.map { NodeStatus.Registry(name: $0.key, isAsked: false, cached: $0.value) }
+        return states.sorted { $0.name < $1.name }
     }
 }

@@ -50,11 +50,6 @@ struct RegistryComponents: Sendable {
         coordinator.store.keepPinnedImagesWhole()
     }
 
-    /// Returns the status of each hosted registry, by name.
-    var hosting: @Sendable () -> [String: NodeStatus.Registry.HostingStatus] {
-        { [responder] in responder.hosting }
-    }
-
     /// Returns the pushes that have not yet been delivered to their upstream registries.
     var pushes: @Sendable () -> [String: NodeStatus.Registry.Pushes] {
         { [responder] in responder.pushes }

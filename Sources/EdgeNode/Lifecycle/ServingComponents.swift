@@ -147,7 +147,6 @@ struct ServingComponents: Sendable {
         upstreams = NodeStatusSource.Upstreams(
             pool: pool, ofModules: configuration.moduleUpstreams.upstreams + databases.flatMap(\.locations),
             registries: registry.client, ofRegistries: configuration.registryEndpoints,
-            hosting: registry.hosting, published: { [modules] in modules.published },
             pushes: registry.pushes)
         names = NamesResponder(
             table: try configuration.nameTable(logins: Set(secrets.registries.keys)),

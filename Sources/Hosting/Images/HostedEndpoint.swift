@@ -151,21 +151,6 @@ package final class HostedEndpoint: Sendable {
         await service.pushWasRefused(to: admitted.repository)
         throw RegistryError(HostingRefusal.quota(registry: registry.host, used: used, limit: registry.quota))
     }
-
-    /// The status of each hosted registry.
-    package var states: [String: NodeStatus.Registry.HostingStatus] {
-        let health = content.health()
-        var states: [String: NodeStatus.Registry.HostingStatus] = [:]
-        for registry in directory.upstreams.compactMap(\.hosted) {
-            let isReplicated = registry.replicas > 1
-            states[registry.host.text] = NodeStatus.Registry.HostingStatus(
-                quota: registry.quota > 0 ? registry.quota : nil,
-                replicas: isReplicated ? registry.replicas : nil,
-                missingReplicas: isReplicated && health.isKnown
-                    ? health.shortBlobs[registry.host.text] ?? 0 : nil)
-        }
-        return states
-    }
 }
 
 extension RegistryError {

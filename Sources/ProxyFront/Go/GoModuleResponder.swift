@@ -125,16 +125,6 @@ public final class GoModuleResponder: Responder {
     /// Does the work that must finish before the first request.
     public func prepare() async { await review.run() }
 
-    /// The replication status of published modules, or nil if they are stored only on this node.
-    public var published: NodeStatus.Modules? {
-        guard let health = publisher?.content.health(), health.isKnown,
-            let replicas = configuration.hosted.map(\.replicas).max(), replicas > 1
-        else { return nil }
-        return NodeStatus.Modules(
-            versions: health.moduleVersions, replicas: replicas,
-            missingReplicas: health.problems.count { $0.key.group.registry == nil })
-    }
-
     /// Periodically retries verification of unverified content, until the task is cancelled.
     public func maintain() async { await recheck() }
 

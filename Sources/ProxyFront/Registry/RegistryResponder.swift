@@ -97,9 +97,6 @@ public final class RegistryResponder: Responder {
     /// Delivers queued pushes until the task is cancelled.
     public func maintain() async { await queue.run() }
 
-    /// The status of each hosted registry, by name.
-    public var hosting: [String: NodeStatus.Registry.HostingStatus] { hosted?.states ?? [:] }
-
     /// The undelivered pushes of each upstream registry, by name.
     public var pushes: [String: NodeStatus.Registry.Pushes] { queue.states }
 

@@ -15,7 +15,7 @@ extension Manifest {
 
     /// The distinct digests that may be blobs of the repository: also foreign layers, and the layers that BuildKit's
     /// cache lists in an index.
-    var possibleBlobs: [Digest] {
+    package var possibleBlobs: [Digest] {
         var seen: Set<Digest> = []
         let parts =
             (config.map { [$0] } ?? []) + layers + manifests.filter { !MediaType.isManifest($0.mediaType) }

@@ -5,7 +5,7 @@ extension NodeStatus {
     /// Replaces a message that the caller may not read.
     static let hiddenMessage = "details are available to operators and in the node's log"
     /// Replaces the name of a transfer that the caller may not pull.
-    static let hiddenName = "(private)"
+    static let hiddenName = HostedStatus.hiddenName
 
     /// The status without any content names.
     package var publicView: NodeStatus {
@@ -24,6 +24,7 @@ extension NodeStatus {
         view.modules = modules.map {
             Modules(versions: $0.versions, replicas: $0.replicas, missingReplicas: $0.missingReplicas)
         }
+        view.hosted = hosted?.publicView
         view.peers = peers?.map(\.publicView)
         view.warming = warming?.map(\.publicView)
         view.certificates = certificates?.map { Certificate(name: $0.name, expires: $0.expires) }
@@ -43,6 +44,9 @@ extension NodeStatus {
             else { continue }
             view.registries[index].pushes?.detail = registry.pushes?.detail
         }
+        view.hosted?.missing = await hosted?.missing?.view(for: viewer)
+        view.hosted?.unavailable = await hosted?.unavailable?.view(for: viewer)
+        view.hosted?.underReplicated = await hosted?.underReplicated?.view(for: viewer)
         return view
     }
 
@@ -98,6 +102,39 @@ extension NodeStatus.Registry {
                 pushes.waiting, pushes.refused, pushes.oldestSeconds
             )
             return view
+        }
+        return view
+    }
+}
+
+extension HostedStatus {
+    fileprivate var publicView: Self {
+        var view = Self(isKnown: isKnown)
+        (view.missing, view.unavailable) = (missing?.publicView, unavailable?.publicView)
+        (view.underReplicated, view.unconfigured) = (underReplicated?.publicView, unconfigured.publicView)
+        view.logFailure = logFailure.map { _ in NodeStatus.hiddenMessage }
+        view.warnings = warnings.map { _ in
+            Notice("a hosting setting has no effect", remedy: NodeStatus.hiddenMessage)
+        }
+        return view
+    }
+}
+
+extension HostedStatus.List {
+    fileprivate var publicView: Self {
+        Self(
+            total: total,
+            items: items.map {
+                .init(name: NodeStatus.hiddenName, replicas: $0.replicas, wantedReplicas: $0.wantedReplicas)
+            })
+    }
+
+    /// Hosted content is always private.
+    fileprivate func view(for viewer: StatusViewer) async -> Self {
+        var view = publicView
+        for (index, item) in items.enumerated() {
+            guard let name = item.storeName, await viewer.sees(name: name, isPrivate: true) else { continue }
+            view.items[index] = item
         }
         return view
     }

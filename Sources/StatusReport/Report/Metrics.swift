@@ -29,6 +29,8 @@ public final class Metrics: MetricGroup {
 
     public let warming = WarmingMetricsFamily()
 
+    public let hosted = HostedMetricsFamily()
+
     public let peers = PeerMetricsFamily()
     public let gossip = GossipMetricsFamily()
 

@@ -29,6 +29,8 @@ public struct NodeStatus: Sendable, Codable, Equatable {
     public var registries: [Registry]
     /// The modules that are published to this node and replicated to others, or nil if there are none.
     public var modules: Modules?
+    /// The health of hosted content, or nil if the node hosts nothing.
+    public var hosted: HostedStatus?
     /// Objects being fetched.
     public var inFlight: [InFlight]
     /// The peers, nearest first, or nil if the node is not in a cluster.
@@ -272,12 +274,15 @@ public struct NodeStatus: Sendable, Codable, Equatable {
 /// Provides the node's status. It is implemented by a type that can see all components.
 public protocol StatusSource: Sendable {
     func status() async -> NodeStatus
+    /// Returns a status that may omit slow parts on which readiness does not depend.
+    func readiness() async -> NodeStatus
     /// Clears the alarms up to a time.
     /// - Parameter time: a timestamp in the format that each alarm starts with.
     func alarmsSeen(until time: String)
 }
 
 extension StatusSource {
+    public func readiness() async -> NodeStatus { await status() }
     public func alarmsSeen(until time: String) {}
 }
 
@@ -312,8 +317,9 @@ extension NodeStatus.Registry {
     /// The human-readable state.
     public var words: String {
         if let hosting {
-            guard let replicas = hosting.replicas, let missing = hosting.missingReplicas, missing > 0 else {
-                return "hosted here"
+            guard let replicas = hosting.replicas, hosting.missingReplicas != 0 else { return "hosted here" }
+            guard let missing = hosting.missingReplicas else {
+                return "hosted here, replicas not counted yet"
             }
             return "hosted here, layers with fewer than \(replicas) replicas: \(missing)"
         }

@@ -12,6 +12,25 @@ extension StatusPage {
             })
     }
 
+    /// The health of hosted content. Its problems are at the top of the page.
+    var hosted: String {
+        guard let hosted = report.node.hosted else { return "" }
+        let lists = [
+            ("missing", hosted.missing), ("unavailable", hosted.unavailable),
+            ("under-replicated", hosted.underReplicated),
+        ]
+        var rows: [[String]] = []
+        for case (let state, let list?) in lists {
+            rows += list.items.map { [$0.name, state, "\($0.replicas ?? 0) of \($0.wantedReplicas ?? 0)"] }
+            if list.total > list.items.count {
+                rows.append(["\(list.total - list.items.count) more", state, ""])
+            }
+        }
+        return "<p>\(Markup.escaped(hosted.summary))</p>"
+            + hosted.cautions.map { "<p class=\"bad\">\(Markup.escaped($0.description))</p>" }.joined()
+            + Markup.table(["name", "state", "replicas"], rows)
+    }
+
     /// The table of scheduled warming lists.
     var warming: String {
         Markup.table(

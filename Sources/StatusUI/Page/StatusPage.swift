@@ -29,6 +29,7 @@ struct StatusPage {
             \(state)
             \(alarms)
             <div class="cards">\(traffic)\(store)</div>
+            \(Markup.section("Hosted content", hosted))\
             \(Markup.section("Active downloads", inFlight))\
             \(Markup.section("Prefetch", warming))\
             \(Markup.section("Nodes", peers))\
@@ -61,7 +62,8 @@ struct StatusPage {
             return "<p class=\"state bad\">Not ready: \(Markup.escaped(reason))</p>"
         }
         let (asked, unreachable) = (node.upstreams.filter(\.isAsked), node.upstreams.filter { !$0.isHealthy })
-        let problems = node.problems.map { "<p class=\"bad\">\(Markup.escaped($0))</p>" }.joined()
+        let texts = node.problems + (node.hosted?.problems.map(\.description) ?? [])
+        let problems = texts.map { "<p class=\"bad\">\(Markup.escaped($0))</p>" }.joined()
         let names = unreachable.map(\.name).joined(separator: ", ")
         let words: String
         if !unreachable.isEmpty, unreachable.count == asked.count {

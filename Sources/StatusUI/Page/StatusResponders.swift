@@ -92,7 +92,7 @@ struct ReadinessResponder: Responder {
         if let refusal = StatusResponders.refusal(of: request) { return refusal }
         return .later {
             let headers: Headers = ["Cache-Control": "no-store"]
-            let status = await source.status().publicView
+            let status = await source.readiness().publicView
             guard let reason = status.notReadyBecause else {
                 // A load balancer needs only the status code; the problems are listed for operators.
                 return .text(.ok, (["ready"] + status.problems).joined(separator: "\n"), headers: headers)
@@ -159,6 +159,7 @@ extension Metrics {
         ready.set(status.notReadyBecause == nil ? 1 : 0)
         alone.set(status.aloneBecause == nil ? 0 : 1)
         warming.take(status.warming ?? [])
+        hosted.take(status.hosted)
         evictions.advance(to: status.store.evictedObjects)
         evictedBytes.advance(to: Int(clamping: status.store.evictedBytes))
         for upstream in status.upstreams { upstreams[upstream.name].healthy.set(upstream.isHealthy ? 1 : 0) }

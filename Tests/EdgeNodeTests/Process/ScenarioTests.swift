@@ -32,3 +32,9 @@ struct PushScenarioTests {
     @Test("immutable tags and size limits hold")
     func limits() async throws { try await runScenarios("test_hosted_limits") }
 }
+
+@Suite("The health of hosted content, seen from outside")
+struct HostedHealthScenarioTests {
+    @Test("lost content is named, and every remedy works")
+    func health() async throws { try await runScenarios("test_hosted_health") }
+}

@@ -35,7 +35,8 @@ struct RegistryReplicatorTests {
     }
 
     private func missing(_ front: HostedFront) -> Int? {
-        front.front.node.responder.hosting["site"]?.missingReplicas
+        let health = front.front.node.hosting.content.health()
+        return health.isKnown ? health.shortBlobs["site"] ?? 0 : nil
     }
 
     @Test("are on another node once it can be reached, also on an empty one in the place of a lost one")
