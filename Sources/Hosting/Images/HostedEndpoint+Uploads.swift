@@ -1,5 +1,6 @@
 import ChunkStore
 import HTTPFront
+import HostedLog
 import NIOCore
 import OCI
 import PullThrough
@@ -8,7 +9,8 @@ import Replication
 import Support
 import Upstream
 
-/// Blob uploads: monolithic, chunked, or mounted from another repository of this node.
+/// Blob uploads: monolithic, chunked, or mounted from another repository. An upload stays on the node
+/// where it began, and other nodes relay its requests there.
 extension HostedEndpoint {
     package func begin(
         _ beginning: HostedRequest.Beginning, _ admitted: AdmittedChange
@@ -24,12 +26,13 @@ extension HostedEndpoint {
                 "\(UploadSessions.atMost) uploads are already in progress on this node; try again later",
                 headers: ["Retry-After": "10"])
         }
+        let upload = local(session, admitted)
         guard let digest = beginning.digest,
             admitted.request.upload != nil || digest == Digest(digest.algorithm, of: [])
         else {
-            return progress(session, admitted, .accepted)
+            return progress(upload, admitted, .accepted)
         }
-        do throws(RegistryError) { return try await finish(session, as: digest, admitted) } catch {
+        do throws(RegistryError) { return try await finish(upload, as: digest, admitted) } catch {
             // The client has no upload URL at which to resume.
             await uploads.cancel(session)
             throw error
@@ -47,15 +50,43 @@ extension HostedEndpoint {
             source = try? directory.resolve(path: other, namespace: admitted.asked.namespace).repository
             if source == nil { return false }
         }
-        do { return try await mount(digest, in: source, admitted) } catch { throw refusal(error, admitted) }
+        do { if try await mount(digest, in: source, admitted) { return true } } catch {
+            throw refusal(error, admitted)
+        }
+        guard let source, admitted.registry.replicas > 1 else { return false }
+        return try await mountOnPeer(digest, from: source, admitted)
+    }
+
+    /// Has a peer that stores the blob link it, so that no bytes are transferred.
+    private func mountOnPeer(
+        _ digest: Digest, from source: Repository, _ admitted: AdmittedChange
+    ) async throws(RegistryError) -> Bool {
+        let link = reference(to: digest, size: 0, in: source)
+        guard content.tables.registry(of: HostedGroup(source)) != nil,
+            await rights.links.mayRead(link, in: source, admitted.request),
+            await policyAllows(digest, from: source, admitted)
+        else { return false }
+        for peer in await content.replicator.locate([digest], in: HostedGroup(source))[digest]?.holders ?? []
+        {
+            let reply = await service.relay.send(
+                .mount(digest, from: source.description), of: "", in: admitted.repository, to: peer)
+            if case .refused(let error)? = reply { throw error }
+            if case .done? = reply { return true }
+        }
+        return false
+    }
+
+    private func policyAllows(_ digest: Digest, from source: Repository, _ admitted: AdmittedChange) async
+        -> Bool
+    {
+        if source == admitted.repository { return true }
+        return (try? await rights.obey(.image(source, tag: nil, digest: digest))) != nil
     }
 
     /// - Returns: false when no repository from which the client may pull has the blob.
     func mount(_ digest: Digest, in source: Repository?, _ admitted: AdmittedChange) async throws -> Bool {
         let link = try await rights.links.mountable(digest, from: source, by: admitted.request) {
-            repository in
-            if repository == admitted.repository { return true }
-            return (try? await rights.obey(.image(repository, tag: nil, digest: digest))) != nil
+            await policyAllows(digest, from: $0, admitted)
         }
         guard let link else { return false }
         do {
@@ -70,130 +101,92 @@ extension HostedEndpoint {
         return true
     }
 
-    /// Calls `body` with the references that a blob is to be stored under. If the repository has a manifest with the
-    /// same digest, its link stays as it is.
-    /// - Parameter body: stores the blob and returns its size.
-    @discardableResult
+    /// Calls `store` with the references that a blob is to be stored under.
     private func linking(
         _ digest: Digest, size: Int64, source: Visibility = .public, _ admitted: AdmittedChange,
-        _ body: ([Reference]) async throws -> Int64
-    ) async throws -> Int64 {
-        let references = await references(to: digest, size: size, source: source, admitted)
-        func link() async throws -> Int64 {
-            guard let link = try await store.reference(admitted.repository.referenceName(of: digest)),
-                link.isOfManifest
-            else { return try await body(references) }
-            return try await body(references.map { $0.name == link.name ? link : $0 })
-        }
-        // If a hosted manifest is pushed at the same time, `addBlob` restores its link.
+        _ store: LocalUpload.Store
+    ) async throws {
+        let repository = admitted.repository
         guard admitted.registry.isExternal else {
-            return try await content.addBlob(digest, to: admitted.repository, store: link)
+            return try await service.addBlob(digest, size: size, to: repository, store: store)
         }
+        let references = await references(to: digest, size: size, source: source, admitted)
         // Larger blobs cannot be manifests, and syncing them would hold the lock for long.
-        guard size <= Manifest.limit else { return try await body(references) }
-        return try await alone(admitted.repository) { () async throws(any Error) -> Int64 in try await link()
+        guard size <= Manifest.limit else {
+            _ = try await store(references)
+            return
+        }
+        _ = try await alone(repository) { () async throws(any Error) -> Int64 in
+            try await store(try await service.sparingManifest(digest, of: repository, references))
         }
     }
 
-    func session(_ id: String, _ admitted: AdmittedChange) async throws(RegistryError)
-        -> UploadSession
-    {
+    private func local(_ session: UploadSession, _ admitted: AdmittedChange) -> LocalUpload {
+        LocalUpload(session: session, registry: admitted.registry, service: service) {
+            try await self.linking($0, size: $1, admitted, $2)
+        }
+    }
+
+    /// Finds an upload on this node or on a reachable peer.
+    func upload(_ id: String, _ admitted: AdmittedChange) async throws(RegistryError) -> any BlobUpload {
         do {
-            if let session = try await uploads.find(id, in: admitted.repository) { return session }
+            if let session = try await uploads.find(id, in: admitted.repository) {
+                return local(session, admitted)
+            }
         } catch {
             throw refusal(error, admitted)
         }
-        throw Self.unknownUpload
+        guard let relayed = await RelayedUpload(finding: id, in: admitted.repository, through: service.relay)
+        else { throw .unknownUpload }
+        return relayed
     }
 
-    static let unknownUpload = RegistryError(
-        .notFound, .blobUploadUnknown, "the upload does not exist or has expired; restart the blob upload")
-
     package func append(to id: String, _ admitted: AdmittedChange) async throws(RegistryError) -> Response {
-        let session = try await session(id, admitted)
-        _ = try await receive(into: session, admitted)
-        return progress(session, admitted, .accepted)
+        var upload = try await upload(id, admitted)
+        try await receive(into: &upload, admitted)
+        return progress(upload, admitted, .accepted)
     }
 
     package func finish(
         _ id: String, as digest: Digest, _ admitted: AdmittedChange
     ) async throws(RegistryError) -> Response {
-        try await finish(try await session(id, admitted), as: digest, admitted)
+        try await finish(try await upload(id, admitted), as: digest, admitted)
     }
 
     private func finish(
-        _ session: UploadSession, as digest: Digest, _ admitted: AdmittedChange
+        _ upload: any BlobUpload, as digest: Digest, _ admitted: AdmittedChange
     ) async throws(RegistryError) -> Response {
-        let writer = try await receive(into: session, admitted)
-        uploads.forget(session)
-        let size: Int64
-        do {
-            size = try await linking(digest, size: session.count, admitted) { references in
-                try await session.finish(as: digest, references, by: writer)
-            }
-        } catch {
-            throw refusal(error, admitted)
-        }
-        logger.debug("\(admitted.repository)@\(digest) was pushed: \(size) bytes")
+        var upload = upload
+        try await receive(into: &upload, admitted)
+        try await upload.finish(as: digest)
+        logger.debug("\(admitted.repository)@\(digest) was pushed: \(upload.count) bytes")
         return created("blobs/\(digest)", digest, admitted)
     }
 
     /// Appends the request body to the upload.
-    /// - Returns: the writer number with which to finish the session.
-    private func receive(
-        into session: UploadSession, _ admitted: AdmittedChange
-    ) async throws(RegistryError) -> Int {
-        let (writer, count) = await session.takeOver()
-        if let range = admitted.request.headers["Content-Range"] {
-            try check(range, from: count, session, admitted)
-        }
-        guard let upload = admitted.request.upload else { return writer }
-        try await makeSure(of: admitted.request.bodyLength ?? 0, for: session, admitted)
-        var looked = count
+    private func receive(into upload: inout any BlobUpload, _ admitted: AdmittedChange)
+        async throws(RegistryError)
+    {
+        try await upload.takeOver()
+        if let range = admitted.request.headers["Content-Range"] { try check(range, upload, admitted) }
+        guard let body = admitted.request.upload else { return }
+        try await upload.expect(admitted.request.bodyLength ?? 0)
         while true {
             let part: ByteBuffer?
-            do throws(UploadFailure) { part = try await upload.next() } catch {
+            do throws(UploadFailure) { part = try await body.next() } catch {
                 // The received bytes are kept, so the client can query the offset and resume.
+                try await upload.flush()
                 let status = error == .stalled ? Status.requestTimeout : .badRequest
                 throw RegistryError(status, .blobUploadInvalid, "\(error)")
             }
-            guard let part else { return writer }
-            do { try await session.append(part, by: writer) } catch {
-                if error is UploadSession.Ended { throw Self.unknownUpload }
-                // On a full disk, the partial upload would take space from others.
-                if case StoreError.noSpace = error {
-                    await uploads.cancel(session)
-                } else {
-                    await uploads.park(session)
-                }
-                throw refusal(error, admitted)
-            }
-            if session.count - looked >= 64 << 20 {
-                looked = session.count
-                try await makeSure(of: 0, for: session, admitted)
-            }
-        }
-    }
-
-    /// Cancels an upload that does not fit, so that its bytes do not take space from others.
-    private func makeSure(
-        of bytes: Int64, for session: UploadSession, _ admitted: AdmittedChange
-    ) async throws(RegistryError) {
-        do throws(RegistryError) {
-            try await checkQuota(admitted, adding: bytes)
-            let (total, isOverflow) = session.count.addingReportingOverflow(bytes)
-            if bytes > MemoryBudget.smallInputSize, await !store.couldHold(isOverflow ? .max : total) {
-                throw refusal(StoreError.noSpace, admitted)
-            }
-        } catch {
-            await uploads.cancel(session)
-            throw error
+            guard let part else { return try await upload.flush() }
+            try await upload.append(part)
         }
     }
 
     /// Throws unless a chunk starts at the upload's current offset.
     private func check(
-        _ text: String, from count: Int64, _ session: UploadSession, _ admitted: AdmittedChange
+        _ text: String, _ upload: any BlobUpload, _ admitted: AdmittedChange
     ) throws(RegistryError) {
         let digits = text.hasPrefix("bytes ") ? text.dropFirst(6) : text[...]
         let ends = digits.prefix { $0 != "/" }.split(separator: "-", omittingEmptySubsequences: false)
@@ -204,12 +197,13 @@ extension HostedEndpoint {
                 .badRequest, .blobUploadInvalid,
                 "invalid Content-Range \(QuotedText(text)): expected <first>-<last>")
         }
-        guard first == count else {
+        guard first == upload.count else {
             var headers = Headers()
-            mark(&headers, session, admitted)
+            mark(&headers, upload, admitted)
             throw RegistryError(
                 .rangeNotSatisfiable, .blobUploadInvalid,
-                "the chunk begins at byte \(first), but the upload is at byte \(count)", headers: headers)
+                "the chunk begins at byte \(first), but the upload is at byte \(upload.count)",
+                headers: headers)
         }
         if let length = admitted.request.bodyLength, length - 1 != last - first {
             throw RegistryError(
@@ -218,18 +212,17 @@ extension HostedEndpoint {
         }
     }
 
-    package func progress(_ session: UploadSession, _ admitted: AdmittedChange, _ status: Status) -> Response
-    {
+    func progress(_ upload: any BlobUpload, _ admitted: AdmittedChange, _ status: Status) -> Response {
         var response = Response(status: status)
-        mark(&response.headers, session, admitted)
+        mark(&response.headers, upload, admitted)
         return response
     }
 
     /// Adds the headers that give the upload's URL and progress.
-    private func mark(_ headers: inout Headers, _ session: UploadSession, _ admitted: AdmittedChange) {
-        headers.add("Location", admitted.location("blobs/uploads/\(session.id)"))
-        headers.add("Range", "0-\(max(0, session.count - 1))")
-        headers.add("Docker-Upload-UUID", "\(session.id)")
+    private func mark(_ headers: inout Headers, _ upload: any BlobUpload, _ admitted: AdmittedChange) {
+        headers.add("Location", admitted.location("blobs/uploads/\(upload.id)"))
+        headers.add("Range", "0-\(max(0, upload.count - 1))")
+        headers.add("Docker-Upload-UUID", "\(upload.id)")
     }
 }
 

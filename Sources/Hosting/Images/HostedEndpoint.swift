@@ -52,11 +52,12 @@ package final class HostedEndpoint: Sendable {
             _ = try await pusher(admitted)
             switch admitted.asked.action {
             case .begin(let beginning): return try await begin(beginning, admitted)
-            case .status(let id): return progress(try await session(id, admitted), admitted, .noContent)
+            case .status(let id): return progress(try await upload(id, admitted), admitted, .noContent)
             case .append(let id): return try await append(to: id, admitted)
             case .finish(let id, let digest): return try await finish(id, as: digest, admitted)
             case .cancel(let id):
-                await uploads.cancel(try await session(id, admitted))
+                var upload = try await upload(id, admitted)
+                try await upload.cancel()
                 return Response(status: .noContent)
             case .putManifest(let reference, let tags): return try await put(reference, tags: tags, admitted)
             case .deleteManifest(.tag(let tag)):
@@ -113,56 +114,13 @@ package final class HostedEndpoint: Sendable {
 
     /// Returns the client error for a failed change.
     package func refusal(_ error: any Error, _ admitted: AdmittedChange) -> RegistryError {
-        switch error {
-        case StoreError.digestMismatch(let expected, let found):
-            return RegistryError(
-                .badRequest, .digestInvalid, "the uploaded data has the digest \(found), not \(expected)")
-        case let refusal as HostingRefusal: return RegistryError(refusal)
-        case let failure as ReplicationError:
-            logger.warning("refused a push to \(admitted.repository): \(failure)")
-            return RegistryError(
-                failure.isFull ? Status(507, reason: "Insufficient Storage") : .serviceUnavailable,
-                .unavailable,
-                "\(failure)", headers: ["Retry-After": "10"])
-        case is UploadSession.Ended: return Self.unknownUpload
-        case StoreError.noSpace:
-            logger.error("failed to store a push to \(admitted.repository): \(error)")
-            return RegistryError(
-                Status(507, reason: "Insufficient Storage"), .unavailable,
-                "not enough space on this node: \(error)", headers: ["Retry-After": "60"])
-        default:
-            logger.error("failed to store a push to \(admitted.repository): \(error)")
-            return RegistryError(
-                .serviceUnavailable, .unavailable, "failed to store the upload: \(error)",
-                headers: ["Retry-After": "60"])
-        }
+        service.refusal(error, in: admitted.repository)
     }
 
     // MARK: quota
 
     /// - Parameter bytes: the number of bytes expected in addition to the uploads in progress.
     func checkQuota(_ admitted: AdmittedChange, adding bytes: Int64) async throws(RegistryError) {
-        let registry = admitted.registry
-        guard registry.quota > 0 else { return }
-        await content.replicator.waitUntilReady()
-        let used = content.hosted.usedBytes(of: registry.host)
-        // The announced size is untrusted, so it must not be added to anything.
-        guard bytes > registry.quota - used - uploads.bytes(of: registry.host) else { return }
-        await service.pushWasRefused(to: admitted.repository)
-        throw RegistryError(HostingRefusal.quota(registry: registry.host, used: used, limit: registry.quota))
-    }
-}
-
-extension RegistryError {
-    init(_ refusal: HostingRefusal) {
-        switch refusal {
-        case .missingBlob(let digest, _):
-            self.init(.notFound, .manifestBlobUnknown, "\(refusal)", detail: ["digest": "\(digest)"])
-        case .immutable, .protected: self.init(Status(409), .denied, "\(refusal)")
-        case .notFound(.blob): self.init(.notFound, .blobUnknown, "\(refusal)")
-        case .notFound: self.init(.notFound, .manifestUnknown, "\(refusal)")
-        case .quota: self = .denied("\(refusal)")
-        case .tooManyParts: self.init(.contentTooLarge, .sizeInvalid, "\(refusal)")
-        }
+        try await service.checkQuota(of: admitted.registry, adding: bytes, to: admitted.repository)
     }
 }

@@ -41,14 +41,14 @@ package final class UploadSession: Sendable {
     var lastUse: ContinuousClock.Instant { state.withLock { $0.lastUse } }
 
     /// Makes the caller the only writer.
-    /// - Returns: the writer number, and the offset of the next byte.
-    func takeOver() async -> (writer: Int, count: Int64) {
+    /// - Returns: the writer number.
+    func takeOver() async -> Int {
         // Taking the lock waits for any write in progress.
         await steps.locked {
             state.withLock { state in
                 state.writer += 1
                 state.lastUse = .now
-                return (state.writer, state.count)
+                return state.writer
             }
         }
     }

@@ -14,8 +14,9 @@ package final class HostingService: Sendable {
 
     package let content: HostedContent
     package let uploads: UploadSessions
-    private let clock: StoreClock
-    private let logger: Logger
+    let relay: UploadRelayClient
+    let clock: StoreClock
+    let logger: Logger
     /// The repositories whose last push was refused for lack of quota or space.
     private let refused = Mutex<Set<Repository>>([])
 
@@ -26,6 +27,11 @@ package final class HostingService: Sendable {
         uploads = UploadSessions(in: coordinator.store)
         self.logger = logger
         clock = coordinator.clock
+        relay = UploadRelayClient(content.replicator)
+        content.onUpload { [weak self, server = UploadRelayServer()] request in
+            guard let self else { return UploadRelayReply.unknown.encoded }
+            return await server.answer(request, for: self).encoded
+        }
     }
 
     /// Runs replication and garbage collection until the task is cancelled. Start it again after a reload.

@@ -111,7 +111,8 @@ package struct RepositoryLinks: Sendable {
         }
     }
 
-    private func mayRead(_ link: Reference, in repository: Repository, _ request: Request) async -> Bool {
+    /// Returns whether the caller may pull the content behind a repository's link.
+    package func mayRead(_ link: Reference, in repository: Repository, _ request: Request) async -> Bool {
         guard
             case .success(let admission) = await access.admit(request, to: .repository(repository)).verdict()
         else { return false }

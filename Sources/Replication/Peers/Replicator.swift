@@ -76,6 +76,13 @@ package final class Replicator: Sendable {
         }
     }
 
+    /// Returns the peers that may have an upload to the group.
+    package func peersToAsk(about group: HostedGroup) async -> [PeerName] {
+        guard hosted.tables.isReplicated(group) else { return [] }
+        await waitUntilReady()
+        return reachablePeers(of: group, includingSilent: true).map(\.member.name)
+    }
+
     func update(_ peer: PeerName, _ change: (inout ReplicaPeer) -> Void) {
         table.withLock { table in
             guard var known = table.removeValue(forKey: peer) else { return }

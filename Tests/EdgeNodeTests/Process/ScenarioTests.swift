@@ -26,6 +26,9 @@ struct PushScenarioTests {
     @Test("a push through the node arrives, is queued visibly, or fails")
     func pushThrough() async throws { try await runScenarios("test_push_through") }
 
+    @Test("an upload continues at any node")
+    func balancer() async throws { try await runScenarios("test_balancer") }
+
     @Test("wrong credentials fail at login, and revocation takes effect")
     func credentials() async throws { try await runScenarios("test_credentials") }
 
