@@ -1,17 +1,23 @@
 import Support
 
 extension ChunkStore {
-    /// Verifies the index and all stored data now, without a rate limit. Rebuilds a corrupt index and removes
-    /// corrupt blobs.
+    /// Verifies the index and all stored data now, without a rate limit. Rebuilds a corrupt index, removes
+    /// corrupt blobs, quarantines corrupt originals, and restores the quarantined blobs that are intact.
     ///
     /// - Parameter progress: called after each blob; must return quickly.
     public func verify(
         progress: @escaping @Sendable (VerifyProgress) -> Void = { _ in }
     ) async throws -> VerifyReport {
         let damagedIndex = try await checkIndex()
+        try await maintenance.quarantine.run(isThorough: true)
         let walk = maintenance.scrubber(on: environment.pool)
         var report = try await walk.walk(pace: { _ in true }, progress: { state, _ in progress(state) })
         report.damagedIndex = damagedIndex
+        let found = Set(report.damaged.map(\.digest))
+        for (digest, item) in environment.quarantine.items.sorted(by: { $0.key < $1.key })
+        where !found.contains(digest) {
+            report.damaged.append(.init(digest: digest, what: "still quarantined: \(item.entry.reason)"))
+        }
         return report
     }
 
@@ -41,6 +47,7 @@ extension ChunkStore {
         if let refusal = health.refusal, refusal.reason == .noSpace {
             await maintenance.evictor.makeWay(for: refusal.size)
         }
+        try await maintenance.quarantine.run(isThorough: false)
         try await maintenance.expiry.dropUnused()
         try await maintenance.folder.dropUnused()
         await maintenance.evictor.trim()

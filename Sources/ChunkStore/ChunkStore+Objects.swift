@@ -122,7 +122,8 @@ extension ChunkStore {
         }
     }
 
-    /// Removes a blob and its references. Readers that have it open can continue reading.
+    /// Removes a blob and its references. Readers that have it open can continue reading. An original is
+    /// quarantined instead, and comes back without its cached names if it matches its digest.
     /// - Returns: false if the blob was not stored.
     @discardableResult
     public func remove(_ digest: Digest, because reason: String) async throws -> Bool {

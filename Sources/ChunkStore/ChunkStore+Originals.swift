@@ -2,7 +2,10 @@ import Support
 
 extension ChunkStore {
     /// Sets the source that tells which blobs are originals. The store never evicts, expires or removes those.
-    package func protect(_ originals: any OriginalContent) { environment.originals.attach(originals) }
+    package func protect(_ originals: any OriginalContent) {
+        environment.originals.attach(originals)
+        maintenance.checkQuarantineSoon()
+    }
 
     /// Returns the digests whose blobs are not stored. It runs after all pending evictions, so a blob that became an
     /// original before this call and is not returned stays in the store.

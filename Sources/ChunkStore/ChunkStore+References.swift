@@ -38,9 +38,20 @@ extension ChunkStore {
     }
 
     /// Returns all references whose name starts with `prefix`, sorted bytewise. Commits pending writes first.
+    ///
+    /// The result includes the `kept` names of quarantined blobs, so that a queued push stays queued.
     public func references(prefix: String) async throws -> [Reference] {
         await blobWriter.commitPendingWrites()
-        return try await index.readers.read { try $0.references(prefix: prefix) }
+        // A name can move to or from the quarantine while the index is read.
+        let before = environment.quarantine.references
+        let stored = try await index.readers.read { try $0.references(prefix: prefix) }
+        let quarantined = (environment.quarantine.references + before).filter {
+            $0.name.text.utf8.starts(with: prefix.utf8)
+        }
+        if quarantined.isEmpty { return stored }
+        var seen: Set<ReferenceName> = []
+        return (stored + quarantined).filter { seen.insert($0.name).inserted }
+            .sorted { $0.name.text.utf8.lexicographicallyPrecedes($1.name.text.utf8) }
     }
 
     /// Returns the names that start with `prefix` and whose content is `Verification.unverified`. There are
@@ -110,8 +121,9 @@ extension ChunkStore {
     /// - Returns: false if the name did not exist.
     @discardableResult
     public func removeReference(_ name: ReferenceName) async throws -> Bool {
-        return try await index.writer.transaction {
-            try $0.connection.removeReference(name)
+        return try await index.writer.transaction { stage -> Bool in
+            self.environment.quarantine.forget(name)
+            return try stage.connection.removeReference(name)
         } visible: { _ in
             self.cache.removed(nil, [name])
             self.events.unnamed([name])

@@ -35,6 +35,7 @@ extension ChunkStore {
             var names: [ReferenceName] = []
             for name in removal.names.sorted() {
                 let name = try ReferenceName(name)
+                self.environment.quarantine.forget(name)
                 if try connection.removeReference(name) { names.append(name) }
             }
             var moved: [Reference] = []
@@ -48,7 +49,7 @@ extension ChunkStore {
             }
             var blobs: [Gone] = []
             for digest in removal.blobs.sorted() {
-                guard let row = try connection.blob(digest), !self.environment.originals.isOriginal(digest)
+                guard let row = try connection.blob(digest), try !connection.isOriginal(row, self.environment)
                 else { continue }
                 let left = try connection.references(ofBlob: row.id).map(\.name)
                 if left.contains(where: { needs($0.text) }) { continue }

@@ -55,8 +55,8 @@ public final class ChunkStore: Sendable {
     public var configuration: Configuration { environment.configuration }
 
     /// Applies new retention settings: `capacity`, the watermarks, `reservedFree`, `deduplicateAfter`,
-    /// `maxUnused` and `kept`. All other settings keep their initial values. Content above the new limits is
-    /// removed within a minute.
+    /// `deduplicatesSoleCopies`, `maxUnused` and `kept`. All other settings keep their initial values. Content
+    /// above the new limits is removed within a minute.
     /// - Throws: `StoreError.badConfiguration`, in which case nothing has changed.
     public func takeLimits(of next: Configuration) throws(StoreError) {
         let next = try next.validated()

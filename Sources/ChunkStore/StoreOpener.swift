@@ -78,7 +78,9 @@ struct StoreOpener {
                 index.connection.setWatch(nil)
                 let store = try assemble(index, of: databases, packs: packs, ingests: parked, lock: lock)
                 let sweeper = store.maintenance.sweeper
-                if index.wasClean || store.index.suspectReason != nil {
+                // Unlisted pack contents show that the index is older than the files, even if it was closed cleanly.
+                let isComplete = index.wasClean && store.environment.quarantine.packFiles().isEmpty
+                if isComplete || store.index.suspectReason != nil {
                     sweeper.swept.fire()
                 } else {
                     pool.submit { sweeper.sweep() }
@@ -126,7 +128,10 @@ struct StoreOpener {
     /// Rejects a directory that has no version file and contains files that do not belong to a store.
     private func refuseStrangers() throws {
         guard try version() == nil else { return }
-        let ours: Set = ["lock", "blobs", "ingest", "packs", "version", "version.new", "catalog"]
+        let ours: Set = [
+            "lock", "blobs", "ingest", "packs", "version", "version.new", "catalog", "hosted.log",
+            "hosted.log.new", "quarantine", "chunk-maps",
+        ]
         let databases = ["index.", "derived.sqlite", "catalog-"]
         let stranger = try files.list(layout.root).sorted().first { name in
             !ours.contains(name) && !databases.contains { name.hasPrefix($0) }
@@ -177,7 +182,8 @@ struct StoreOpener {
     }
 
     /// Unlinks packs that are not in the index and truncates the open pack to its committed length. Does
-    /// neither if the index is suspect.
+    /// neither if the index is suspect. In a store with hosted content these bytes go to the quarantine, because an
+    /// index that was restored from a copy may be older than the packs.
     private func recoverPacks(_ index: SQLiteConnection) throws -> (
         next: Int64, unsealed: PackRow?, bytes: Int64
     ) {
@@ -189,7 +195,13 @@ struct StoreOpener {
             guard let id = StoreLayout.number(in: name, suffix: ".pack") else { continue }
             next = max(next, id + 1)
             if known.contains(id) || isSuspected { continue }
-            tidy { () throws(FileError) in try files.unlink(layout.pack(id)) }
+            tidy { () throws(FileError) in
+                guard try files.size(at: layout.hostedLog) != nil else {
+                    return try files.unlink(layout.pack(id))
+                }
+                try Quarantine.makeDirectory(in: layout, files)
+                try files.rename(layout.pack(id), to: Quarantine.newPackFile(in: layout))
+            }
         }
         var unsealed = isSuspected ? nil : rows.last { !$0.sealed }
         if let open = unsealed, !(try cut(open)) {
@@ -206,6 +218,16 @@ struct StoreOpener {
     private func cut(_ pack: PackRow) throws -> Bool {
         guard let size = try files.size(at: layout.pack(pack.id)), size >= pack.length else { return false }
         if size > pack.length {
+            if try files.size(at: layout.hostedLog) != nil,
+                let tail = try? files.read(
+                    pack.length..<size, of: try files.open(layout.pack(pack.id), .read))
+            {
+                let header = [UInt8](repeating: 0, count: PackWriter.headerCount)
+                tidy { () throws(FileError) in
+                    try Quarantine.write(
+                        header + tail, to: Quarantine.newPackFile(in: layout), in: layout, files)
+                }
+            }
             tidy { () throws(FileError) in
                 try files.truncate(try files.open(layout.pack(pack.id), .readWrite), to: pack.length)
             }

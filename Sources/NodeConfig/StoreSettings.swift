@@ -9,6 +9,7 @@ package struct StoreSettings: Sendable, Equatable {
     /// The memory for in-memory caches in bytes; 0 selects a fraction of the machine's memory.
     package var memory: Int64 = 0
     package var deduplicateAfter = Duration.seconds(14 * 86_400)
+    package var deduplicatesSoleCopies = false
     package var maxUnused: [AgeLimit] = []
     /// In bytes per second; 0 disables the background scrub.
     package var scrubRate: Int64 = 2 << 20
@@ -33,6 +34,7 @@ extension StoreSettings: KeyedSection {
             SectionKey("memory", \.memory, .size(0...(1 << 40)), on: .restart),
             SectionKey(
                 "deduplicate_after", alias: "fold_after", \.deduplicateAfter, .anyDuration, on: .reload),
+            SectionKey("deduplicate_sole_copies", \.deduplicatesSoleCopies, .flag, on: .reload),
             SectionKey("scrub_rate", \.scrubRate, .bytesPerSecond, on: .restart),
             SectionKey("max_unused", \.maxUnused, on: .reload, parse: readAgeLimits),
         ]

@@ -23,7 +23,7 @@ final class BlobWriter: Sendable {
         self.health = health
     }
 
-    /// Removes a corrupt or missing blob and notifies event observers.
+    /// Removes a corrupt or missing blob, or quarantines it if it is an original, and notifies event observers.
     func dropDamaged(_ digest: Digest, _ what: String) async throws {
         // If the index is suspect, the blob may be intact at another location.
         if index.suspectReason != nil { return }
@@ -45,17 +45,23 @@ final class BlobWriter: Sendable {
     @discardableResult
     func remove(_ digest: Digest, because reason: String, frees: Bool = false) async throws -> Bool {
         return try await index.writer.transaction(frees: frees) {
-            stage -> (size: Int64, names: [ReferenceName])? in
+            stage -> (size: Int64, names: [ReferenceName], isQuarantined: Bool)? in
             guard let row = try stage.connection.blob(digest) else { return nil }
             let names = try stage.connection.references(ofBlob: row.id).map(\.name)
+            let isOriginal = try stage.connection.isOriginal(row, self.environment)
+            if isOriginal {
+                try self.quarantine(row, because: reason, in: stage)
+            } else if row.location == .file {
+                stage.dropFile(of: digest, size: row.size)
+            }
             try stage.connection.deleteBlob(id: row.id)
-            if row.location == .file { stage.dropFile(of: digest, size: row.size) }
-            return (row.size, names)
+            return (row.size, names, isOriginal)
         } visible: { removed in
             guard let removed else { return }
             self.cache.removed(digest, removed.names)
             self.events.unnamed(removed.names)
             self.events.send(.removed(digest, size: removed.size, because: reason))
+            if removed.isQuarantined { self.reportQuarantined(digest) }
         } != nil
     }
 

@@ -7,6 +7,7 @@ struct DeduplicationPolicy: Sendable {
     /// fraction of another build.
     private static let enough = 0.3
 
+    let environment: StoreEnvironment
     let index: StoreIndex
     let blobReader: BlobReader
     let chunkIndexer: ChunkIndexer
@@ -25,8 +26,10 @@ struct DeduplicationPolicy: Sendable {
         let first = DeduplicationThreshold(others: 0, layers: -0.3)
         let next = DeduplicationThreshold(others: 0, layers: 1.0 / 8)
         for relative in try await chunkIndexer.relatives(of: row.digest) where relative.share >= Self.enough {
-            let found = try await index.readers.read { try $0.blob(relative.digest) }
-            if let found, found.location == .file, found.used < coldBefore { return first }
+            let isNext = try await index.readers.read { connection in
+                try connection.blob(relative.digest).map { try self.isCandidate($0, connection) } ?? false
+            }
+            if isNext { return first }
         }
         if try await chunkIndexer.shareInPacks(row.digest) >= 0.2 { return next }
         return try await thread.run {
@@ -36,6 +39,11 @@ struct DeduplicationPolicy: Sendable {
             case .whole?: first
             }
         }
+    }
+
+    /// Whether a whole blob may be deduplicated next, and would then share this blob's chunks.
+    private func isCandidate(_ row: BlobRow, _ connection: SQLiteConnection) throws -> Bool {
+        try row.location == .file && row.used < coldBefore && !connection.needsOwnFile(row, environment)
     }
 
     private enum OtherBuild {
@@ -56,8 +64,10 @@ struct DeduplicationPolicy: Sendable {
             }
         }
         if rows.contains(where: { $0.row.location == .recipe }) { return .deduplicated }
-        let nearest = rows.filter { $0.row.location == .file && $0.row.used < coldBefore }
-            .max { files.fit($0.locations) < files.fit($1.locations) }
+        let candidates = try index.readers.readHere { connection in
+            try rows.filter { try isCandidate($0.row, connection) }
+        }
+        let nearest = candidates.max { files.fit($0.locations) < files.fit($1.locations) }
         guard let nearest else { return nil }
         do {
             let opened = chunkIndexer.recipeHere(of: nearest.row.digest)?.opened ?? []

@@ -6,7 +6,7 @@ import Support
 package enum DeduplicationOutcome: Sendable, Equatable {
     /// The blob was deduplicated, which added `stored` bytes to packs.
     case deduplicated(stored: Int64)
-    /// Deduplication would save too little space.
+    /// Deduplication would save too little space, or the blob is a sole copy.
     case notWorthwhile
     /// The blob cannot be chunked and stays a whole file.
     case refused(ChunkingError)
@@ -19,6 +19,8 @@ struct DeduplicationThreshold: Sendable {
     var others: Double
     /// The threshold for compressed layers, whose chunks take more space in packs than in the layer.
     var layers: Double
+    /// Whether a sole copy is deduplicated regardless of the configuration.
+    var includesSoleCopies = false
 }
 
 /// Converts whole blobs into recipes. It copies the missing chunks into packs, verifies that the recipe
@@ -84,7 +86,9 @@ final class Deduplicator: Sendable {
         _ digest: Digest, leastSaving: Double, shouldStop: @escaping @Sendable () -> Bool, isClosing: Bool
     ) async throws -> DeduplicationOutcome {
         try await deduplicate(
-            digest, leastSaving: DeduplicationThreshold(others: leastSaving, layers: leastSaving),
+            digest,
+            leastSaving: DeduplicationThreshold(
+                others: leastSaving, layers: leastSaving, includesSoleCopies: true),
             pace: { _ in !shouldStop() }, isClosing: { isClosing })
     }
 
@@ -107,6 +111,8 @@ final class Deduplicator: Sendable {
         }
         guard let (row, source) = found else { return .notAFile }
         if row.staysWhole { return .refused(.told) }
+        let sparesSoleCopy = !leastSaving.includesSoleCopies
+        if sparesSoleCopy, try await needsOwnFile(row) { return .notWorthwhile }
         // No layer can meet an infinite threshold.
         if leastSaving.layers == .infinity,
             try await thread.run({ GzipHeader(try source.read(0..<min(source.size, 64 << 10))) != nil })
@@ -148,7 +154,7 @@ final class Deduplicator: Sendable {
             }
         }
         let outcome: DeduplicationOutcome?
-        do { outcome = try await commit(row, source, plan, marks, copier, pace) } catch {
+        do { outcome = try await commit(row, source, plan, marks, copier, sparesSoleCopy, pace) } catch {
             // `deduplicate` handles cancellation, because it knows the cause.
             if !(error is CancellationError) { await dropCopied() }
             throw error
@@ -158,6 +164,10 @@ final class Deduplicator: Sendable {
         default: break
         }
         return outcome
+    }
+
+    private func needsOwnFile(_ row: BlobRow) async throws -> Bool {
+        try await index.readers.read { try $0.needsOwnFile(row, self.environment) }
     }
 
     /// Deletes the chunks of an abandoned deduplication, since the disk may be short of space.
@@ -174,7 +184,7 @@ final class Deduplicator: Sendable {
 
     private func commit(
         _ row: BlobRow, _ source: FileBlobSource, _ plan: ChunkPlan, _ marks: [CompressedCheckpoint],
-        _ copier: ChunkCopier, _ pace: @escaping @Sendable (Int) -> Bool
+        _ copier: ChunkCopier, _ sparesSoleCopy: Bool, _ pace: @escaping @Sendable (Int) -> Bool
     ) async throws -> DeduplicationOutcome? {
         let copied: ChunkCopier.Copied
         switch try await copier.copy() {
@@ -194,6 +204,14 @@ final class Deduplicator: Sendable {
         }
         if !faults.contains(.skipTrialRebuild) {
             guard try await rebuild(recipe, in: runs, source, pace) else { return nil }
+        }
+        // The blob may have been pushed, or have lost its replica, while it was copied.
+        if sparesSoleCopy, try await needsOwnFile(row) { return .notWorthwhile }
+        if environment.originals.isOriginal(row.digest) {
+            try await index.readers.read { [environment] connection in
+                try ChunkMaps(layout: environment.layout, files: environment.files)
+                    .write(row.digest, runs, from: connection)
+            }
         }
         // If the index is lost, the recipe is unusable without the chunk numbers in the catalog.
         if environment.configuration.maintenance.isEnabled { try await index.catalog.copyChunks() }

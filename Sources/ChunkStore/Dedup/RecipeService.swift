@@ -44,8 +44,8 @@ final class RecipeService: RecipeOpener {
         }
     }
 
-    /// Removes every blob whose recipe uses the chunk; the chunk is deleted with the last one. The blobs are
-    /// refetched on demand, and a later deduplication stores the chunk again.
+    /// Removes every blob whose recipe uses the chunk; the chunk is deleted with the last one. Originals are
+    /// quarantined, other blobs are refetched on demand, and a later deduplication stores the chunk again.
     func chunkIsDamaged(_ number: Int64) {
         damaged.withLock { running in
             guard running[number] == nil else { return }

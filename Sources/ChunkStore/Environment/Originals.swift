@@ -17,6 +17,9 @@ final class Originals: OriginalContent {
 
     init(areExpected: Bool) { self.areExpected = areExpected }
 
+    /// False while every blob counts as an original.
+    var areKnown: Bool { !areExpected || source.withLock { $0 != nil } }
+
     func attach(_ content: any OriginalContent) { source.withLock { $0 = content } }
 
     func isOriginal(_ digest: Digest) -> Bool { source.withLock { $0 }?.isOriginal(digest) ?? areExpected }

@@ -13,9 +13,12 @@ public struct StoreConfiguration: Sendable {
     public var smallObjectLimit: Int
     /// A blob that has not been read for this long is deduplicated.
     public var deduplicateAfter: Duration
+    /// Whether originals that have no replica on another node are deduplicated too.
+    public var deduplicatesSoleCopies = false
     /// Age limits: references whose name matches `pattern` are dropped when unused for `age`.
     public var maxUnused: [AgeLimit]
-    /// Globs over reference names. Matching references are never evicted or expired, as if they were pinned.
+    /// Globs over reference names. Matching references are never evicted or expired, and their blobs are
+    /// originals.
     public var kept: [String] = []
     /// Whether the store may have originals from an earlier release, which are not in a hosted log yet. Nothing is then
     /// evicted before `ChunkStore.protect` is called.
@@ -56,6 +59,7 @@ public struct StoreConfiguration: Sendable {
         (capacity, reservedFree) = (other.capacity, other.reservedFree)
         (highWater, lowWater) = (other.highWater, other.lowWater)
         (deduplicateAfter, maxUnused, kept) = (other.deduplicateAfter, other.maxUnused, other.kept)
+        deduplicatesSoleCopies = other.deduplicatesSoleCopies
     }
 
     func validated() throws(StoreError) -> StoreConfiguration {

@@ -15,6 +15,7 @@ package final class StoreEnvironment: Sendable {
     /// The pool for ingest writes and hashing, so that they do not delay lookups.
     let workers: BlockingPool
     let originals: Originals
+    let quarantine: Quarantine
 
     init(
         configuration: StoreConfiguration, layout: StoreLayout, files: any FileSystem, clock: StoreClock,
@@ -30,6 +31,7 @@ package final class StoreEnvironment: Sendable {
         let hasLog: Bool
         do { hasLog = try files.size(at: layout.hostedLog) != nil } catch { hasLog = true }
         originals = Originals(areExpected: hasLog || configuration.hostsContent)
+        quarantine = Quarantine(layout: layout, files: files, logger: logger)
     }
 
     package var configuration: StoreConfiguration { settings.withLock { $0 } }

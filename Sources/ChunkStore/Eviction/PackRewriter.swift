@@ -3,7 +3,7 @@ struct PackRewriter: Sendable {
     let environment: StoreEnvironment
     let index: StoreIndex
     let packFiles: PackFiles
-    let events: EventHub
+    let blobWriter: BlobWriter
 
     /// A sealed pack is compacted when more than this fraction of it is dead.
     static let deadShare = 0.3
@@ -18,7 +18,7 @@ struct PackRewriter: Sendable {
     ///   dead.
     func rewritePacks(sealing: Bool) async throws -> Int64 {
         var freed: Int64 = 0
-        for pack in try await index.readers.read({ try $0.packs() }) where pack.sealed || sealing {
+        for pack in try await packs() where pack.sealed || sealing {
             if pack.deadShare > Self.deadShare { freed += try await rewrite(pack) }
         }
         return freed
@@ -40,9 +40,15 @@ struct PackRewriter: Sendable {
                 try self.environment.files.freeSpace(at: self.environment.layout.root)
             }
         }
-        return try await index.readers.read { try $0.packs() }
+        return try await packs()
             .filter { $0.deadShare > Self.deadShareInNeed && $0.live <= free }
             .sorted { $0.deadShare > $1.deadShare }
+    }
+
+    /// Returns the packs that contain no bytes of a quarantined blob.
+    private func packs() async throws -> [PackRow] {
+        let held = environment.quarantine.heldPacks
+        return try await index.readers.read { try $0.packs() }.filter { !held.contains($0.id) }
     }
 
     private func sealOpenPack() async throws {
@@ -68,11 +74,13 @@ struct PackRewriter: Sendable {
             else {
                 return false
             }
-            guard try stage.connection.records(ofPack: pack.id).isEmpty else { return false }
+            guard try stage.connection.records(ofPack: pack.id).isEmpty,
+                !self.environment.quarantine.heldPacks.contains(pack.id)
+            else { return false }
             try stage.dropPack(pack)
             return true
         } visible: { dropped in
-            if dropped { self.events.send(.packRewritten(freed: pack.length - pack.live)) }
+            if dropped { self.blobWriter.events.send(.packRewritten(freed: pack.length - pack.live)) }
         }
         return dropped ? pack.length - pack.live : 0
     }
@@ -85,6 +93,18 @@ struct PackRewriter: Sendable {
                     id: record.id, location: record.location,
                     bytes: try self.packFiles.bytesIfThere(record.location)
                 )
+            }
+        }
+        // A read error may be transient. The quarantine keeps the pack of an original until that is known.
+        for copy in copies where Int64(copy.bytes?.count ?? 0) < copy.location.length {
+            let originals = try await index.readers.read { connection in
+                try connection.blobs(usingRecord: copy.id).filter {
+                    try connection.isOriginal($0, self.environment)
+                }
+            }
+            for row in originals {
+                try await blobWriter.dropDamaged(
+                    row.digest, "its data in pack file \(copy.location.pack) cannot be read")
             }
         }
         try await index.writer.perform(

@@ -170,6 +170,21 @@ extension SQLiteConnection {
         return rows
     }
 
+    /// Returns the blobs that need a record: as their content, their recipe or one of their chunks. Scans the tables.
+    func blobs(usingRecord record: Int64) throws(StoreError) -> [BlobRow] {
+        let chunk = try first("SELECT number FROM chunks WHERE record = ?", .integer(record)) {
+            $0.integer(0)
+        }
+        if let chunk { return try blobs(usingChunk: chunk) }
+        let ids = try all(
+            "SELECT id FROM blobs WHERE record = ?1 UNION SELECT blob FROM recipes WHERE record = ?1",
+            .integer(record)
+        ) { $0.integer(0) }
+        var rows: [BlobRow] = []
+        for id in ids { if let row = try blob(id: id) { rows.append(row) } }
+        return rows
+    }
+
     func setPlace(_ location: BlobLocation, ofBlob id: Int64) throws(StoreError) {
         try run("UPDATE blobs SET place = ? WHERE id = ?", .integer(location.rawValue), .integer(id))
     }

@@ -9,7 +9,7 @@ package final class WriteStage {
     package let layout: StoreLayout
     package let clock: StoreClock
     private let space: SpaceAccount
-    private let packFiles: PackFiles
+    let packFiles: PackFiles
     private var packs: PackWriter
     private var knownFanOuts: Set<String> = []
     private var directories: Set<String> = []
@@ -62,6 +62,11 @@ package final class WriteStage {
 
     /// Renames a synced file to its blob's path.
     package func moveIntoPlace(_ path: String, as digest: Digest, size: Int64) throws {
+        try moveIntoPlace(path, as: digest, size: size, isDisposable: true)
+    }
+
+    /// - Parameter isDisposable: whether the file is deleted if the operation fails.
+    func moveIntoPlace(_ path: String, as digest: Digest, size: Int64, isDisposable: Bool) throws {
         let fanOut = layout.fanOut(of: digest)
         if !knownFanOuts.contains(fanOut) {
             try files.makeDirectory(layout.blobs(of: digest.algorithm))
@@ -70,7 +75,7 @@ package final class WriteStage {
         }
         try files.rename(path, to: layout.blob(digest))
         directories.insert(fanOut)
-        moved.append((digest, size))
+        if isDisposable { moved.append((digest, size)) }
     }
 
     /// Replaces the index.

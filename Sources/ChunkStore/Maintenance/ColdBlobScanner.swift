@@ -19,10 +19,14 @@ final class ColdBlobScanner: Sendable {
         var lastCold: BlobRow?
         /// Cold blobs that were open when the pass reached them. The set is bounded.
         var postponed: Set<Digest> = []
+        /// Cold blobs that were sole copies when the pass reached them. The set is bounded; the next pass finds the
+        /// rest.
+        var soleCopies: Set<Digest> = []
         /// When the pass over the cold blobs began, in milliseconds since 1970.
         var coldWalkBegan: Int64 = 0
     }
     private static let postponedLimit = 4096
+    private static let soleCopyLimit = 16_384
     /// The minimum time between two checks of a cold blob that stayed whole, in milliseconds. Similar blobs
     /// may have arrived, but checking reads the whole blob.
     private static let coldWalkInterval: Int64 = 86_400_000
@@ -47,9 +51,10 @@ final class ColdBlobScanner: Sendable {
             state.withLock { $0.lastCold = row }
             try await deduplicateOrPostpone(row)
         }
+        let replicated = try await takeReplicated()
         // Retry postponed blobs now: the next pass starts only after a day, but most files are closed within
         // moments.
-        for digest in state.withLock({ $0.postponed }) where !throttle.isStopped {
+        for digest in state.withLock({ $0.postponed }).union(replicated) where !throttle.isStopped {
             state.withLock { _ = $0.postponed.remove(digest) }
             guard let row = try await index.readers.read({ try $0.blob(digest) }), row.location == .file,
                 row.used < coldBefore
@@ -58,7 +63,29 @@ final class ColdBlobScanner: Sendable {
         }
     }
 
+    /// Returns the skipped sole copies that have a replica now, or that may be deduplicated for another reason.
+    private func takeReplicated() async throws -> Set<Digest> {
+        let includesAll = environment.configuration.deduplicatesSoleCopies
+        let skipped = state.withLock { $0.soleCopies }.filter {
+            includesAll || !environment.originals.isSoleCopy($0)
+        }
+        if skipped.isEmpty { return [] }
+        let replicated = try await index.readers.read { connection in
+            try skipped.filter { digest in
+                try connection.blob(digest).map { try !connection.needsOwnFile($0, self.environment) } ?? true
+            }
+        }
+        state.withLock { $0.soleCopies.subtract(replicated) }
+        return replicated
+    }
+
     private func deduplicateOrPostpone(_ row: BlobRow) async throws {
+        if try await index.readers.read({ try $0.needsOwnFile(row, self.environment) }) {
+            state.withLock { state in
+                if state.soleCopies.count < Self.soleCopyLimit { state.soleCopies.insert(row.digest) }
+            }
+            return
+        }
         let isOpen = blobReader.isInUse(row.digest)
         state.withLock { state in
             state.postponed.remove(row.digest)
@@ -87,7 +114,8 @@ final class ColdBlobScanner: Sendable {
     private func deduplicate(_ row: BlobRow) async throws -> DeduplicationOutcome {
         let pace = throttle
         let choice = DeduplicationPolicy(
-            index: index, blobReader: blobReader, chunkIndexer: chunkIndexer, thread: thread,
+            environment: environment, index: index, blobReader: blobReader, chunkIndexer: chunkIndexer,
+            thread: thread,
             coldBefore: coldBefore,
             pace: { pace.spend($0) })
         guard try await chunkIndexer.indexingOutcome(of: row.digest) == .cut,

@@ -20,6 +20,8 @@ final class StoreMaintenance: Sendable {
     let recovery: IndexRecovery
     let sweeper: OrphanSweeper
     let diskProbe: DiskProbe
+    let quarantine: QuarantineRecovery
+    private let deduplicatedOriginals: DeduplicatedOriginals
     private let environment: StoreEnvironment
     private let index: StoreIndex
     private let blobReader: BlobReader
@@ -33,6 +35,7 @@ final class StoreMaintenance: Sendable {
     private let indexCheck = QueryInterrupter()
     private let state = Mutex(State())
     private let (arrivals, arrived) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+    private let quarantineChecks = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
     /// New blobs are indexed once none has arrived for this long, since an image arrives in many parts.
     /// Maintenance also waits this long after startup, so that requests go first.
     private static let quietTime = Duration.seconds(5)
@@ -83,14 +86,15 @@ final class StoreMaintenance: Sendable {
             environment: environment, index: index, cache: blobWriter.cache, events: blobWriter.events,
             usage: usage, pinResolver: pinResolver)
         packRewriter = PackRewriter(
-            environment: environment, index: index, packFiles: blobReader.packFiles, events: blobWriter.events
+            environment: environment, index: index, packFiles: blobReader.packFiles, blobWriter: blobWriter
         )
         chunkReader = ChunkReader(
             environment: environment, index: index, packFiles: blobReader.packFiles,
             recipes: blobReader.recipes)
         sweeper = OrphanSweeper(environment: environment, index: index)
         recovery = IndexRecovery(
-            environment: environment, index: index, health: blobWriter.health, nameLoader: nameLoader,
+            environment: environment, index: index, health: blobWriter.health, events: blobWriter.events,
+            nameLoader: nameLoader,
             sweeper: sweeper)
         diskProbe = DiskProbe(
             environment: environment, index: index, space: blobWriter.space, health: blobWriter.health,
@@ -108,6 +112,12 @@ final class StoreMaintenance: Sendable {
         rehydrator = Rehydrator(
             environment: environment, index: index, blobReader: blobReader, blobWriter: blobWriter,
             chunkReader: chunkReader, ingests: ingests, thread: indexingPool, throttle: indexingRateLimit)
+        deduplicatedOriginals = DeduplicatedOriginals(
+            environment: environment, index: index, blobWriter: blobWriter, rehydrator: rehydrator,
+            throttle: indexingRateLimit)
+        quarantine = QuarantineRecovery(
+            environment: environment, index: index, blobReader: blobReader, blobWriter: blobWriter,
+            chunkReader: chunkReader, throttle: indexingRateLimit)
         evictor = Evictor(
             environment: environment, index: index, blobReader: blobReader, blobWriter: blobWriter,
             ingests: ingests, usage: usage, pinResolver: pinResolver, packRewriter: packRewriter,
@@ -139,7 +149,19 @@ final class StoreMaintenance: Sendable {
         let news = Task { await self.indexNewBlobs() }
         let scrub = Task { await self.scrub() }
         let copies = Task { await catalog.follow() }
-        state.withLock { $0.tasks = [rounds, news, scrub, copies] }
+        let repairs = Task { await self.watchQuarantine() }
+        state.withLock { $0.tasks = [rounds, news, scrub, copies, repairs] }
+    }
+
+    func checkQuarantineSoon() { quarantineChecks.continuation.yield() }
+
+    /// Checks the quarantine at startup and when a blob in it is stored again, without waiting for a round.
+    private func watchQuarantine() async {
+        await sweeper.swept.wait()
+        checkQuarantineSoon()
+        for await _ in quarantineChecks.stream {
+            await attempt("check the quarantine") { try await quarantine.run(isThorough: false) }
+        }
     }
 
     /// Stops all background work and waits for it to finish.
@@ -168,6 +190,11 @@ final class StoreMaintenance: Sendable {
         case .published(let digest, _):
             state.withLock { $0.enqueue(published: digest) }
             arrived.yield()
+            if environment.quarantine.item(digest) != nil { checkQuarantineSoon() }
+        case .named(let references):
+            if references.contains(where: { environment.quarantine.item($0.digest) != nil }) {
+                checkQuarantineSoon()
+            }
         case .removed(let digest, _, _), .evicted(let digest, _):
             state.withLock { $0.enqueue(gone: digest) }
         case .rehydrated(let digest, _):
@@ -211,6 +238,7 @@ final class StoreMaintenance: Sendable {
         await diskProbe.tryDisk()
         chunkReader.runs.dropIdle()
         await usage.flushTouches(isWritten: false)
+        await attempt("check the quarantine") { try await quarantine.run(isThorough: false) }
         await attempt("record cache hits") { try await evictor.noteHits() }
         await attempt("prune the chunk index") { try await forgetGone() }
         await attempt("index chunks") { try await indexAll() }
@@ -219,6 +247,8 @@ final class StoreMaintenance: Sendable {
             await attempt("remove expired content") { _ = try await expiry.dropUnused() }
         }
         await rehydrateHot()
+        await attempt("scan deduplicated blobs") { try await deduplicatedOriginals.scanNextBatch() }
+        await attempt("rehydrate sole copies") { try await deduplicatedOriginals.rehydrateSoleCopies() }
         await attempt("deduplicate") { try await coldBlobs.deduplicateNextBatch() }
         await evictor.trim()
         await attempt("compact packs") { _ = try await packRewriter.rewritePacks(sealing: false) }

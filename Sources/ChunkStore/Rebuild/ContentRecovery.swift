@@ -76,23 +76,51 @@ struct ContentRecovery {
             (number: $0.integer(0), record: $0.integer(1))
         }
         if let chunk {
+            if chunk.record != 0 {
+                let plain = bases.isEmpty ? location : try index.record(chunk.record)
+                if bases.isEmpty || content.bases[chunk.number] == nil, let plain {
+                    try addTwin(header, plain)
+                }
+            }
             if chunk.record == 0 {
                 try index.run(
                     "UPDATE chunks SET record = ? WHERE number = ?",
                     .integer(try index.insertRecord(location)),
                     .integer(chunk.number))
-            } else if content.bases[chunk.number] != nil {
-                // Prefer the later record, because the earlier one's delta bases may be gone.
+            } else if try content.bases[chunk.number] != nil || !isIntact(record: chunk.record) {
+                // Prefer the later record, because the earlier one is corrupt or its delta bases may be gone.
                 try index.moveRecord(chunk.record, to: location)
             } else {
                 return
             }
             content.bases[chunk.number] = bases.isEmpty ? nil : bases
-        } else if bases.isEmpty, try index.blob(header.digest) == nil {
+        } else if let known = try index.blob(header.digest) {
+            // A repaired blob has two records until the pack with the corrupt one is compacted.
+            guard bases.isEmpty, let record = known.record, try !isIntact(record: record) else { return }
+            try index.moveRecord(record, to: location)
+        } else if bases.isEmpty {
             _ = try index.insertBlob(
                 header.digest, size: Int64(header.count), location: .record,
                 record: try index.insertRecord(location), now: now)
         }
+    }
+
+    /// Adds a small object for a chunk that has a second record. That record may be a hosted blob with the same bytes,
+    /// for which no reference is left if the catalog is lost too.
+    private func addTwin(_ header: PackRecord.Header, _ location: RecordLocation) throws {
+        guard try files.size(at: layout.hostedLog) != nil, try index.blob(header.digest) == nil else {
+            return
+        }
+        _ = try index.insertBlob(
+            header.digest, size: Int64(header.count), location: .record,
+            record: try index.insertRecord(location),
+            now: now)
+    }
+
+    private func isIntact(record: Int64) throws -> Bool {
+        guard let location = try index.record(record) else { return false }
+        let bytes = try PackFiles(files: files, layout: layout, openFiles: 1).bytesIfThere(location)
+        return bytes.flatMap { PackRecord.decode($0) } != nil
     }
 
     /// Adds the latest recipe of each blob, unless the blob has a file or a chunk is missing.

@@ -3,6 +3,7 @@ struct IndexRecovery: Sendable {
     let environment: StoreEnvironment
     let index: StoreIndex
     let health: DiskHealth
+    let events: EventHub
     let nameLoader: NameLoader
     let sweeper: OrphanSweeper
 
@@ -24,6 +25,13 @@ struct IndexRecovery: Sendable {
             apply: { _, _ in }, visible: { _ in })
         nameLoader.forgetNames()
         index.catalog.compareAll()
+        let logSize = try? await environment.pool.run {
+            try environment.files.size(at: environment.layout.hostedLog)
+        }
+        if logSize != nil {
+            events.send(
+                .alarm("the store index was rebuilt; the names of hosted content are restored from its log"))
+        }
         // Delete the files that the new index does not refer to.
         environment.pool.submit { self.sweeper.sweep() }
     }

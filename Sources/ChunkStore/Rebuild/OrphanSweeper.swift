@@ -1,6 +1,7 @@
 import Support
 
-/// Deletes blob files that have no row in the index, which a crash or an index rebuild leaves behind.
+/// Deletes blob files that have no row in the index, which a crash or an index rebuild leaves behind. A file
+/// that may be an original is left to the quarantine instead.
 final class OrphanSweeper: Sendable {
     private let environment: StoreEnvironment
     private let index: StoreIndex
@@ -42,7 +43,14 @@ final class OrphanSweeper: Sendable {
     private func drop(_ digest: Digest) {
         index.writer.enqueue(
             cost: 0, delay: .zero, prepare: { _ in },
-            apply: { stage, _ in stage.dropFile(of: digest, size: 0) }, visible: { _ in },
+            apply: { [environment] stage, _ in
+                if environment.quarantine.item(digest) != nil { return }
+                if environment.originals.isOriginal(digest), try stage.connection.blob(digest) == nil {
+                    environment.quarantine.add(digest, reason: "the index does not list its file")
+                } else {
+                    stage.dropFile(of: digest, size: 0)
+                }
+            }, visible: { _ in },
             finish: { result in
                 if case .failure(let error) = result {
                     self.environment.logger.warning(

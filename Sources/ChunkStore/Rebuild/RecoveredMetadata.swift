@@ -58,9 +58,16 @@ struct RecoveredMetadata {
     }
 
     /// Restores the chunk numbers that recipes on disk use. The catalog takes precedence, because a flipped
-    /// bit in the old index would put wrong bytes into a blob. Only later numbers come from the old index.
+    /// bit in the old index would put wrong bytes into a blob. Only later numbers come from the old index. The
+    /// chunk maps of hosted blobs fill the gaps.
     func addChunkNumbers() throws {
         let copied = try catalog.map { try addChunkNumbers(of: $0.connection, after: 0, through: .max) } ?? 0
+        let maps = ChunkMaps(
+            layout: StoreLayout(root: index.files.parent(of: index.path)), files: index.files.files)
+        for digest in (try? maps.digests()) ?? [] {
+            try watch.check()
+            for chunk in maps.read(digest) { try add(chunk) }
+        }
         guard let old = old?.connection else { return }
         _ = try addChunkNumbers(of: old, after: copied, through: (try? old.lastGivenChunk()) ?? .max)
     }

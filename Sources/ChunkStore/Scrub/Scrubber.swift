@@ -17,7 +17,7 @@ public struct VerifyProgress: Sendable, Equatable {
     }
 }
 
-/// The result of verifying the whole store. Corrupt blobs were removed and are refetched on demand.
+/// The result of verifying the whole store. Corrupt blobs were removed, or quarantined if they are originals.
 public struct VerifyReport: Sendable, Equatable {
     public struct Damage: Sendable, Equatable {
         public let digest: Digest
@@ -91,7 +91,7 @@ struct Scrubber: Sendable {
 
     private func drop(_ digest: Digest, because what: String) async throws {
         environment.logger.error(
-            "removed corrupt blob", metadata: ["blob": "\(digest)", "reason": "\(what)"])
+            "found corrupt blob", metadata: ["blob": "\(digest)", "reason": "\(what)"])
         try await blobWriter.dropDamaged(digest, what)
     }
 }

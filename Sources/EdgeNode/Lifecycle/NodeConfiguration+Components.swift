@@ -26,6 +26,7 @@ extension NodeConfiguration {
             maxUnused: store.maxUnused.map { ChunkStore.AgeLimit(pattern: $0.pattern, age: $0.age) }
                 + [Self.refusalsUnused])
         configuration.kept = RegistryServerSettings.pushPatterns
+        configuration.deduplicatesSoleCopies = store.deduplicatesSoleCopies
         configuration.hostsContent = !hostedTables.isEmpty
         configuration.maintenance.scrubRate = store.scrubRate
         configuration.memory = ChunkStore.MemoryLimits(bytes: cacheBytes - answerBytes)

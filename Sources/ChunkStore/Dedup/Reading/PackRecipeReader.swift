@@ -16,11 +16,18 @@ final class PackRecipeReader: RecipeReader {
     /// Looks up the chunks and opens their packs. Blocks.
     /// - Parameter runs: the recipe's chunks and their delta bases.
     /// - Throws: `StoreError.damaged` if a chunk or a pack is missing.
-    init(_ recipe: Recipe, in runs: ChunkRuns, with connection: SQLiteConnection, _ chunkReader: ChunkReader)
+    convenience init(
+        _ recipe: Recipe, in runs: ChunkRuns, with connection: SQLiteConnection, _ chunkReader: ChunkReader
+    )
         throws
     {
+        let chunks = try StoredChunks(of: recipe, chunkReader) { try connection.chunks(in: runs) }
+        try self.init(recipe, chunks: chunks, chunkReader)
+    }
+
+    init(_ recipe: Recipe, chunks: StoredChunks, _ chunkReader: ChunkReader) throws {
         (self.recipe, self.chunkReader) = (recipe, chunkReader)
-        let open = try SegmentSource(recipe, in: runs, with: connection, chunkReader)
+        let open = try SegmentSource(recipe, chunks: chunks)
         self.open = open
         let layer = Self.layer(recipe, open, chunkReader.runs)
         (uncompressed, packed) = (layer?.uncompressed, layer?.packed)

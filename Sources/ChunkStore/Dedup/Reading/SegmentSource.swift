@@ -15,15 +15,10 @@ final class SegmentSource: BlobSource, Sendable {
     /// The recipe's chunks, in order.
     var ids: [ChunkID] { chunks.ids }
 
-    /// Looks up the chunks and opens their packs. Blocks.
-    /// - Parameter runs: the recipe's chunks and their delta bases.
-    /// - Throws: `StoreError.damaged` if a chunk or a pack is missing.
-    init(_ recipe: Recipe, in runs: ChunkRuns, with connection: SQLiteConnection, _ chunkReader: ChunkReader)
-        throws
-    {
+    init(_ recipe: Recipe, chunks: StoredChunks) throws {
         self.recipe = recipe
         layout = try RecipeLayout(chunks: recipe.chunks, entries: recipe.entries, segments: recipe.segments)
-        chunks = try StoredChunks(of: recipe, in: runs, with: connection, chunkReader)
+        self.chunks = chunks
     }
 
     func read(_ range: Range<Int64>) throws -> [UInt8] {

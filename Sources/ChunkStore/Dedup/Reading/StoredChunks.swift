@@ -27,11 +27,9 @@ final class StoredChunks: Sendable {
     var ids: [ChunkID] { locations.map(\.id) }
 
     /// Looks up the chunks and opens their packs. Blocks.
-    /// - Parameter runs: the recipe's chunks and their delta bases.
+    /// - Parameter rows: returns the recipe's chunks and their delta bases, by number.
     /// - Throws: `StoreError.damaged` if a chunk or a pack is missing.
-    init(of recipe: Recipe, in runs: ChunkRuns, with connection: SQLiteConnection, _ chunkReader: ChunkReader)
-        throws
-    {
+    init(of recipe: Recipe, _ chunkReader: ChunkReader, rows: () throws -> [Int64: ChunkRow]) throws {
         blob = recipe.blob
         self.chunkReader = chunkReader
         let numbers = try recipe.chunks.map { chunk in
@@ -44,7 +42,7 @@ final class StoredChunks: Sendable {
             }
             return number
         }
-        let found = try Self.find(runs, of: recipe.blob, with: connection, chunkReader)
+        let found = try Self.find(rows, of: recipe.blob, chunkReader)
         locations = try numbers.map { number in
             guard let location = found[number] else {
                 throw StoreError.damaged(
@@ -56,22 +54,22 @@ final class StoredChunks: Sendable {
     }
 
     private static func find(
-        _ runs: ChunkRuns, of blob: Digest, with connection: SQLiteConnection, _ chunkReader: ChunkReader
+        _ rows: () throws -> [Int64: ChunkRow], of blob: Digest, _ chunkReader: ChunkReader
     ) throws -> [Int64: Location] {
         // Retry if a pack is compacted between looking up a chunk and opening its pack.
         for _ in 0..<8 {
-            if let locations = try findOnce(runs, with: connection, chunkReader) { return locations }
+            if let locations = try findOnce(try rows(), chunkReader) { return locations }
         }
         throw StoreError.damaged(
             blob, what: "a pack file that contains parts of the deduplicated blob is missing")
     }
 
     private static func findOnce(
-        _ runs: ChunkRuns, with connection: SQLiteConnection, _ chunkReader: ChunkReader
+        _ rows: [Int64: ChunkRow], _ chunkReader: ChunkReader
     ) throws -> [Int64: Location]? {
         var files: [Int64: OpenFile] = [:]
         var locations: [Int64: Location] = [:]
-        for (number, row) in try connection.chunks(in: runs) {
+        for (number, row) in rows {
             let file: OpenFile
             if let open = files[row.record.pack] {
                 file = open
