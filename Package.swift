@@ -149,6 +149,9 @@ let package = Package(
             ]),
         library("HostedLog", ["Support"], optimized),
         library(
+            "Webhooks", ["Support", "Upstream", "StatusReport", "HostedLog", "DequeModule", "Logging"],
+            compact),
+        library(
             "Replication",
             [
                 "Support", "Bandwidth", "Upstream", "ChunkStore", "PeerExchange", "PullThrough", "OCI",
@@ -182,6 +185,7 @@ let package = Package(
             [
                 "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "OCI", "GoModule", "Access",
                 "Routing", "GoProxyCore", "GoGit", "OCIClient", "NIOCore", "NIOPosix", "TOMLKit",
+                "Webhooks",
             ], compact),
         program(
             "EdgeNode",
@@ -189,7 +193,7 @@ let package = Package(
                 "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange",
                 "PullThrough", "OCI", "GoModule", "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit",
                 "OCIClient", "HostedLog", "Replication", "Hosting", "ProxyFront", "StatusUI", "Bundles",
-                "NodeConfig", "CVersion",
+                "NodeConfig", "Webhooks", "CVersion",
                 "ArgumentParser", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix",
             ], compact),
 

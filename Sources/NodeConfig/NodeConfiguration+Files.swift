@@ -19,6 +19,7 @@ extension NodeConfiguration {
             files += entry.upstream.caFiles
         }
         files += policy.map(\.tokenFile)
+        files += webhooks.map(\.secretFile)
         return Set(files.compactMap(\.self)).sorted()
     }
 }

@@ -1,5 +1,6 @@
 import HTTPFront
 import Routing
+import Webhooks
 
 /// The parsed and validated configuration of a node.
 ///
@@ -19,6 +20,7 @@ package struct NodeConfiguration: Sendable, Equatable {
     package var cluster = ClusterSettings()
     package var access = AccessSection()
     package var policy: [PolicyEntry] = []
+    package var webhooks: [WebhookEndpoint] = []
     package var `import` = ImportSettings()
     package var log = LogSettings()
     package var audit = AuditSettings()
@@ -81,6 +83,7 @@ extension NodeConfiguration {
         cluster = ClusterSettings(reader.section(ClusterSettings.self))
         access = AccessSection(reader.section(AccessSection.self), registry: registry, go: go)
         policy = PolicyEntry.read(reader.list(PolicyEntry.self), registry: registry)
+        webhooks = WebhookEndpoint.read(reader.list(WebhookEndpoint.self), registry: registry)
         `import` = ImportSettings(reader.section(ImportSettings.self))
         log = LogSettings(reader.section(LogSettings.self))
         audit = AuditSettings(reader.section(AuditSettings.self))
@@ -106,6 +109,7 @@ extension NodeConfiguration {
         reload(\.upstream)
         reload(\.go)
         reload(\.sumdbs)
+        reload(\.webhooks)
         reload(\.import)
         reload(\.metrics)
         reload(\.cluster)

@@ -170,7 +170,7 @@ extension HostedContent {
     ) async throws -> Acknowledgement {
         let key = HostedKey.module(group.description)
         try await replicator.prepareWrite(to: group)
-        let changes = try await replicator.exclusively(group, isWriteOnce: true) { witnesses in
+        try await replicator.exclusively(group, isWriteOnce: true) { witnesses in
             // The existing files are kept if any node has them, so that a version's bytes never change.
             let existing = hosted.read { $0.module(group.description) }
             _ = await replicator.fetch(existing?.files ?? [], of: group, preferring: nil)
@@ -182,10 +182,9 @@ extension HostedContent {
                 let changes = try await hosted.commit(witnesses: witnesses) { _ in
                     [HostedChange(key, .live, .module(record), isWriteOnce: true)]
                 }
-                return existing == nil ? changes : []
+                if existing == nil { await notify(changes, user) }
             }
         }
-        await notify(changes, user)
         return try await replicate(key)
     }
 
@@ -236,11 +235,12 @@ extension HostedContent {
         _ group: HostedGroup, isWriteOnce: Bool, by user: String?,
         _ plan: (HostedState) throws -> [HostedChange]
     ) async throws -> [HostedChange] {
-        let changes = try await replicator.exclusively(group, isWriteOnce: isWriteOnce) { witnesses in
-            try await hosted.commit(witnesses: witnesses, plan)
+        try await replicator.exclusively(group, isWriteOnce: isWriteOnce) { witnesses in
+            let changes = try await hosted.commit(witnesses: witnesses, plan)
+            // Under the lock, so that the handler sees a group's changes in their order.
+            await notify(changes, user)
+            return changes
         }
-        await notify(changes, user)
-        return changes
     }
 
     private func notify(_ changes: [HostedChange], _ user: String?) async {

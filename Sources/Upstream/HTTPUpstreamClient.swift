@@ -49,13 +49,13 @@ public final class HTTPUpstreamClient: UpstreamTransport {
 
     private static let probeTimeout = Duration.seconds(10)
 
-    private let configuration: Configuration
+    let configuration: Configuration
     private let credentials: Reloadable<UpstreamCredentials>
     private let tls: TLSConfiguration
     private let room: SocketReceiveBuffer
     private let group: any EventLoopGroup
-    private let direct: HTTPClient
-    private let proxied: OutboundProxies
+    let direct: HTTPClient
+    let proxied: OutboundProxies
     private let resolver: any HostResolver
     private let logger: Logger
 

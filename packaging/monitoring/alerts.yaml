@@ -161,6 +161,18 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot write its log of hosted content"
           description: Changes from peers are kept only in memory. Free disk space or repair the disk.
+      - alert: EdgenodeWebhookFailing
+        expr: edgenode_webhook_failing_seconds > 600
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot deliver events to the webhook {{ $labels.webhook }}"
+          description: The events are queued and retried. The node's log has the reason.
+      - alert: EdgenodeWebhookEventsDropped
+        expr: increase(edgenode_webhook_dropped_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} dropped events of the webhook {{ $labels.webhook }}"
+          description: The endpoint has missed pushes or deletions. Fix the endpoint, or raise max_queued.
 
       # Clusters
       - alert: EdgenodeAlone

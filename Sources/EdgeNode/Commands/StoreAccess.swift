@@ -6,6 +6,7 @@ import NodeConfig
 import PullThrough
 import StatusReport
 import Support
+import Webhooks
 
 /// Accesses the store through the running node, or directly if none is running.
 enum StoreAccess {
@@ -74,6 +75,8 @@ enum StoreAccess {
             let hosting = try await HostingService(
                 configuration.hostedTables, coordinator: coordinator, audit: audit, logger: logger)
             hosting.content.setClusterMember(configuration.isClusterMember)
+            // The node delivers the events at its next start.
+            WebhookService.observing(hosting.content, configuration, logger: logger)
             let result = try await alone(hosting, audit, folder, logger)
             await store.close()
             auditFile?.close()

@@ -24,6 +24,8 @@ package struct DataDirectory: Sendable {
     var names: String { path + "/names.json" }
     /// The credentials for pushes that are queued for their upstream registry.
     var pushCredentials: String { path + "/push-logins.json" }
+    /// The events that await delivery to webhooks.
+    var webhooks: String { path + "/webhooks" }
     /// The file that tells commands how to reach the running node.
     package var runFile: String { path + "/run.json" }
 

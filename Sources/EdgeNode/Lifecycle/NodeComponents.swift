@@ -16,6 +16,7 @@ import StatusUI
 import Support
 import Synchronization
 import Upstream
+import Webhooks
 
 /// The components behind the HTTP servers: the store, the upstreams, the fetch coordinator and the endpoints.
 final class NodeComponents: Sendable {
@@ -88,6 +89,9 @@ final class NodeComponents: Sendable {
             auditFile?.close()
             throw CommandFailure(opening: folder, error)
         }
+        let webhooks = WebhookService.observing(
+            hosting.content, configuration, logger: output.logger("webhooks"))
+        metrics.webhooks.set { webhooks.counts }
         let names = await NameLearner.open(
             configuration, key: key, cluster: cluster, logger: output.logger("names"))
         let persistent = PersistentComponents(
@@ -96,7 +100,7 @@ final class NodeComponents: Sendable {
             commandSecret: commandSecret, logins: logins, output: output, hosting: hosting,
             history: (try? await DataDirectory.threads.get().run { TrafficHistory(path: folder.history) })
                 ?? TrafficHistory(path: nil),
-            cached: ContentOverviewCache(store), names: names)
+            cached: ContentOverviewCache(store), names: names, webhooks: webhooks)
         do {
             var configuration = configuration
             configuration.inherited = names.table(for: configuration)
@@ -212,6 +216,7 @@ final class NodeComponents: Sendable {
             await clients.close()
             throw error
         }
+        persistent.webhooks.configure(configuration.webhooks)
         await removeShadowedModules(last, next)
         serve(by: next)
         if configuration.cluster.members != last.configuration.cluster.members {

@@ -16,6 +16,7 @@ import StatusReport
 import StatusUI
 import Support
 import Upstream
+import Webhooks
 
 /// The components that last for the node's whole run, across configuration reloads.
 struct PersistentComponents: Sendable {
@@ -35,6 +36,7 @@ struct PersistentComponents: Sendable {
     let history: TrafficHistory
     let cached: ContentOverviewCache
     let names: NameLearner
+    let webhooks: WebhookService
 
     var store: ChunkStore { coordinator.store }
     /// The prefix of the node's key, by which other nodes identify it.
@@ -162,7 +164,10 @@ struct ServingComponents: Sendable {
     func maintain() async {
         async let images: Void = registry.maintain()
         async let hosting: Void = persistent.hosting.maintain()
+        async let webhooks: Void = persistent.webhooks.run(
+            configuration.webhooks, secrets: secrets.webhooks, client: clients.client)
         await modules.maintain()
+        await webhooks
         _ = await (images, hosting)
     }
 

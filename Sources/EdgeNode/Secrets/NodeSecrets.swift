@@ -6,6 +6,7 @@ import OCIClient
 import Routing
 import Support
 import Upstream
+import Webhooks
 
 /// The secrets that the configuration keeps in separate files, such as the credentials for upstreams and the
 /// outbound proxy.
@@ -18,6 +19,8 @@ package struct NodeSecrets: Sendable {
     package var access = AccessSettings()
     /// The configuration's policy with the tokens of its webhooks.
     package var policy: [PolicyRule] = []
+    /// The signing secrets of the `[[webhook]]` tables, by name.
+    package var webhooks: [String: WebhookSecret] = [:]
 
     /// Reads every file that the configuration refers to.
     /// - Throws: `CommandFailure` naming the key, the file and the remedy.
@@ -31,6 +34,7 @@ package struct NodeSecrets: Sendable {
             }
         }
         secrets.policy = try policy(for: configuration)
+        for webhook in configuration.webhooks { secrets.webhooks[webhook.name] = try secret(of: webhook) }
         secrets.proxies = try proxies(configuration.upstream)
         return secrets
     }
@@ -61,6 +65,9 @@ package struct NodeSecrets: Sendable {
         found += unknownNames.map { CommandFailure(.configuration, $0) }
         look { () throws(CommandFailure) in _ = try policy(for: configuration) }
         look { () throws(CommandFailure) in _ = try proxies(configuration.upstream) }
+        for webhook in configuration.webhooks {
+            look { () throws(CommandFailure) in _ = try secret(of: webhook) }
+        }
         return found
     }
 

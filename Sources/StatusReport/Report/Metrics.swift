@@ -28,6 +28,7 @@ public final class Metrics: MetricGroup {
     public let received: ReceivedBytes
 
     public let warming = WarmingMetricsFamily()
+    public let webhooks = WebhookMetricsFamily()
 
     public let hosted = HostedMetricsFamily()
 

@@ -32,6 +32,9 @@ struct PushScenarioTests {
     @Test("wrong credentials fail at login, and revocation takes effect")
     func credentials() async throws { try await runScenarios("test_credentials") }
 
+    @Test("webhook events are signed, ordered and retried")
+    func webhooks() async throws { try await runScenarios("test_webhooks") }
+
     @Test("immutable tags and size limits hold")
     func limits() async throws { try await runScenarios("test_hosted_limits") }
 }

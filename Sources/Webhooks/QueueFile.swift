@@ -1,0 +1,93 @@
+import Glibc
+import Support
+
+/// The file that stores the undelivered events of one endpoint (docs/webhooks.md). Everything here blocks.
+///
+/// Each line either adds an event, `+ <id> <checksum> <body>`, or removes one, `- <id>`.
+struct QueueFile: Sendable {
+    struct Failure: Error, CustomStringConvertible {
+        let path: String
+        let code: Int32
+
+        var description: String { "\(path): \(String(cString: strerror(code)))" }
+    }
+
+    private static let newline = UInt8(ascii: "\n")
+
+    let directory: String
+    let name: String
+
+    var path: String { "\(directory)/\(name).queue" }
+
+    /// - Returns: the queued events, and the number of corrupt lines. A last line that a crash cut short is not
+    ///   counted, because its change was never acknowledged.
+    func read() throws(Failure) -> (messages: [WebhookMessage], corrupt: Int) {
+        var (added, removed, corrupt) = ([WebhookMessage](), Set<String>(), 0)
+        for line in try contents().split(separator: Self.newline, omittingEmptySubsequences: false).dropLast()
+        {
+            let fields = line.split(separator: UInt8(ascii: " "), maxSplits: 3)
+            let id = String(decoding: fields.dropFirst().first ?? [], as: UTF8.self)
+            if fields.count == 2, line.first == UInt8(ascii: "-") {
+                removed.insert(id)
+                continue
+            }
+            let message = WebhookMessage(id: id, body: Array(fields.last ?? []))
+            if Self.line(adding: message).dropLast() == line { added.append(message) } else { corrupt += 1 }
+        }
+        return (added.filter { !removed.contains($0.id) }, corrupt)
+    }
+
+    /// Appends changes. Only additions are synced: a lost removal merely repeats a delivery.
+    /// - Throws: `Failure`, after which the file must be replaced before anything is appended.
+    func append(adding: [WebhookMessage], removing: [WebhookMessage]) throws(Failure) {
+        let file = OpenFile(owning: try check(open(path, O_WRONLY | O_APPEND | O_CLOEXEC)))
+        defer { withExtendedLifetime(file) {} }
+        var rest = (adding.flatMap(Self.line(adding:)) + removing.flatMap { Array("- \($0.id)\n".utf8) })[...]
+        while !rest.isEmpty {
+            let count = rest.withUnsafeBytes { write(file.descriptor, $0.baseAddress, $0.count) }
+            if count < 0, errno == EINTR { continue }
+            rest = rest.dropFirst(try check(count))
+        }
+        if !adding.isEmpty { try check(fdatasync(file.descriptor)) }
+    }
+
+    func replace(with messages: some Sequence<WebhookMessage>) throws(Failure) {
+        if mkdir(directory, 0o700) == 0 {
+            let parent = try check(open(directory + "/..", O_RDONLY | O_DIRECTORY | O_CLOEXEC))
+            // Not every file system can sync a directory.
+            _ = fsync(parent)
+            close(parent)
+        } else if errno != EEXIST {
+            throw Failure(path: directory, code: errno)
+        }
+        do { try AtomicFile.write(messages.flatMap(Self.line(adding:)), to: path) } catch {
+            throw Failure(path: path, code: error.code)
+        }
+    }
+
+    private static func line(adding message: WebhookMessage) -> [UInt8] {
+        let checksum = Hex.encode(SHA256.hash(Array(message.id.utf8) + message.body).prefix(4))
+        return Array("+ \(message.id) \(checksum) ".utf8) + message.body + [newline]
+    }
+
+    private func contents() throws(Failure) -> [UInt8] {
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+        if descriptor < 0, errno == ENOENT { return [] }
+        try check(descriptor)
+        defer { close(descriptor) }
+        var (bytes, buffer) = ([UInt8](), [UInt8](repeating: 0, count: 64 << 10))
+        while true {
+            let count = buffer.withUnsafeMutableBytes { Glibc.read(descriptor, $0.baseAddress, $0.count) }
+            if count < 0, errno == EINTR { continue }
+            guard try check(count) > 0 else { return bytes }
+            bytes += buffer[..<count]
+        }
+    }
+
+    @discardableResult
+    private func check<Result: SignedInteger>(_ result: Result) throws(Failure) -> Result {
+        let code = errno
+        guard result >= 0 else { throw Failure(path: path, code: code) }
+        return result
+    }
+}

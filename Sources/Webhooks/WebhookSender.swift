@@ -1,0 +1,122 @@
+import Logging
+import StatusReport
+import Support
+import Synchronization
+import Upstream
+
+import struct FoundationEssentials.Date
+
+/// Delivers the queue of one endpoint: one event at a time, each until the endpoint accepts it. It lasts across
+/// configuration reloads.
+final class WebhookSender: Sendable {
+    private static let longestDelay = Duration.seconds(60)
+
+    /// A series of failed attempts.
+    private struct Outage {
+        let start = ContinuousClock.now
+        /// Doubles with each failure.
+        var delay = Duration.milliseconds(500)
+        var nextAttempt = ContinuousClock.now
+        var hasRaisedAlarm = false
+    }
+
+    private struct State {
+        var delivered = 0
+        var failures = 0
+        var outage: Outage?
+        var settings: (WebhookEndpoint, WebhookSecret)?
+    }
+
+    let queue: WebhookQueue
+    private let name: String
+    private let logger: Logger
+    private let state = Mutex(State())
+
+    init(_ file: QueueFile, logger: Logger) {
+        (queue, name, self.logger) = (WebhookQueue(file, logger: logger), file.name, logger)
+    }
+
+    var counts: WebhookMetricsFamily.Counts {
+        let (queued, dropped) = queue.counts
+        return state.withLock { state in
+            WebhookMetricsFamily.Counts(
+                name: name, queued: queued, delivered: state.delivered, failures: state.failures,
+                dropped: dropped,
+                failingSeconds: state.outage.map { Int((ContinuousClock.now - $0.start).components.seconds) }
+                    ?? 0)
+        }
+    }
+
+    /// Delivers events until the task is cancelled.
+    func run(_ endpoint: WebhookEndpoint, secret: WebhookSecret, client: HTTPUpstreamClient) async {
+        state.withLock { state in
+            // Changed settings may be the fix, so they are tried at once.
+            if let last = state.settings, last != (endpoint, secret) { state.outage?.nextAttempt = .now }
+            state.settings = (endpoint, secret)
+        }
+        await queue.refresh()
+        while !Task.isCancelled {
+            if let time = state.withLock({ $0.outage?.nextAttempt }) { try? await Task.sleep(until: time) }
+            guard !Task.isCancelled, let message = try? await queue.first() else { return }
+            if let reason = await attempt(message, endpoint, secret, client) {
+                guard !Task.isCancelled else { return }
+                noteFailure(reason, of: endpoint)
+                await queue.refresh()
+            } else {
+                await queue.remove(message)
+                noteDelivery()
+            }
+        }
+    }
+
+    /// - Returns: the reason for the failure, or nil if the endpoint accepted the event.
+    private func attempt(
+        _ message: WebhookMessage, _ endpoint: WebhookEndpoint, _ secret: WebhookSecret,
+        _ client: HTTPUpstreamClient
+    ) async -> String? {
+        let timestamp = Int64(Date().timeIntervalSince1970)
+        let headers = [
+            ("Content-Type", "application/json"), ("webhook-id", message.id),
+            ("webhook-timestamp", "\(timestamp)"),
+            ("webhook-signature", secret.signature(of: message, timestamp: timestamp)),
+        ]
+        do {
+            let status = try await client.post(
+                message.body, to: endpoint.url, headers: headers, timeout: endpoint.timeout)
+            if (200...299).contains(status) { return nil }
+            return "\(endpoint.url.origin.authority) responded with \(status)"
+                + ((300...399).contains(status) ? ", and redirects are not followed" : "")
+        } catch {
+            return error.description
+        }
+    }
+
+    private func noteFailure(_ reason: String, of endpoint: WebhookEndpoint) {
+        let (isFirst, raisesAlarm) = state.withLock { state in
+            var outage = state.outage ?? Outage()
+            outage.delay = min(outage.delay * 2, Self.longestDelay)
+            outage.nextAttempt = .now + outage.delay
+            let raisesAlarm = !outage.hasRaisedAlarm && .now >= outage.start + endpoint.alarmAfter
+            if raisesAlarm { outage.hasRaisedAlarm = true }
+            defer { (state.outage, state.failures) = (outage, state.failures + 1) }
+            return (state.outage == nil, raisesAlarm)
+        }
+        if raisesAlarm {
+            logger.critical(
+                "deliveries to the webhook \(name) keep failing: \(reason); check the endpoint (queued events: \(queue.counts.queued))"
+            )
+        } else {
+            logger.log(
+                level: isFirst ? .warning : .debug,
+                "delivery to the webhook \(name) failed and will be retried: \(reason)")
+        }
+    }
+
+    private func noteDelivery() {
+        let outage = state.withLock { state in
+            state.delivered += 1
+            return state.outage.take()
+        }
+        if outage != nil { logger.notice("the webhook \(name) accepts events again") }
+    }
+}
