@@ -65,50 +65,55 @@ extension HostedContent {
             ? .absent : holders.contains { $0.isReachable && $0.isCounted } ? .reachable : .possible
     }
 
-    /// Counts the replicas. If nothing is wrong, the cost depends only on what has changed since the last call.
+    /// Counts the replicas. If something is short, this examines every name, so call it on a thread that may block.
     package func health() -> HostedHealth {
         let (isKnown, knowsPeers) = (replicator.isReady, self.knowsPeers)
         let counts = isKnown ? replicator.takeCensus().counts.filter(\.isShort) : []
-        var health = hosted.memory.withLock { memory in
-            var health = HostedHealth(
-                isKnown: isKnown, knowsPeers: knowsPeers, saveFailure: memory.saveFailure)
-            var unconfigured: Set<String> = []
-            for group in memory.state.uses.groups {
-                if memory.tables.replicas(of: group) == nil {
-                    unconfigured.insert(String(group.registry ?? group.description.prefix { $0 != "@" }))
-                } else if case .module = group {
-                    health.moduleVersions += 1
-                }
-            }
-            health.unconfigured = unconfigured.sorted()
-            guard !counts.isEmpty else { return health }
-            var short: [HostedGroup: [Digest: ReplicaCensus.Count]] = [:]
-            var layers: [String: Set<Digest>] = [:]
-            for count in counts {
-                short[count.group, default: [:]][count.blob.digest] = count
-                guard let registry = count.group.registry, !count.isWantedEverywhere || count.reachable == 0
-                else { continue }
-                layers[String(registry), default: []].insert(count.blob.digest)
-            }
-            health.shortBlobs = layers.mapValues(\.count)
-            health.problems = Self.problems(short, in: memory.state, knowsPeers: knowsPeers)
-            return health
+        let (groups, tables, saveFailure) = hosted.memory.withLock {
+            (Array($0.state.uses.groups), $0.tables, $0.saveFailure)
         }
-        // Sorting many names is slow, and requests wait for the lock.
-        health.problems = health.problems.map { (name: $0.key.description, problem: $0) }
+        var health = HostedHealth(isKnown: isKnown, knowsPeers: knowsPeers, saveFailure: saveFailure)
+        var unconfigured: Set<String> = []
+        for group in groups {
+            if tables.replicas(of: group) == nil {
+                unconfigured.insert(String(group.registry ?? group.description.prefix { $0 != "@" }))
+            } else if case .module = group {
+                health.moduleVersions += 1
+            }
+        }
+        health.unconfigured = unconfigured.sorted()
+        guard !counts.isEmpty else { return health }
+        var short: [HostedGroup: [Digest: ReplicaCensus.Count]] = [:]
+        var layers: [String: Set<Digest>] = [:]
+        for count in counts {
+            short[count.group, default: [:]][count.blob.digest] = count
+            guard let registry = count.group.registry, !count.isWantedEverywhere || count.reachable == 0
+            else { continue }
+            layers[String(registry), default: []].insert(count.blob.digest)
+        }
+        health.shortBlobs = layers.mapValues(\.count)
+        // Requests wait for the lock, so it is released between batches.
+        let keys = hosted.read { $0.records.map(\.key) }
+        let problems = stride(from: 0, to: keys.count, by: 500).flatMap { start in
+            hosted.read {
+                Self.problems(of: keys[start...].prefix(500), short, in: $0, knowsPeers: knowsPeers)
+            }
+        }
+        health.problems = problems.map { (name: $0.key.description, problem: $0) }
             .sorted { ($1.problem.condition, $0.name) < ($0.problem.condition, $1.name) }.map(\.problem)
         return health
     }
 
     private static func problems(
-        _ short: [HostedGroup: [Digest: ReplicaCensus.Count]], in state: HostedState, knowsPeers: Bool
+        of keys: ArraySlice<HostedKey>, _ short: [HostedGroup: [Digest: ReplicaCensus.Count]],
+        in state: HostedState, knowsPeers: Bool
     ) -> [HostedHealth.Problem] {
         func condition(_ count: ReplicaCensus.Count) -> HostedHealth.Condition {
             if count.reachable > 0 { return .underReplicated }
             return count.mayBeElsewhere || !knowsPeers && count.wanted > 1 ? .unavailable : .missing
         }
         var problems: [HostedHealth.Problem] = []
-        for key in state.records.lazy.map(\.key) {
+        for key in keys {
             guard let counts = short[key.group] else { continue }
             if case .manifest(let repository, let digest) = key,
                 !state.tags(of: digest, in: repository).isEmpty
