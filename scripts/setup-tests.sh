@@ -116,7 +116,7 @@ need_packages "the tests and the demo" curl golang-go openssl python3 zstd
 if [ "$(id -u)" = 0 ]; then
     need_packages "the tests and the demo" iproute2
     [ "${1:-}" = demo ] ||
-        need_packages "the tests of packages, clusters and the status page" binutils chromium dpkg-dev ethtool nftables
+        need_packages "the tests of packages, clusters and the status page" binutils chromium dpkg-dev ethtool gcc nftables
 fi
 python3 -m pip --version >/dev/null 2>&1 || need_packages "the tests and the demo" python3-pip
 [ "${1:-}" != packages ] || exit 0

@@ -50,8 +50,10 @@ start setup scripts/setup-tests.sh
 [ -n "$only" ] || step "tests of the scripts" python3 -m unittest discover --start-directory Tests/Scripts
 step "build" scripts/build-tests.sh
 step "waiting for the test setup" finish setup "The test setup failed."
+seconds=900
+[ "${EDGENODE_SOAK:-}" != 1 ] || seconds=14400
 # Four at a time do well on two processors: many tests wait for clients, disks and clocks.
-step "tests" python3 scripts/run_tests.py .build/debug/edgenodePackageTests.xctest --jobs 4 --only "$only"
+step "tests" python3 scripts/run_tests.py .build/debug/edgenodePackageTests.xctest --jobs 4 --seconds "$seconds" --only "$only"
 if [ -z "$only" ]; then
     step "waiting for the fuzzers" finish fuzz "A fuzzer failed or could not be built."
     grep -E '^(== Fuzz|Done )' "$cache/fuzz.log"

@@ -1,26 +1,34 @@
-/* The machine's clock as a process sees it, CLOCK_OFFSET seconds off; the clocks that count from the start stay right.
-   For LD_PRELOAD in skew.sh. A time of day that somebody waits for is shifted back: the system's clock is right. */
+/* Shifts the wall clock of a process, for LD_PRELOAD; monotonic clocks stay right. The offset in seconds is CLOCK_OFFSET,
+   or the 64-bit integer in the file CLOCK_OFFSET_FILE, which may change while the process runs. A deadline on the wall
+   clock is shifted back, because the kernel's clock is right. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
+#include <fcntl.h>
 #include <pthread.h>
 #include <semaphore.h>
+#include <stdint.h>
 #include <stdlib.h>
-#include <sys/syscall.h>
+#include <sys/mman.h>
 #include <sys/time.h>
 #include <sys/timerfd.h>
 #include <time.h>
 #include <unistd.h>
 
-static long offset(void) {
-    static long value;
-    static int known;
-    if (!known) {
-        const char *text = getenv("CLOCK_OFFSET");
-        value = text ? atol(text) : 0;
-        known = 1;
-    }
-    return value;
+static int64_t fixed_offset;
+static const volatile int64_t *current_offset = &fixed_offset;
+
+__attribute__((constructor)) static void read_environment(void) {
+    const char *text = getenv("CLOCK_OFFSET"), *path = getenv("CLOCK_OFFSET_FILE");
+    if (text) fixed_offset = atol(text);
+    if (!path) return;
+    int file = open(path, O_RDONLY);
+    void *mapped = mmap(NULL, sizeof fixed_offset, PROT_READ, MAP_SHARED, file, 0);
+    if (mapped == MAP_FAILED) abort();
+    current_offset = mapped;
+    close(file);
 }
+
+static long offset(void) { return *current_offset; }
 
 /* Above this, seconds count from 1970 and not from the machine's start. */
 static int is_time_of_day(const struct timespec *time) { return time->tv_sec > 500000000; }
@@ -32,7 +40,9 @@ static struct timespec shifted_back(const struct timespec *time) {
 }
 
 int clock_gettime(clockid_t clock, struct timespec *time) {
-    int result = syscall(SYS_clock_gettime, clock, time);
+    static int (*real)(clockid_t, struct timespec *);
+    if (!real) *(void **)&real = dlsym(RTLD_NEXT, "clock_gettime");
+    int result = real(clock, time);
     if (result == 0 && (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE)) time->tv_sec += offset();
     return result;
 }

@@ -4,13 +4,13 @@ import Testing
 @testable import NodeTestSupport
 
 /// Runs a module of Tests/Scenarios, whose tests use the built program through HTTP and its commands only.
-private func runScenarios(_ module: String) async throws {
+private func runScenarios(_ module: String, seconds: Double = 840) async throws {
     let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path + "/../../Scenarios"
     var environment = ["PATH": "/usr/bin:/bin", "PYTHONPATH": folder, "EDGENODE": NodeProcess.program]
     environment["EDGENODE_SOAK"] = ProcessInfo.processInfo.environment["EDGENODE_SOAK"]
     let python = try TestProcess(
         "/usr/bin/python3", ["-B", "-m", "unittest", module], environment: environment)
-    let result = try await python.wait(seconds: 840)
+    let result = try await python.wait(seconds: seconds)
     #expect(result.status == 0, "\(result.output)\n\(result.errors)")
     #expect(result.errors.hasSuffix("\nOK\n") && !result.errors.contains("Ran 0 tests"))
 }
@@ -19,6 +19,20 @@ private func runScenarios(_ module: String) async throws {
 struct AccessMatrixTests {
     @Test("agrees with the model of the documented rules, for every route, caller and kind of content")
     func matrix() async throws { try await runScenarios("test_access_matrix") }
+}
+
+@Suite("The history checker for hosted content")
+struct HostedHistoryTests {
+    @Test("its model detects each kind of violation")
+    func model() async throws { try await runScenarios("test_history_model") }
+
+    @Test(
+        "clusters under faults lose nothing, resurrect nothing, and converge",
+        .enabled(if: geteuid() == 0, "network namespaces need root"))
+    func clusters() async throws {
+        let isSoak = ProcessInfo.processInfo.environment["EDGENODE_SOAK"] == "1"
+        try await runScenarios("test_hosted_history", seconds: isSoak ? 14_000 : 840)
+    }
 }
 
 @Suite("Pushes and credentials, seen from outside")

@@ -1,0 +1,1 @@
+"""The history checker for hosted content (docs/testing.md, "The history checker")."""

@@ -1,0 +1,148 @@
+"""Reads the state of all nodes while no client or fault is active."""
+
+import contextlib
+import itertools
+import time
+from collections import defaultdict
+from concurrent.futures import ThreadPoolExecutor
+
+from . import content
+from .client import Client, manifest_url, module_url, now
+from .faults import wait_until_serving
+from .model import agree
+from .nodes import REGISTRY
+from .records import LISTED, Read, is_manifest, is_tag, target_key
+
+# How many seconds the cluster gets to restore its replicas, and then to converge.
+RECOVERY_TIMEOUT = 120
+CONVERGENCE_TIMEOUT = 45
+
+
+class NotRecovered(Exception):
+    pass
+
+
+class Auditor:
+    def __init__(self, nodes, history, manifests):
+        self.nodes, self.history, self.manifests = nodes, history, manifests
+        self.probes = (content.image(f"{REGISTRY}/probe", f"probe {number}", []) for number in itertools.count())
+        # The number of writes that earlier audits have covered.
+        self.audited = 0
+
+    def client(self):
+        return contextlib.closing(Client(self.history, self.manifests))
+
+    def at_all_nodes(self, job):
+        def run(node):
+            with self.client() as client:
+                return job(client, node)
+
+        with ThreadPoolExecutor(len(self.nodes)) as pool:
+            return list(pool.map(run, self.nodes))
+
+    def wait_for_recovery(self):
+        deadline = now() + RECOVERY_TIMEOUT
+        with self.client() as client:
+            while problem := self.health_problem(client) or self.link_problem(client):
+                if now() > deadline:
+                    for node in self.nodes:
+                        node.file("status.json").write_text(node.command("status", "--json").stdout)
+                    raise NotRecovered(f"{RECOVERY_TIMEOUT} s after the last fault, {problem}")
+                time.sleep(0.3)
+
+    def health_problem(self, client):
+        for node in self.nodes:
+            if not (status := client.status(node)):
+                return f"{node.name} does not answer"
+            if sum(peer["state"] == "alive" for peer in status.get("peers") or []) < len(self.nodes) - 1:
+                return f"{node.name} does not see all of its peers"
+            [registry] = [registry for registry in status["registries"] if registry["name"] == REGISTRY]
+            missing = registry["hosting"].get("lacking_copies"), status.get("modules", {}).get("lacking_copies")
+            if missing != (0, 0):
+                return f"{node.name} reports missing replicas of {missing[0]} layers and {missing[1]} module versions"
+        return None
+
+    def link_problem(self, client):
+        """The status does not show whether replication has resumed on each link, so this moves a tag at each node."""
+        url = manifest_url(f"{REGISTRY}/probe:latest")
+        for node, probe in zip(self.nodes, self.probes, strict=False):
+            is_uploaded = client.upload(node, probe)
+            if not is_uploaded or client.request(node, "PUT", url, probe.body, {"Content-Type": probe.type})[0] != 201:
+                return f"{node.name} does not accept pushes"
+            for other in self.nodes:
+                if client.request(other, "GET", url).body != probe.body:
+                    return f"{other.name} does not serve what is pushed to {node.name}"
+        return None
+
+    def keys(self, first=0):
+        """The names that the writes from this position on may have changed."""
+        keys = set()
+        for write in self.history.writes[first:]:
+            keys.update([write.key, *write.platforms])
+            if is_tag(write.key) and write.value:
+                keys.add(target_key(write.key, write.value))
+        deleted = {write.key for write in self.history.writes[first:] if write.value is None}
+        tags = [write for write in self.history.writes if is_tag(write.key) and write.value]
+        return sorted(keys | {write.key for write in tags if target_key(write.key, write.value) in deleted})
+
+    def checkpoint(self, is_last=False):
+        """Records every list, and every changed name, at every node. The last one downloads all names."""
+        checkpoint = now()
+        self.history.checkpoints.append(checkpoint)
+        keys = self.keys(0 if is_last else self.audited)
+        self.audited = len(self.history.writes)
+        lists = defaultdict(set)
+        with self.client() as client:
+            for key in self.keys():
+                lists[client.list_url(key)].add(key)
+        lists.pop(None, None)
+
+        def snapshot(client, node):
+            reads, client.pulled = [], set()
+            # Lists come first, because a pull can make a node fetch what it lacks.
+            for path, known in lists.items():
+                start, listed = now(), client.list(node, path)
+                error = f"{path} failed" if listed is None else ""
+                for key in known | (listed or set()):
+                    reads.append(Read(node.name, key, LISTED if key in (listed or ()) else None, start, now(), error))
+            return reads + [client.read(node, key, downloads=is_last) for key in keys]
+
+        while True:
+            reads = [read for reads in self.at_all_nodes(snapshot) for read in reads]
+            by_key = defaultdict(list)
+            for read in reads:
+                read.checkpoint = checkpoint
+                by_key[read.key].append(read)
+            is_settled = all(map(agree, by_key.values())) and not any(read.error or read.missing for read in reads)
+            if is_settled or now() > checkpoint + CONVERGENCE_TIMEOUT:
+                self.history.reads += reads
+                return is_settled
+            self.history.reads += [read for read in reads if read.corrupt]
+            time.sleep(1)
+
+    def count_replicas(self, injector):
+        """Restarts every node in isolation, where it can serve only what is on its own disk."""
+        audited = [read for read in self.history.reads if read.checkpoint is not None and read.value != LISTED]
+        exists = {read.key: read.value for read in audited}
+        parts = {}
+        for key in filter(exists.get, self.keys()):
+            if is_manifest(key):
+                manifest = self.manifests[key]
+                parts[manifest_url(key)] = manifest.digest
+                parts |= {f"/v2/{manifest.repository}/blobs/{digest}": digest for digest in manifest.blobs}
+            elif not is_tag(key):
+                parts[module_url(key, ".zip")] = exists[key]
+
+        def stored(client, node):
+            wait_until_serving(node)
+            found = {path: content.digest_of(client.request(node, "GET", path).body) for path in parts}
+            return {path for path, digest in parts.items() if found[path] == digest}
+
+        with injector.partition(list(itertools.combinations(self.nodes, 2))):
+            with injector.recorded("kill", self.nodes):
+                for node in self.nodes:
+                    node.kill()
+                    node.start()
+            found = self.at_all_nodes(stored)
+        for path in parts:
+            self.history.holders[path] = [node.name for node, own in zip(self.nodes, found, strict=True) if path in own]

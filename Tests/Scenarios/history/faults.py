@@ -1,0 +1,167 @@
+"""Injects faults, and records them in the history."""
+
+import contextlib
+import signal
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+from harness import wait_until
+
+from .client import Client, now
+from .records import Fault
+
+KINDS = ["kill", "pause", "partition", "full", "clock", "wipe"]
+CLOCK_OFFSETS = [5, 30, 3600, 86_400, 365 * 86_400]
+# A node that takes this many seconds to answer a trivial request can also time out for its peers.
+STALL = 1.0
+
+
+def wait_until_serving(node):
+    def is_serving():
+        assert node.process.poll() is None, f"{node.name} did not start: exit status {node.process.returncode}"
+        return client.request(node, "GET", "/healthz").status > 0
+
+    with contextlib.closing(Client(None, None)) as client:
+        wait_until(is_serving, f"{node.name} serves")
+    node.is_running = True
+
+
+def random_round(generator, replicas):
+    """Returns the kinds of faults that overlap in one round. Fewer than `replicas` nodes are killed or wiped."""
+    kinds = ["clock"] * generator.randint(0, 2) + ["full"] * generator.randint(0, 1)
+    kinds += generator.choices(["kill", "kill", "wipe"], k=generator.randint(1, replicas - 1))
+    # Rounds without a split test the write-once names most strictly.
+    if generator.random() < 0.65:
+        kinds += generator.choice([["partition"], ["partition"], ["pause"], ["partition", "pause"]])
+    return kinds
+
+
+class Injector:
+    def __init__(self, nodes, history, generator):
+        self.nodes, self.history, self.random = nodes, history, generator
+
+    def run_round(self, kinds, seconds):
+        """Runs the faults at overlapping times. The cluster must have no missing replicas.
+
+        Wipes come first, because the other faults can leave writes with a single replica. Each kill, pause, full disk
+        and wipe has a node of its own.
+        """
+        victims, skewed = (self.random.sample(self.nodes, len(self.nodes)) for _ in range(2))
+        wiped = [victims.pop() for kind in kinds if kind == "wipe"]
+        plan = []
+        for kind in kinds:
+            if kind == "partition":
+                fault = self.partition(self.random_links())
+            elif kind == "clock":
+                fault = self.clock(skewed.pop(), self.random.choice(CLOCK_OFFSETS) * self.random.choice([-1, 1]))
+            elif kind != "wipe":
+                fault = getattr(self, kind)(victims.pop())
+            else:
+                continue
+            plan.append((fault, self.random.uniform(0, 0.3) * seconds, self.random.uniform(0.45, 0.7) * seconds))
+        if wiped:
+            self.wipe(wiped)
+
+        def inject(fault, delay, duration):
+            time.sleep(delay)
+            with fault:
+                time.sleep(duration)
+
+        with ThreadPoolExecutor(len(kinds)) as pool:
+            jobs = [pool.submit(inject, *step) for step in plan] + [pool.submit(time.sleep, seconds)]
+            for node in wiped:
+                wait_until_serving(node)
+            for job in jobs:
+                job.result()
+
+    @contextlib.contextmanager
+    def recorded(self, kind, nodes, detail=""):
+        fault = Fault(kind, [node.name for node in nodes], now(), detail=detail)
+        self.history.faults.append(fault)
+        yield
+        fault.end = now()
+
+    def wipe(self, nodes):
+        with self.recorded("wipe", nodes):
+            for node in nodes:
+                node.kill()
+            for node in nodes:
+                node.wipe()
+                node.start()
+
+    @contextlib.contextmanager
+    def kill(self, node):
+        with self.recorded("kill", [node]):
+            node.kill()
+            yield
+            node.start()
+            wait_until_serving(node)
+
+    @contextlib.contextmanager
+    def pause(self, node):
+        with self.recorded("pause", [node]):
+            node.is_running = False
+            node.process.send_signal(signal.SIGSTOP)
+            yield
+            node.process.send_signal(signal.SIGCONT)
+            node.is_running = True
+
+    @contextlib.contextmanager
+    def full(self, node):
+        with self.recorded("full", [node]):
+            node.fill_disk()
+            yield
+            node.free_disk()
+
+    @contextlib.contextmanager
+    def clock(self, node, offset):
+        with self.recorded("clock", [node], f"{offset:+} s"):
+            node.set_clock(offset)
+            yield
+            node.set_clock(0)
+
+    def random_links(self):
+        """Returns the links between two sides. Sometimes one node belongs to neither, and still reaches both."""
+        nodes = self.random.sample(self.nodes, len(self.nodes) - (self.random.random() < 0.25))
+        size = self.random.randint(1, len(nodes) // 2)
+        return [(one, other) for one in nodes[:size] for other in nodes[size:]]
+
+    @contextlib.contextmanager
+    def partition(self, links):
+        with self.recorded("partition", self.nodes, " ".join(f"{one.name}|{other.name}" for one, other in links)):
+            for node in self.nodes:
+                node.block([peer for peer in self.nodes if (node, peer) in links or (peer, node) in links])
+            yield
+            for node in self.nodes:
+                node.block([])
+
+    @contextlib.contextmanager
+    def watching_for_stalls(self):
+        """Records when an overloaded machine pauses a node, because its peers cannot tell that from a fault."""
+        stop = threading.Event()
+
+        def watch(node):
+            with contextlib.closing(Client(None, None)) as client:
+                start = now()
+                while not stop.wait(0.2):
+                    was_running = node.is_running
+                    client.request(node, "GET", "/healthz")
+                    if was_running and now() - start > STALL + 0.2 and not self.was_stopped(node, start):
+                        self.history.faults.append(Fault("stall", [node.name], start, now()))
+                    start = now()
+
+        with ThreadPoolExecutor(len(self.nodes)) as pool:
+            jobs = [pool.submit(watch, node) for node in self.nodes]
+            try:
+                yield
+            finally:
+                stop.set()
+            for job in jobs:
+                job.result()
+
+    def was_stopped(self, node, since):
+        return any(
+            fault.kind in ("kill", "pause", "wipe") and node.name in fault.nodes and fault.end >= since
+            for fault in self.history.faults
+        )

@@ -1,0 +1,154 @@
+"""A cluster whose nodes each have their own network namespace, disk and clock.
+
+It changes the network and the mounts of the calling process, so `report.run_cluster` gives that its own namespaces.
+"""
+
+import contextlib
+import errno
+import os
+import shutil
+import struct
+import subprocess
+import threading
+
+from harness import PROGRAM, ROOT
+
+PORT = 4890
+REGISTRY = "site"
+MODULES = "corp.example"
+CONFIGURATION = """sumdb = []
+[node]
+name = "{name}"
+data_dir = "{data}"
+listen = ["{address}:{port}"]
+[store]
+reserved_free = 0
+[cluster]
+listen = "{address}:4891"
+[go]
+upstreams = "off"
+[[go.hosted]]
+modules = ["{modules}/*"]
+push = ["anyone"]
+replicas = {replicas}
+[registry]
+public = false
+[[registry.hosted]]
+name = "{registry}"
+push = ["anyone"]
+immutable_tags = ["v*"]
+replicas = {replicas}
+"""
+
+
+def run(*words, stdin=None):
+    result = subprocess.run(words, input=stdin, capture_output=True, text=True, check=False)
+    assert result.returncode == 0, f"{words}: {result.stderr}"
+
+
+class Node:
+    def __init__(self, number, replicas, folder):
+        self.name, self.address = f"n{number}", f"10.77.0.{number}"
+        self.folder, self.process = folder, None
+        self.disk = folder / self.name
+        self.data = self.disk / "data"
+        # Held while a command runs. Without a running node, a command opens the store and would block a start.
+        self.command_lock = threading.Lock()
+        # False while a fault keeps the node from answering.
+        self.is_running = False
+        self.disk.mkdir()
+        run("mount", "-t", "tmpfs", "-o", "size=192m,mode=700", "tmpfs", self.disk)
+        run("ip", "netns", "add", self.name)
+        run("ip", "link", "add", self.name, "type", "veth", "peer", "name", "eth0", "netns", self.name)
+        run("ip", "link", "set", self.name, "master", "lan", "up")
+        setup = f"link set lo up\naddress add {self.address}/24 dev eth0\nlink set eth0 up\n"
+        run("ip", "-netns", self.name, "-batch", "-", stdin=setup)
+        self.file("clock").write_bytes(bytes(8))
+        names = {"name": self.name, "data": self.data, "address": self.address, "port": PORT}
+        self.file("toml").write_text(
+            CONFIGURATION.format(**names, modules=MODULES, registry=REGISTRY, replicas=replicas)
+        )
+        self.inside = ["nsenter", f"--net=/run/netns/{self.name}"]
+        self.environment = {
+            "PATH": "/usr/bin:/bin",
+            "HOME": str(self.disk),
+            "SWIFT_BACKTRACE": "enable=no",
+            "LD_PRELOAD": "/run/clock.so",
+            "CLOCK_OFFSET_FILE": str(self.file("clock")),
+        }
+
+    def file(self, suffix):
+        return self.folder / f"{self.name}.{suffix}"
+
+    def arguments(self, *words):
+        return [*self.inside, PROGRAM, *words, "--config", self.file("toml")]
+
+    def command(self, *words, stdin=""):
+        return subprocess.run(
+            self.arguments(*words), env=self.environment, input=stdin, capture_output=True, text=True, check=False
+        )
+
+    def start(self):
+        with self.command_lock, open(self.file("log"), "a") as log:
+            self.process = subprocess.Popen(self.arguments("run"), env=self.environment, stdout=log, stderr=log)
+
+    def kill(self):
+        self.is_running = False
+        if process := self.process:
+            self.process = None
+            assert process.poll() is None, f"{self.name} exited by itself with status {process.returncode}"
+            process.kill()
+            process.wait()
+
+    def wipe(self):
+        """Deletes the store of a stopped node. It keeps its key and its membership."""
+        with self.command_lock:
+            shutil.rmtree(self.data / "store")
+
+    def set_clock(self, offset):
+        with open(self.file("clock"), "r+b") as file:
+            file.write(struct.pack("q", offset))
+
+    def fill_disk(self):
+        with open(self.disk / "ballast", "ab", buffering=0) as ballast:
+            for size in 4 << 20, 4096:
+                try:
+                    while True:
+                        os.posix_fallocate(ballast.fileno(), os.fstat(ballast.fileno()).st_size, size)
+                except OSError as error:
+                    if error.errno != errno.ENOSPC:
+                        raise
+
+    def free_disk(self):
+        (self.disk / "ballast").unlink()
+
+    def block(self, peers):
+        """Silently drops the packets from exactly these peers. Clients still reach the node."""
+        drops = "".join(f"ip saddr {peer.address} drop; " for peer in peers)
+        rules = f"flush ruleset\ntable ip cut {{ chain in {{ type filter hook input priority 0; {drops} }}; }}\n"
+        run(*self.inside, "nft", "-f", "-", stdin=rules)
+
+
+@contextlib.contextmanager
+def cluster(count, replicas, folder):
+    """Yields the nodes of a new cluster, which have not been started."""
+    run("mount", "-t", "tmpfs", "tmpfs", "/run")
+    run("gcc", "-shared", "-fPIC", "-O1", "-o", "/run/clock.so", ROOT / "scripts/cluster/clock.c")
+    run("ip", "-batch", "-", stdin="link add lan type bridge\naddress add 10.77.0.100/24 dev lan\nlink set lan up\n")
+    nodes = [Node(number, replicas, folder) for number in range(1, count + 1)]
+
+    def command(node, *words, stdin=""):
+        result = node.command(*words, stdin=stdin)
+        assert result.returncode == 0, result.stderr
+        return result.stdout
+
+    command(nodes[0], "cluster", "init", "--role", "private")
+    token = command(nodes[0], "cluster", "invite", "--reusable", "--role", "private")
+    for node in nodes[1:]:
+        command(node, "join", "-", stdin=token)
+    try:
+        yield nodes
+    finally:
+        for node in nodes:
+            if node.process:
+                node.process.kill()

@@ -1,0 +1,94 @@
+"""Starts clusters in namespaces of their own, and reports their results."""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from collections import Counter, namedtuple
+from dataclasses import asdict, dataclass
+from pathlib import Path
+
+from .faults import KINDS
+from .records import OK, UNKNOWN
+
+Result = namedtuple("Result", "counts failure")
+# The number of violations that a report shows of each invariant.
+SHOWN = 4
+
+
+@dataclass
+class Plan:
+    seed: int
+    nodes: int
+    replicas: int
+    # The kinds of faults in each round. A round without any gets random ones.
+    rounds: list[list[str]]
+    quiet_seconds: float
+    fault_seconds: float
+    clients: int
+    # The mean time between two operations of one client, in seconds.
+    delay: float
+
+
+def summarize(model, violations, collections):
+    history, counts = model.history, Counter(gc=collections, blobs=len(model.history.holders))
+    for write in history.writes:
+        counts[write.outcome] += 1
+        if write.outcome == OK:
+            counts[f"write {write.kind}"] += 1
+            counts["under-replicated"] += write.replicas is not None
+    for read in history.reads:
+        counts["pulls" if read.checkpoint is None else "audited"] += 1
+        counts["undisturbed pulls"] += read.checkpoint is None and model.is_undisturbed(read)
+    for fault in history.faults:
+        if fault.detail != "final audit":
+            counts[fault.kind] += len(fault.nodes) if fault.kind == "wipe" else 1
+    return {"counts": counts, "violations": violations}
+
+
+def count_faults(counts):
+    return sum(counts[kind] for kind in KINDS)
+
+
+def describe(counts):
+    writes = ", ".join(f"{count} {name[6:]}" for name, count in sorted(counts.items()) if name.startswith("write "))
+    faults = ", ".join(f"{counts[kind]} {kind}" for kind in KINDS)
+    return (
+        f"  {counts[OK]} acknowledged writes ({writes}), of which {counts['under-replicated']} under-replicated\n"
+        f"  {counts[UNKNOWN]} writes with an unknown outcome, {counts['gc']} garbage collections\n"
+        f"  {counts['pulls']} pulls ({counts['undisturbed pulls']} without a fault), {counts['audited']} audit reads, "
+        f"replicas of {counts['blobs']} blobs counted\n"
+        f"  {count_faults(counts)} faults ({faults}), {counts['stall']} stalls"
+    )
+
+
+def run_cluster(plan):
+    """Prints the counts. After a failure, the history and the logs of the nodes stay in a temporary directory."""
+    folder, start = Path(tempfile.mkdtemp(prefix="edgenode-history-")), time.monotonic()
+    # All nodes and mounts end with the first process of the PID namespace.
+    namespaces = ["unshare", "--net", "--mount", "--pid", "--mount-proc", "--kill-child"]
+    environment = {
+        **os.environ,
+        "PATH": "/usr/sbin:/usr/bin:/sbin:/bin",
+        "PYTHONPATH": str(Path(__file__).resolve().parents[1]),
+    }
+    command = [*namespaces, sys.executable, "-B", "-m", "history", json.dumps(asdict(plan)), folder]
+    process = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    title = f"seed {plan.seed}, {plan.nodes} nodes, replicas = {plan.replicas}"
+    if process.returncode != 0:
+        return Result(Counter(), f"{title}: the checker failed; logs are in {folder}\n{process.stderr}")
+    summary = json.loads(process.stdout)
+    counts, found, lines = Counter(summary["counts"]), Counter(), []
+    print(f"{title}, {time.monotonic() - start:.0f} s\n{describe(counts)}", flush=True)
+    for invariant, key, message in summary["violations"]:
+        found[invariant] += 1
+        if found[invariant] <= SHOWN:
+            lines.append(f"{invariant}: {key}: {message}")
+    if not found:
+        if not os.environ.get("EDGENODE_KEEP"):
+            shutil.rmtree(folder)
+        return Result(counts, None)
+    return Result(counts, "\n".join([f"{title}: {dict(found)}; see {folder}/history.jsonl", *lines]))

@@ -1,0 +1,162 @@
+"""The history checker's model finds a violation of each invariant, and accepts the nearest history without one."""
+
+import math
+import unittest
+
+from history.model import Model
+from history.records import LISTED, OK, REFUSED, UNKNOWN, Fault, History, Read, Write
+
+A, B, INDEX = "sha256:a", "sha256:b", "sha256:i"
+TAG, MODULE = "site/app:latest", "corp.example/lib@v1.0.0"
+NODES = ["n1", "n2", "n3"]
+
+
+def manifest(digest):
+    return f"site/app@{digest}"
+
+
+def write(time, key, value, node="n1", outcome=OK, **fields):
+    """Takes half a second, unless `end` is given."""
+    return Write("write", node, key, value, time, fields.pop("end", time + 0.5), outcome, **fields)
+
+
+def publish(time, value, node, **fields):
+    return write(time, MODULE, value, node, is_write_once=True, **fields)
+
+
+def pull(time, key, value, **fields):
+    return Read("n2", key, value, time, time + 0.5, **fields)
+
+
+def audit(time, key, *values, **fields):
+    """Takes one value for all nodes, or one for each."""
+    values = values * 3 if len(values) == 1 else values
+    return [
+        Read(node, key, value, time + 0.1, time + 0.2, checkpoint=time, **fields)
+        for node, value in zip(NODES, values, strict=True)
+    ]
+
+
+def fault(kind, start, end, *nodes):
+    return Fault(kind, list(nodes or NODES), start, end)
+
+
+class HistoryModel(unittest.TestCase):
+    def finds(self, invariants, *events, holders=None):
+        """`invariants` names all that the history violates, separated by commas."""
+        events = [one for event in events for one in (event if isinstance(event, list) else [event])]
+        writes, reads, faults = ([one for one in events if isinstance(one, kind)] for kind in (Write, Read, Fault))
+        checkpoints = sorted({read.checkpoint for read in reads} - {None})
+        violations = Model(History(2, writes, reads, faults, checkpoints, holders or {})).violations()
+        self.assertEqual(", ".join(sorted({one.invariant for one in violations})), invariants, violations)
+
+    def accepts(self, *events, **fields):
+        self.finds("", *events, **fields)
+
+    def test_wrong_bytes_are_never_excused(self):
+        before = fault("partition", 0, 9), write(1, TAG, A)
+        self.accepts(*before, pull(2, TAG, A))
+        self.finds("wrong bytes", *before, pull(2, TAG, B))
+        self.finds("wrong bytes", *before, pull(2, TAG, A, corrupt=["layer"]))
+
+    def test_acknowledged_writes_are_not_lost(self):
+        self.accepts(write(1, TAG, A), audit(9, TAG, A))
+        self.finds("lost", write(1, TAG, A), audit(9, TAG, None))
+        self.finds("lost", write(1, TAG, A), audit(9, manifest(A), None))
+        self.finds("lost", write(1, TAG, A), write(2, TAG, B), audit(9, TAG, A))
+        self.finds("lost", publish(1, A, "n1"), audit(9, MODULE, None, error="503"))
+
+    def test_deleted_names_do_not_return(self):
+        for key in TAG, manifest(A), MODULE:
+            before = write(1, key, A), write(2, key, None)
+            self.accepts(*before, audit(9, key, None))
+            self.finds("resurrected", *before, audit(9, key, A))
+            self.finds("resurrected", *before, audit(9, key, LISTED))
+            self.accepts(*before, write(3, key, A), audit(9, key, A))
+
+    def test_a_fault_excuses_stale_reads_only_back_to_the_last_audit(self):
+        before = write(1, TAG, A), write(2, TAG, None)
+        self.accepts(*before, fault("partition", 1.8, 9), pull(6, TAG, A))
+        self.finds("resurrected", *before, audit(4, TAG, None), fault("partition", 5, 9), pull(6, TAG, A))
+
+    def test_unknown_outcomes_are_decided_once(self):
+        before = write(1, TAG, A), write(2, TAG, B, outcome=UNKNOWN)
+        self.accepts(*before, audit(5, TAG, A))
+        self.accepts(*before, audit(5, TAG, B))
+        self.finds("lost", *before, audit(5, TAG, B), audit(9, TAG, A))
+        self.accepts(write(1, TAG, A, outcome=UNKNOWN, end=math.inf), write(2, TAG, B), audit(9, TAG, A))
+
+    def test_refused_writes_have_no_effect(self):
+        self.finds("lost", write(1, TAG, A), write(2, TAG, None, outcome=REFUSED), audit(9, TAG, None))
+
+    def test_a_write_is_as_safe_as_its_replicas(self):
+        gone, wipe = audit(9, TAG, None), fault("wipe", 5, 6, "n1")
+        self.finds("lost", write(1, TAG, A), wipe, gone)
+        self.accepts(write(1, TAG, A), fault("wipe", 5, 6, "n1", "n2"), gone)
+        self.accepts(write(1, TAG, A, replicas=1), wipe, gone)
+        self.finds("lost", write(1, TAG, A, replicas=1), gone)
+        self.finds("lost", write(1, TAG, A, replicas=1), audit(3, MODULE, None), wipe, gone)
+
+    def test_only_a_split_lets_a_write_once_name_get_two_contents(self):
+        both = publish(2, A, "n1"), publish(3, B, "n2")
+        self.finds("write-once", *both)
+        self.finds("write-once", publish(2, A, "n1"), publish(2, B, "n2"))
+        self.finds("write-once", *both, write(2.6, MODULE, None))
+        for kind in "kill", "full", "clock":
+            self.finds("write-once", *both, fault(kind, 1, 5))
+        for kind in "partition", "pause":
+            self.accepts(*both, fault(kind, 1, 5), audit(9, MODULE, A))
+            self.finds("write-once", *both, fault(kind, 2.8, 5))
+        self.accepts(publish(2, A, "n1"), publish(3, A, "n2"), publish(3, B, "n3", outcome=REFUSED))
+
+    def test_read_your_writes(self):
+        before = write(1, TAG, A), write(2, TAG, B)
+        self.accepts(*before, pull(3, TAG, B), pull(2.2, TAG, A))
+        for stale in pull(3, TAG, A), pull(3, TAG, None), pull(3, TAG, None, error="503"):
+            self.finds("read-your-writes", *before, stale)
+            self.finds("read-your-writes", *before, stale, fault("clock", 0, 9))
+            self.accepts(*before, stale, fault("pause", 0, 9))
+
+    def test_faults_stop_excusing_after_the_recovery(self):
+        stale = write(20, TAG, A), pull(21, TAG, None)
+        self.accepts(fault("kill", 1, 2), *stale)
+        self.finds("read-your-writes", fault("kill", 1, 2), audit(5, TAG, None), *stale)
+        self.accepts(fault("stall", 15, 17), *stale)
+        self.finds("read-your-writes", fault("stall", 1, 3), *stale)
+
+    def test_a_tag_goes_with_its_manifest(self):
+        before = write(1, TAG, A), write(2, manifest(A), None)
+        self.accepts(*before, audit(9, TAG, None))
+        self.finds("resurrected", *before, audit(9, TAG, A))
+        self.finds("resurrected", *before, write(3, manifest(A), A), audit(9, TAG, A))
+        self.finds("lost", *before, write(3, TAG, A), audit(9, TAG, None))
+        self.finds("lost", write(0, TAG, B), write(2, manifest(A), None), audit(9, TAG, None))
+
+    def test_what_exists_is_complete(self):
+        self.finds("incomplete", write(1, TAG, A), audit(9, TAG, A, missing=["manifest"]))
+        self.finds("incomplete", write(1, TAG, INDEX), pull(2, TAG, INDEX, missing=["platform"]))
+        self.accepts(write(1, TAG, A), write(2.1, manifest(A), None), pull(2, TAG, A, missing=["layer"]))
+
+    def test_a_platform_may_go_with_its_index(self):
+        before = write(1, manifest(A), A), write(3, manifest(INDEX), None, platforms=[manifest(A)])
+        self.accepts(*before, audit(9, manifest(A), None))
+        self.finds("lost", *before, write(4, manifest(A), A), audit(9, manifest(A), None))
+
+    def test_nodes_converge(self):
+        before = write(1, TAG, A), write(1, TAG, B, "n2")
+        self.accepts(*before, audit(9, TAG, B), audit(9, TAG, LISTED))
+        self.finds("convergence", *before, audit(9, TAG, A, B, B))
+        self.finds("convergence", write(1, TAG, A, outcome=UNKNOWN), audit(9, TAG, LISTED, LISTED, None))
+
+    def test_clocks_order_only_the_writes_in_different_partitions(self):
+        both, older = (write(2, TAG, A), write(3, TAG, B, "n2")), audit(9, TAG, A)
+        partition, skew = fault("partition", 1, 5), fault("clock", 1, 5, "n2")
+        self.finds("lost", *both, partition, older)
+        self.finds("lost", *both, skew, older)
+        self.finds("lost", *both, partition, fault("clock", 1, 5, "n3"), older)
+        self.accepts(*both, partition, skew, older)
+        self.finds("lost", write(2, TAG, A, "n2"), write(3, TAG, B, "n2"), partition, skew, older)
+
+    def test_blobs_have_enough_replicas(self):
+        self.accepts(holders={"layer": ["n1", "n3"]})
+        self.finds("replicas", holders={"layer": ["n1"]})
