@@ -9,6 +9,7 @@ import Synchronization
 /// The reason why a change to hosted content is refused. Nothing has changed.
 package enum HostingRefusal: Error, Equatable, CustomStringConvertible {
     case missingBlob(Digest, repository: String)
+    case deletedPlatform(Digest, repository: String)
     /// An immutable tag would be moved or deleted.
     case immutable(HostedKey, target: Digest)
     /// A manifest or blob that an immutable tag needs would be changed or deleted.
@@ -21,6 +22,9 @@ package enum HostingRefusal: Error, Equatable, CustomStringConvertible {
         switch self {
         case .missingBlob(let digest, let repository):
             "\(repository) has no blob \(digest), which the manifest references; push the blob first"
+        case .deletedPlatform(let digest, let repository):
+            "the index lists \(repository)@\(digest), which was deleted together with another index; "
+                + "push that manifest first, or delete it by digest to push the index without it"
         case .immutable(let key, let target):
             "\(key) stays at \(target): the tag matches `immutable_tags` of \(key.group.registry ?? "")"
         case .protected(let digest, let key):
@@ -117,7 +121,8 @@ extension HostedContent {
             // Checked early too, so that a refused push sends nothing to peers.
             try hosted.read { try $0.check(push, in: registry) }
             // The blobs are replicated first, so that no node serves a tag whose image could still be lost.
-            if !record.blobs.isEmpty { try await replicator.place(record.blobs, of: group, readsLog: false) }
+            let blobs = record.blobs + hosted.read { $0.blobs(ofPlatforms: record, in: group.description) }
+            if !blobs.isEmpty { try await replicator.place(blobs, of: group, readsLog: false) }
             try await store.keep(push.bytes, expecting: push.digest, references: [], sync: true)
             try await change(group, isWriteOnce: push.tags.contains(where: registry.isImmutable), by: user) {
                 state in
@@ -179,10 +184,21 @@ extension HostedContent {
                 guard try await self.store.absentBlobs(among: record.files.map(\.digest)).isEmpty else {
                     throw StoreError.noSpace
                 }
-                let changes = try await hosted.commit(witnesses: witnesses) { _ in
-                    [HostedChange(key, .live, .module(record), isWriteOnce: true)]
+                // The files are replicated first, so that no peer lists a version that only this disk has. If that
+                // fails, `replicate` tries again and reports it.
+                if existing == nil, tables.isReplicated(group) {
+                    _ = try? await replicator.place(record.files, of: group, readsLog: false)
                 }
-                if existing == nil { await notify(changes, user) }
+                do {
+                    let changes = try await commit(to: group, witnesses: witnesses) { _ in
+                        [HostedChange(key, .live, .module(record), isWriteOnce: true)]
+                    }
+                    if existing == nil { await notify(changes, user) }
+                } catch {
+                    // Without a record, only this node would serve the stored files.
+                    await hosted.writing.locked { await hosted.project([key]) }
+                    throw error
+                }
             }
         }
         return try await replicate(key)
@@ -236,7 +252,7 @@ extension HostedContent {
         _ plan: (HostedState) throws -> [HostedChange]
     ) async throws -> [HostedChange] {
         try await replicator.exclusively(group, isWriteOnce: isWriteOnce) { witnesses in
-            let changes = try await hosted.commit(witnesses: witnesses, plan)
+            let changes = try await commit(to: group, witnesses: witnesses, plan)
             // Under the lock, so that the handler sees a group's changes in their order.
             await notify(changes, user)
             return changes
@@ -266,6 +282,13 @@ extension HostedKey {
 extension HostedState {
     fileprivate func check(_ push: ManifestPush, in registry: HostedRegistry) throws(HostingRefusal) {
         let repository = push.repository.description
+        // The client may have seen the platform just before its last index was deleted.
+        for platform in push.content.manifests.map(\.digest) {
+            let key = HostedKey.manifest(repository: repository, platform)
+            if record(key)?.winner?.presence == .released, !exists(key) {
+                throw .deletedPlatform(platform, repository: repository)
+            }
+        }
         for tag in push.tags where registry.isImmutable(tag) {
             guard let target = target(ofTag: tag.text, in: repository), target != push.digest else {
                 continue

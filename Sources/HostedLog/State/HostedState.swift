@@ -119,6 +119,13 @@ package struct HostedState: Sendable {
         return blobs
     }
 
+    /// Returns the manifests and blobs of those platforms of an index that exist.
+    package func blobs(ofPlatforms index: ManifestRecord, in repository: String) -> [HostedBlob] {
+        var seen: Set<Digest> = []
+        return index.children.flatMap { blobs(of: .manifest(repository: repository, $0)) }
+            .filter { seen.insert($0.digest).inserted }
+    }
+
     // MARK: changing
 
     /// Returns the log entries that merge `records` into this state. Records that add nothing are omitted.

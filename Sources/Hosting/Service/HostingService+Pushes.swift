@@ -76,7 +76,7 @@ extension HostingService {
 extension RegistryError {
     init(_ refusal: HostingRefusal) {
         switch refusal {
-        case .missingBlob(let digest, _):
+        case .missingBlob(let digest, _), .deletedPlatform(let digest, _):
             self.init(.notFound, .manifestBlobUnknown, "\(refusal)", detail: ["digest": "\(digest)"])
         case .immutable, .protected: self.init(Status(409), .denied, "\(refusal)")
         case .notFound(.blob): self.init(.notFound, .blobUnknown, "\(refusal)")

@@ -84,7 +84,8 @@ struct Projection: Sendable {
     }
 
     private mutating func add(module key: HostedKey, _ state: HostedState) {
-        guard let module = key.group.module, let record = state.record(key) else { return }
+        guard let module = key.group.module else { return }
+        let record = state.record(key) ?? HostedRecord(key)
         let time = Date(milliseconds: record.legacyTime)
         for kind in ModuleFile.Kind.allCases {
             guard let file = try? ModuleFile(module, kind) else { continue }

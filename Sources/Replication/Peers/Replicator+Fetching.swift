@@ -58,7 +58,7 @@ extension Replicator {
                 let fetched = missing.map(\.digest)
                 guard await store.couldHold(missing.reduce(0) { $0 + $1.size }) else { return .full }
                 if let peer, !missing.isEmpty {
-                    await download(missing.map { ($0, [peer]) }, of: group)
+                    await download(missing.map { ($0, [peer]) }, of: group, announced: blobs)
                     missing = try await absent(missing)
                 }
                 if !missing.isEmpty, store.refusal == nil || peer == nil {
@@ -111,13 +111,16 @@ extension Replicator {
         if !fetched.isEmpty { await hosted.refresh(fetched) }
     }
 
-    private func download(_ blobs: [(blob: HostedBlob, holders: [PeerName])], of group: HostedGroup) async {
+    private func download(
+        _ blobs: [(blob: HostedBlob, holders: [PeerName])], of group: HostedGroup,
+        announced: [HostedBlob] = []
+    ) async {
         await Self.inParallel(blobs, atOnce: 4) { [self] blob, holders in
             if hosted.read({ $0.manifest(blob.digest, in: group.description) }) != nil {
                 for holder in holders where await fetchManifest(blob.digest, of: group, from: holder) {
                     break
                 }
-            } else if let request = request(for: blob, of: group, holders: holders),
+            } else if let request = request(for: blob, of: group, holders: holders, announced: announced),
                 let failure = await coordinator.bring(request)
             {
                 logger.debug("failed to fetch a replica of \(blob.digest) for \(group): \(failure)")
@@ -132,11 +135,14 @@ extension Replicator {
     }
 
     /// Returns the request that fetches a hosted blob from peers.
-    package func request(for blob: HostedBlob, of group: HostedGroup, holders: [PeerName]) -> FetchRequest? {
+    /// - Parameter announced: the `ModuleRecord.files` of a module version whose record is still to come.
+    package func request(
+        for blob: HostedBlob, of group: HostedGroup, holders: [PeerName], announced: [HostedBlob] = []
+    ) -> FetchRequest? {
         let (remote, local): (ReferenceName?, ReferenceName?)
         if let module = group.module {
-            let record = hosted.read { $0.module(group.description) }
-            let kind = ModuleFile.Kind.allCases.first { record?.file($0).blob.digest == blob.digest }
+            let files = hosted.read { $0.module(group.description)?.files } ?? announced
+            let kind = zip([ModuleFile.Kind.info, .mod, .zip], files).first { $1.digest == blob.digest }?.0
             (remote, local) = (
                 kind.flatMap { try? ModuleFile(module, $0).name }, Self.temporaryName(blob.digest)
             )
@@ -169,8 +175,12 @@ extension Replicator {
     }
 
     /// Stores manifests without names. It gives up after a few failures; repair fetches the rest.
-    func fetchManifests(_ manifests: [(HostedGroup, Digest)], from peer: PeerName) async {
+    /// - Returns: whether all are stored.
+    @discardableResult
+    func fetchManifests(_ manifests: [(HostedGroup, Digest)], from peer: PeerName) async -> Bool {
+        guard !manifests.isEmpty else { return true }
         await Self.inParallel(manifests, atOnce: 8) { await self.fetchManifest($1, of: $0, from: peer) }
+        return (try? await store.absentBlobs(among: manifests.map(\.1)))?.isEmpty ?? false
     }
 
     /// Runs `body` for the elements on several workers. A worker ends when `body` returns false.

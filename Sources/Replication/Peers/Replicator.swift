@@ -192,9 +192,9 @@ package final class Replicator: Sendable {
                 guard
                     let bytes = await call(
                         .sync(hosted.tables.scope, cursor, holdings, lock: lock), at: name),
-                    let reply = await parse(bytes, from: name, as: SyncReply.init(parsing:))
+                    let reply = await parse(bytes, from: name, as: SyncReply.init(parsing:)),
+                    await take(reply, from: name)
                 else { return nil }
-                await take(reply, from: name)
                 guard reply.hasMore || reply.holdings.hasMore else { return Synced(ticket: reply.ticket) }
                 guard reply.cursor != cursor || table.withLock({ $0[name]?.holdings.cursor }) != holdings
                 else { break }
@@ -213,7 +213,8 @@ package final class Replicator: Sendable {
         }
     }
 
-    private func take(_ reply: SyncReply, from name: PeerName) async {
+    /// - Returns: false if the peer became unreachable, and nothing was merged.
+    private func take(_ reply: SyncReply, from name: PeerName) async -> Bool {
         let tables = hosted.tables
         let records = reply.records.filter { $0.key.isValid && tables.isReplicated($0.key.group) }
         // Manifests come first, so that a tag moves straight from one stored manifest to the next.
@@ -222,10 +223,18 @@ package final class Replicator: Sendable {
             else { return nil }
             return (record.key.group, digest)
         }
-        await hosted.reserving(manifests.map(\.1)) {
-            await fetchManifests(manifests, from: name)
+        let isMerged = await hosted.reserving(manifests.map(\.1)) {
+            // A peer that has just died may have the only copy of a manifest. If its disk is lost too, the write
+            // must be lost with it, instead of leaving a tag that cannot be pulled.
+            if await !fetchManifests(manifests, from: name), let (group, _) = manifests.first,
+                await call(.locate(group, []), at: name) == nil
+            {
+                return false
+            }
             await hosted.merge(records, cursor: (name.text, reply.cursor))
+            return true
         }
+        guard isMerged else { return false }
         var hasLost = false
         update(name) { peer in
             if peer.scope?.scope != reply.scope { peer.scope = PeerScope(reply.scope) }
@@ -233,5 +242,6 @@ package final class Replicator: Sendable {
             peer.isCounted = !reply.holdings.hasMore
         }
         if hasLost { census.withLock { $0.isOutdated = true } }
+        return true
     }
 }
