@@ -9,4 +9,6 @@ cd "$root" || exit
 # causes no recompilation.
 trap 'rm -f Tests/XCTMain.swift' EXIT
 cp -p scripts/TestEntryPoint.swift Tests/XCTMain.swift
+# SwiftPM would reuse a build plan that was made without the entry point.
+grep -qs XCTMain.swift .build/debug.yaml || rm -f .build/debug.yaml
 scripts/swift-build.sh debug --build-tests
