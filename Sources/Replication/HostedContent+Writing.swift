@@ -216,14 +216,15 @@ extension HostedContent {
     }
 
     /// Deletes a tag, a manifest, a blob or a module version, as a client does.
-    package func delete(_ key: HostedKey, by user: String?) async throws {
+    @discardableResult
+    package func delete(_ key: HostedKey, by user: String?) async throws -> Acknowledgement {
         let registry = tables.registry(of: key.group)
         var isUploaded = false
         if case .blob(_, let digest) = key, let repository = key.group.repository {
             isUploaded = try await !hosted.linkedBlobs([digest], in: repository).isEmpty
             if !isUploaded { isUploaded = await !replicator.locate([digest], in: key.group).isEmpty }
         }
-        try await delete(in: key.group, by: user) { state in
+        let (_, replicas) = try await deleteAndAnnounce(in: key.group, by: user) { state in
             // Clients that delete an index go on to delete its platforms.
             let isReleased = key.isManifest && state.record(key)?.winner?.presence == .released
             guard state.exists(key) || isUploaded || isReleased else { throw HostingRefusal.notFound(key) }
@@ -233,6 +234,7 @@ extension HostedContent {
         if case .blob(let repository, let digest) = key {
             await hosted.releaseUploads { $0.repository == repository && $0.blob.digest == digest }
         }
+        return Acknowledgement(replicas: replicas, wanted: tables.replicas(of: key.group) ?? 1)
     }
 
     /// Applies the deletions that `plan` chooses once all writes of reachable peers to the group are known.
@@ -240,10 +242,16 @@ extension HostedContent {
     package func delete(
         in group: HostedGroup, by user: String?, _ plan: (HostedState) throws -> [HostedChange]
     ) async throws -> [HostedChange] {
+        try await deleteAndAnnounce(in: group, by: user, plan).changes
+    }
+
+    /// A deletion must succeed even if all peers are full or unreachable, so it does not insist on replicas.
+    private func deleteAndAnnounce(
+        in group: HostedGroup, by user: String?, _ plan: (HostedState) throws -> [HostedChange]
+    ) async throws -> (changes: [HostedChange], replicas: Int) {
+        await replicator.findPeers(of: group)
         let changes = try await change(group, isWriteOnce: false, by: user, plan)
-        // A deletion must succeed even if all peers are full, so it does not insist on replicas.
-        if !changes.isEmpty { await replicator.announce(group) }
-        return changes
+        return (changes, changes.isEmpty ? 1 : await replicator.announce(group))
     }
 
     @discardableResult

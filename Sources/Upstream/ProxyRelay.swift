@@ -84,7 +84,7 @@ private final class Passage: ChannelInboundHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         // Once data has arrived, an error is just an abrupt end of the connection.
-        if !hasSpoken { logger.warning("the connection to the proxy failed: \(error)") }
+        if !hasSpoken { logger.warning("the connection to the outbound HTTP proxy failed: \(error)") }
         context.close(promise: nil)
     }
 }

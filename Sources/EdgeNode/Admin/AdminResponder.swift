@@ -118,7 +118,11 @@ package struct AdminResponder: Responder {
         case "inventory":
             return file { (nil, try await administration.inventory()) }
         default:
-            return .now(.text(.notFound, "Unknown admin API call."))
+            return .now(
+                .text(
+                    .notFound,
+                    "The running node does not know this command. If edgenode was upgraded, restart the node."
+                ))
         }
     }
 

@@ -55,8 +55,7 @@ extension HostedEndpoint {
         let named =
             tags.isEmpty ? ["\(admitted.repository)@\(digest)"] : tags.map { "\(admitted.repository):\($0)" }
         for name in named { record(.push, name, admitted, digest: digest) }
-        var response = created("manifests/\(digest)", digest, admitted)
-        if let warning { response.headers.add("Warning", "299 - \"\(warning)\"") }
+        var response = created("manifests/\(digest)", digest, admitted).warning(warning)
         if let subject = content.manifest.subject { response.headers.add("OCI-Subject", "\(subject.digest)") }
         if case .digest = reference {
             // Some clients refuse a response with more than 100 header lines.
@@ -118,10 +117,20 @@ extension HostedEndpoint {
             throw RegistryError(
                 .notFound, .blobUnknown, "\(digest) is a manifest: delete it at manifests/\(digest)")
         }
-        do { try await content.delete(key, by: admitted.admission.user) } catch {
+        let warning: String?
+        do { warning = try await content.delete(key, by: admitted.admission.user).warning } catch {
             throw refusal(error, admitted)
         }
         record(.delete, key.description, admitted)
-        return Response(status: .accepted)
+        return Response(status: .accepted).warning(warning)
+    }
+}
+
+extension Response {
+    /// Returns this response with a `Warning` header, if there is a text. The text must not contain quotes.
+    package func warning(_ text: String?) -> Response {
+        var response = self
+        if let text { response.headers.add("Warning", "299 - \"\(text)\"") }
+        return response
     }
 }

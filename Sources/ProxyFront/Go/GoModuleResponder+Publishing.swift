@@ -51,13 +51,9 @@ extension GoModuleResponder {
                     AuditEvent(.push, "go/\(module)", client: request.client, reason: admission.user))
             }
             let state = outcome == .cached ? "was already published" : "is published"
-            var response = Response.text(
-                outcome == .cached ? .ok : Status(201),
-                "\(module) \(state)\(acknowledgement.warning.map { "; \($0)" } ?? "")")
-            if let warning = acknowledgement.warning {
-                response.headers.add("Warning", "299 - \"\(warning)\"")
-            }
-            return response
+            let notice = acknowledgement.warning.map { "; \($0)" } ?? ""
+            return Response.text(outcome == .cached ? .ok : Status(201), "\(module) \(state)\(notice)")
+                .warning(acknowledgement.warning)
         } catch let failure as ReplicationError {
             return .text(
                 failure.isFull ? Status(507, reason: "Insufficient Storage") : .serviceUnavailable,

@@ -42,7 +42,7 @@ extension HostedStore {
                 defer { (memory.isAllStale, memory.staleKeys, memory.staleBlobs) = (false, [], []) }
                 let state = memory.state
                 if memory.isAllStale { return state.records.map(\.key) }
-                return Array(memory.staleKeys) + memory.staleBlobs.flatMap { state.keys(needing: $0) }
+                return Array(memory.staleKeys.union(memory.staleBlobs.flatMap { state.keys(needing: $0) }))
             }
             await project(keys)
         }

@@ -22,8 +22,9 @@ struct Projection: Sendable {
         case set(Reference)
         /// Sets a link to a blob unless the name exists.
         case link(Reference)
-        /// Removes a name. A manifest and a blob with the same digest share one name, so the kind must match.
-        case remove(ReferenceName, isManifest: Bool? = nil)
+        case remove(ReferenceName)
+        /// Removes a link. A manifest and a blob with the same digest share one name, so the kind must match.
+        case unlink(Digest, from: Repository, isManifest: Bool)
     }
 
     private var steps: [Step] = []
@@ -58,15 +59,11 @@ struct Projection: Sendable {
             else { return steps.append(.remove(reference)) }
             steps.append(.set(repository.reference(reference, to: digest, manifest, time: time)))
         case .manifest(let name, let digest):
-            let link = repository.referenceName(of: digest)
-            let referrer = state.record(key)?.winner?.value.manifest?.subject.map {
-                repository.subjectName(of: digest, subject: $0)
-            }
             guard let manifest = state.manifest(digest, in: name) else {
-                steps += [.remove(link, isManifest: true)] + (referrer.map { [.remove($0)] } ?? [])
-                return
+                return steps.append(.unlink(digest, from: repository, isManifest: true))
             }
-            for case let reference? in [link, referrer] {
+            let referrer = manifest.subject.map { repository.subjectName(of: digest, subject: $0) }
+            for case let reference? in [repository.referenceName(of: digest), referrer] {
                 steps.append(.set(repository.reference(reference, to: digest, manifest, time: time)))
             }
             for blob in manifest.blobs {
@@ -75,7 +72,7 @@ struct Projection: Sendable {
         case .blob(let name, let digest):
             guard linked.insert(key).inserted, state.manifest(digest, in: name) == nil else { return }
             if state.isDeleted(blob: digest, in: name) {
-                steps.append(.remove(repository.referenceName(of: digest), isManifest: false))
+                steps.append(.unlink(digest, from: repository, isManifest: false))
             } else if state.exists(key), let size = state.uses.size(of: digest) {
                 steps.append(.link(repository.link(to: HostedBlob(digest, size: size), time: max(now, time))))
             }
@@ -111,11 +108,16 @@ struct Projection: Sendable {
         }
         for step in steps {
             switch step {
-            case .remove(let name, let isManifest):
-                guard let found = try view.reference(name),
-                    isManifest ?? found.isOfManifest == found.isOfManifest
+            case .remove(let name):
+                if let found = try view.reference(name) { drop(found, in: &difference.removed) }
+            case .unlink(let digest, let repository, let isManifest):
+                guard let found = try view.reference(repository.referenceName(of: digest)),
+                    found.isOfManifest == isManifest
                 else { continue }
                 drop(found, in: &difference.removed)
+                let referrers = "\(Repository.subjectsPrefix)\(repository)@"
+                difference.removed.names.formUnion(
+                    try view.names(of: digest).filter { $0.hasPrefix(referrers) })
             case .link(let link):
                 let isLinked = try view.has(link.name.text)
                 let isStored = try isLinked || view.size(of: link.digest) != nil

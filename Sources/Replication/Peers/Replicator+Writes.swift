@@ -42,24 +42,33 @@ extension Replicator {
     }
 
     /// Makes sure that a write does not go without replicas only because a peer missed one call.
+    /// - Returns: the number of reachable nodes that replicate the group, including this one.
+    @discardableResult
+    func findPeers(of group: HostedGroup) async -> Int {
+        await waitUntilReady()
+        func count() -> Int { 1 + reachablePeers(of: group).count { $0.link == .up && $0.shares(group) } }
+        if count() < hosted.tables.replicas(of: group) ?? 1 {
+            _ = await each(reachablePeers(of: group, includingSilent: true)) { await self.sync(with: $0) }
+        }
+        return count()
+    }
+
     /// - Throws: `ReplicationError.tooFewNodes`.
     func prepareWrite(to group: HostedGroup) async throws(ReplicationError) {
-        await waitUntilReady()
-        let tables = hosted.tables
-        let wanted = tables.replicas(of: group) ?? 1
-        func count() -> Int { 1 + reachablePeers(of: group).count { $0.link == .up && $0.shares(group) } }
-        guard count() < wanted else { return }
-        _ = await each(reachablePeers(of: group, includingSilent: true)) { await self.sync(with: $0) }
-        if tables.requiresReplicas(group), case let reachable = count(), reachable < wanted {
-            throw .tooFewNodes(reachable: reachable, wanted: wanted)
-        }
+        let (reachable, tables) = (await findPeers(of: group), hosted.tables)
+        guard tables.requiresReplicas(group), let wanted = tables.replicas(of: group), reachable < wanted
+        else { return }
+        throw .tooFewNodes(reachable: reachable, wanted: wanted)
     }
 
     /// Has every reachable peer read this node's log, so that all of them serve a write once it is acknowledged.
-    func announce(_ group: HostedGroup) async {
-        _ = await each(reachablePeers(of: group)) {
+    /// - Returns: the number of nodes that have the log's records on disk, including this one.
+    @discardableResult
+    func announce(_ group: HostedGroup) async -> Int {
+        let replies = await each(reachablePeers(of: group)) {
             await self.ask($0, toStore: [], of: group, readsLog: true, within: Self.silence * 2)
         }
+        return 1 + replies.values.count { $0 == .stored }
     }
 
     /// Has as many nodes store all of `blobs` as the group's table asks for. A node that fails is replaced by the next.

@@ -164,7 +164,8 @@ package final class Replicator: Sendable {
     /// peers across the WAN are asked rarely.
     func pollDuePeers() {
         let (now, own) = (ContinuousClock.now, hosted.tables.scope)
-        for peer in peers() where peer.nextPoll <= now {
+        let all = peers()
+        for peer in all where peer.nextPoll <= now {
             let sharesNothing =
                 peer.link != .legacy
                 && peer.scope.map {
@@ -172,7 +173,9 @@ package final class Replicator: Sendable {
                         && ($0.scope.modules.isEmpty || own.modules.isEmpty)
                 } ?? false
             let isMissed = peer.link != .up && peer.link != .legacy && peer.member.isAlive
-            let seconds = sharesNothing ? 300 : peer.member.isNear ? 1 : isMissed ? 5 : 30
+            // The load on a node does not grow with the size of its zone.
+            let near = 1 + all.count { $0.member.isNear } / 8
+            let seconds = sharesNothing ? 300 : peer.member.isNear ? near : isMissed ? 5 : 30
             update(peer.member.name) { $0.nextPoll = now + .seconds(seconds) }
             poll(peer.member.name)
         }

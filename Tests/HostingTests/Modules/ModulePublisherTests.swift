@@ -49,9 +49,7 @@ struct ModulePublisherTests {
             _ = try await Self.publish(module, by: publisher)
             #expect(named.files == ["mod", "info", "zip"])
 
-            for file in named.files {
-                _ = try await node.store.removeReference(ReferenceName("go/corp.test/lib@v1.0.0.\(file)"))
-            }
+            try await node.hosting.content.delete(.module("corp.test/lib@v1.0.0"), by: nil)
             named.forget()
             let other = TestModule("corp.test/lib", filler: 5000)
             await #expect(throws: ModulePublisher.Refusal.self) {

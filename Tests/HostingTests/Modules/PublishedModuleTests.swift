@@ -109,12 +109,15 @@ struct PublishedModuleTests {
 
     @Test("a download at a node that has not heard of a removal does not outrank it")
     func downloadedElsewhere() async throws {
-        try await nodes(3) { nodes in
+        let mesh = PeerMesh()
+        try await nodes(3, on: mesh) { nodes in
             try await publish(at: nodes[0])
             try await replicate(nodes)
             try await nodes[1].store.removeReference(try ReferenceName(Self.module.zipName))
             advance(nodes)
+            mesh.change(2) { $0.isStopped = true }
             try await remove(at: nodes[0])
+            mesh.change(2) { $0.isStopped = false }
             advance(nodes)
             #expect(try await download(at: nodes[1]) == [200, 200, 200])
             try await replicate(nodes)
@@ -156,7 +159,7 @@ struct PublishedModuleTests {
         let folders = (0..<40).map { TestZip.Entry(prefix + "d\($0)/", "", .stored) }
         let files = [TestZip.Entry(prefix + "go.mod", Self.module.mod), TestZip.Entry(prefix + "../x", "x")]
         let zip = TestZip(folders + files).build().bytes
-        try await nodes(1) { nodes in
+        try await nodes(1, replicas: 1) { nodes in
             let refusal = await #expect(throws: ModulePublisher.Refusal.self) {
                 try await publish(zip, at: nodes[0])
             }

@@ -20,6 +20,8 @@ final class PeerMesh: Sendable {
         /// It is gone.
         var isStopped = false
         var roles: Roles = []
+        /// It runs a release without a hosted log.
+        var isLegacy = false
         /// What happens after it has been told what others say of a name, before it can act on that.
         var meanwhile: (@Sendable () async -> Void)?
     }
@@ -102,6 +104,7 @@ final class PeerMesh: Sendable {
         guard let (other, content) = state.withLock({ $0.hosting.first { Self.name(of: $0.key) == peer } }),
             !faults(of: node).isStopped, !faults(of: other).isStopped
         else { return nil }
+        if faults(of: other).isLegacy { return .unsupported }
         guard identity(of: node).mayHavePrivate else { return .denied("private") }
         return await content.answer(request, from: Self.name(of: node))
     }

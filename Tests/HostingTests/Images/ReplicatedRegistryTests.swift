@@ -10,22 +10,28 @@ import Testing
 
 @testable import ProxyTestSupport
 
-@Suite("Copies of hosted images")
-struct RegistryReplicatorTests {
+@Suite("Replicas of hosted images")
+struct ReplicatedRegistryTests {
     private func nodes(
-        _ count: Int, _ change: @escaping (inout HostedRegistry) throws -> Void = { _ in },
+        _ count: Int, capacities: [Int: Int64] = [:],
+        _ change: @escaping (inout HostedRegistry) throws -> Void = { _ in },
         _ body: (PeerMesh, [HostedFront]) async throws -> Void
     ) async throws {
         let mesh = PeerMesh()
         func serve(_ fronts: [HostedFront]) async throws {
-            guard fronts.count < count else { return try await body(mesh, fronts) }
+            guard fronts.count < count else {
+                try await compare(fronts)
+                return try await body(mesh, fronts)
+            }
             let node = fronts.count + 1
             mesh.change(node) { $0.roles = [.private] }
             func copied(_ registry: inout HostedRegistry) throws {
                 registry.replicas = 2
                 try change(&registry)
             }
-            try await HostedFront.serving(as: node, on: mesh, copied) { try await serve(fronts + [$0]) }
+            try await HostedFront.serving(as: node, on: mesh, capacity: capacities[node] ?? 0, copied) {
+                try await serve(fronts + [$0])
+            }
         }
         try await serve([])
     }
@@ -44,8 +50,8 @@ struct RegistryReplicatorTests {
         let image = TestImage("copied", layerSizes: [3000, 200_000])
         try await nodes(3) { mesh, fronts in
             for node in [2, 3] { mesh.change(node) { $0.isStopped = true } }
-            try await fronts[0].push(image, to: "team/app", "1")
-            try await compare([fronts[0]])
+            let pushed = try await fronts[0].push(image, to: "team/app", "1")
+            #expect(pushed.status == 201 && pushed.headers["warning"]?.contains("under-replicated") == true)
             #expect(missing(fronts[0]) == 3)
 
             mesh.change(2) { $0.isStopped = false }
@@ -88,32 +94,108 @@ struct RegistryReplicatorTests {
         }
     }
 
-    @Test("count also for whoever asks before the other nodes have said what they have")
-    func early() async throws {
-        let image = TestImage("early", layerSizes: [200_000])
-        try await nodes(2) { mesh, fronts in
-            try await fronts[0].push(image, to: "app", "1")
-            try await compare([fronts[0]])
-            async let head = fronts[1].ask("HEAD", "app/blobs/\(image.layerDigest())")
-            async let tagged = fronts[1].put(image, to: "app", "2")
-            try await waitUntil { missing(fronts[1]) != nil }
-            try await compare([fronts[1]])
-            let answers = try await [head, tagged]
-            #expect(answers.map(\.status) == [200, 201])
+    private func holders(of digest: Digest, among fronts: [HostedFront]) async throws -> [Bool] {
+        var holders: [Bool] = []
+        for front in fronts { holders.append(try await front.front.node.store.holding(digest) != nil) }
+        return holders
+    }
+
+    @Test("exist when the push is acknowledged, and every node serves the tag at once")
+    func acknowledged() async throws {
+        let image = TestImage("acknowledged", layerSizes: [200_000])
+        try await nodes(3) { _, fronts in
+            let pushed = try await fronts[0].push(image, to: "app", "1")
+            #expect(pushed.status == 201 && pushed.headers["warning"] == nil)
+            #expect(try await holders(of: image.layerDigest(), among: fronts).count { $0 } == 2)
+            #expect(missing(fronts[0]) == 0)
+            for front in fronts {
+                #expect(try await front.ask("GET", "app/manifests/1").body == image.manifest)
+            }
         }
     }
 
-    @Test("fill the quota also of a node that has not heard of them yet")
-    func earlyQuota() async throws {
-        func limited(_ registry: inout HostedRegistry) { registry.quota = 250_000 }
-        try await nodes(2, limited) { _, fronts in
-            try await fronts[0].push(TestImage("full", layerSizes: [200_000]), to: "app", "1")
-            try await compare([fronts[0]])
-            async let pushed = fronts[1].push(TestModule.noise(100_000), to: "app")
-            try await waitUntil { missing(fronts[1]) != nil }
-            try await compare([fronts[1]])
-            let refused = try await pushed
-            #expect(refused.status == 403)
+    @Test("go to the next node if one is full", arguments: [2, 3])
+    func fullNode(full: Int) async throws {
+        let image = TestImage("large", layerSizes: [1_500_000])
+        try await nodes(3, capacities: [full: 1 << 20]) { _, fronts in
+            let pushed = try await fronts[0].push(image, to: "app", "1")
+            #expect(pushed.status == 201 && pushed.headers["warning"] == nil)
+            #expect(
+                try await holders(of: image.layerDigest(), among: fronts) == [true, full != 2, full != 3])
+        }
+    }
+
+    @Test("that no reachable node has room for fail the push, and the tag does not appear")
+    func allFull() async throws {
+        try await nodes(2, capacities: [2: 1 << 20]) { _, fronts in
+            let pushed = try await fronts[0].push(TestImage("large", layerSizes: [1_500_000]), to: "app", "1")
+            #expect(
+                pushed.status == 507
+                    && String(decoding: pushed.body, as: UTF8.self).contains("node 2 has no space"))
+            for front in fronts { #expect(try await front.ask("GET", "app/manifests/1").status == 404) }
+        }
+    }
+
+    @Test("are required with require_replicas: a node that is cut off refuses until a peer is back")
+    func required() async throws {
+        let image = TestImage("required")
+        func strict(_ registry: inout HostedRegistry) { registry.requiresReplicas = true }
+        try await nodes(2, strict) { mesh, fronts in
+            mesh.change(2) { $0.isStopped = true }
+            #expect(try await fronts[0].push(image, to: "app", "1").status == 503)
+            #expect(try await fronts[0].ask("GET", "app/manifests/1").status == 404)
+            mesh.change(2) { $0.isStopped = false }
+            #expect(try await fronts[0].push(image, to: "app", "1").status == 201)
+        }
+    }
+
+    @Test("decide an immutable tag once, when two nodes get it at the same time")
+    func writeOnce() async throws {
+        let images = [TestImage("left"), TestImage("right")]
+        func immutable(_ registry: inout HostedRegistry) { registry.setImmutableTags(["v*"]) }
+        try await nodes(3, immutable) { _, fronts in
+            for (front, image) in zip(fronts, images) {
+                try await front.push(image, to: "app", "\(image.digest)")
+            }
+            for tag in (1...10).map({ "v\($0)" }) {
+                async let left = fronts[0].put(images[0], to: "app", tag)
+                async let right = fronts[1].put(images[1], to: "app", tag)
+                let statuses = try await [left.status, right.status]
+                #expect(statuses.sorted() == [201, 409])
+                let winner = images[statuses[0] == 201 ? 0 : 1]
+                for front in fronts {
+                    #expect(try await front.ask("GET", "app/manifests/\(tag)").body == winner.manifest)
+                }
+            }
+        }
+    }
+
+    @Test(
+        "never leave a tag without its manifest, when one side of a partition tags what the other deletes",
+        arguments: [0, 1])
+    func tagAgainstDeletion(later: Int) async throws {
+        let image = TestImage("contested")
+        try await nodes(2) { mesh, fronts in
+            try await fronts[0].push(image, to: "app", "1")
+            mesh.change(2) { $0.isStopped = true }
+            fronts[later].front.node.clock.advance(seconds: 60)
+            #expect(try await fronts[0].put(image, to: "app", "prod").status == 201)
+            let deleted = try await fronts[1].ask("DELETE", "app/manifests/\(image.digest)")
+            #expect(deleted.status == 202 && deleted.headers["warning"]?.contains("under-replicated") == true)
+            try await fronts[1].front.node.hosting.collect()
+            mesh.change(2) { $0.isStopped = false }
+            try await compare(fronts)
+            for front in fronts {
+                for path in ["manifests/prod", "manifests/\(image.digest)"] {
+                    #expect(
+                        try await front.ask("GET", "app/\(path)").status == (later == 0 ? 200 : 404),
+                        "\(path)")
+                }
+                #expect(try await front.ask("GET", "app/manifests/1").status == 404)
+                if later == 0 {
+                    #expect(try await front.ask("GET", "app/blobs/\(image.layerDigest())").status == 200)
+                }
+            }
         }
     }
 
@@ -172,11 +254,12 @@ struct RegistryReplicatorTests {
     }
 
     @Test(
-        "stay as they are when another node's list has times that are none, or names of other repositories",
-        arguments: [(Int64.max, ":1"), (1 << 49, "/app:1")])
-    func nonsense(time: Int64, name: String) async throws {
+        "follow a deletion in the list of an earlier release, unless its time is invalid or it names another repository",
+        arguments: [(Int64(1) << 49, ":1", true), (.max, ":1", false), (1 << 49, "/app:1", false)])
+    func legacyList(time: Int64, name: String, isValid: Bool) async throws {
         let image = TestImage("stays")
-        try await nodes(2) { _, fronts in
+        try await nodes(2) { mesh, fronts in
+            mesh.change(2) { $0.isLegacy = true }
             try await fronts[0].push(image, to: "app", "1")
             try await fronts[0].push(image, to: "app/app", "1")
             var list = WireWriter(capacity: 100)
@@ -202,7 +285,7 @@ struct RegistryReplicatorTests {
             try await compare([fronts[0]])
             for path in ["app/manifests/1", "app/app/manifests/1"] {
                 let tag = try await fronts[0].ask("GET", path)
-                #expect(tag.body == image.manifest, "\(path)")
+                #expect(tag.status == (isValid && path == "app/manifests/1" ? 404 : 200), "\(path)")
             }
         }
     }
@@ -210,9 +293,10 @@ struct RegistryReplicatorTests {
     @Test("are not changed by a read of a manifest's digest as a blob, nor by an upload of it as one")
     func manifestAsBlob() async throws {
         let image = TestImage("fresh")
-        try await nodes(3) { _, fronts in
-            try await compare(fronts)
+        try await nodes(3) { mesh, fronts in
+            for node in [2, 3] { mesh.change(node) { $0.isStopped = true } }
             try await fronts[0].push(image, to: "app", "1")
+            for node in [2, 3] { mesh.change(node) { $0.isStopped = false } }
             for front in fronts.dropFirst() { front.front.node.clock.advance(seconds: 60) }
             let read = try await fronts[1].ask("GET", "app/blobs/\(image.digest)")
             let uploaded = try await fronts[2].push(image.manifest, to: "app")
@@ -225,26 +309,20 @@ struct RegistryReplicatorTests {
         }
     }
 
-    @Test("keep the time of the push when a read fetches them, and a read does not undo a deletion")
-    func readKeepsTime() async throws {
+    @Test("do not bring back a layer that a client deleted")
+    func deletedLayer() async throws {
         let image = TestImage("read", layerSizes: [3000, 4000])
-        try await nodes(2) { _, fronts in
-            try await compare(fronts)
+        try await nodes(3) { _, fronts in
             try await fronts[0].push(image, to: "app", "1")
-            fronts[1].front.node.clock.advance(seconds: 3600)
-            let read = try await fronts[1].ask("GET", "app/blobs/\(image.layerDigest())")
-            #expect(read.body == image.layers[0])
-            let name = try ReferenceName("oci/site/app@\(image.layerDigest())")
-            let stores = fronts.map(\.front.node.store)
-            try await waitUntil { try await stores[1].reference(name) != nil }
-            let pushed = try #require(try await stores[0].reference(name)).learned
-            let fetched = try #require(try await stores[1].reference(name)).learned
-            #expect(abs(fetched.timeIntervalSince(pushed)) < 1)
-
+            #expect(try await fronts[1].ask("DELETE", "app/blobs/\(image.layerDigest(1))").status == 202)
             try await compare(fronts)
-            let deleted = try await fronts[1].ask("DELETE", "app/blobs/\(image.layerDigest(1))")
-            let again = try await fronts[1].ask("GET", "app/blobs/\(image.layerDigest(1))")
-            #expect(deleted.status == 202 && again.status == 404)
+            for front in fronts {
+                #expect(try await front.ask("GET", "app/blobs/\(image.layerDigest(1))").status == 404)
+            }
+            try await fronts[2].push(image.layers[1], to: "app")
+            for front in fronts {
+                #expect(try await front.ask("GET", "app/blobs/\(image.layerDigest(1))").status == 200)
+            }
         }
     }
 
