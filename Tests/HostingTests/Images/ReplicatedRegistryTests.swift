@@ -142,7 +142,8 @@ struct ReplicatedRegistryTests {
         func strict(_ registry: inout HostedRegistry) { registry.requiresReplicas = true }
         try await nodes(2, strict) { mesh, fronts in
             mesh.change(2) { $0.isStopped = true }
-            #expect(try await fronts[0].push(image, to: "app", "1").status == 503)
+            let refused = try await fronts[0].push(image, to: "app", "1")
+            #expect(refused.status == 503)
             #expect(try await fronts[0].ask("GET", "app/manifests/1").status == 404)
             mesh.change(2) { $0.isStopped = false }
             #expect(try await fronts[0].push(image, to: "app", "1").status == 201)
