@@ -148,6 +148,7 @@ let package = Package(
                 "OCIClient", "Logging",
             ]),
         library("HostedLog", ["Support"], optimized),
+        library("Retention", ["Support", "OCI", "Routing", "HostedLog"]),
         library(
             "Webhooks", ["Support", "Upstream", "StatusReport", "HostedLog", "DequeModule", "Logging"],
             compact),
@@ -163,7 +164,7 @@ let package = Package(
             [
                 "Support", "Bandwidth", "Deflate", "HTTPFront", "Upstream", "ChunkStore", "PeerExchange",
                 "PullThrough", "OCI", "GoModule", "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit",
-                "OCIClient", "RegistryCore", "HostedLog", "Replication", "Logging", "NIOCore",
+                "OCIClient", "RegistryCore", "HostedLog", "Retention", "Replication", "Logging", "NIOCore",
             ]),
         library(
             "ProxyFront",
@@ -192,8 +193,8 @@ let package = Package(
             [
                 "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange",
                 "PullThrough", "OCI", "GoModule", "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit",
-                "OCIClient", "HostedLog", "Replication", "Hosting", "ProxyFront", "StatusUI", "Bundles",
-                "NodeConfig", "Webhooks", "CVersion",
+                "OCIClient", "HostedLog", "Retention", "Replication", "Hosting", "ProxyFront", "StatusUI",
+                "Bundles", "NodeConfig", "Webhooks", "CVersion",
                 "ArgumentParser", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix",
             ], compact),
 
@@ -263,6 +264,7 @@ let package = Package(
                 "Support", "HTTPFront", "Upstream", "OCI", "GoModule", "Access", "ProxyTestSupport",
                 "ServerTesting", "Logging", "NIOCore", "NIOPosix",
             ]),
+        tests("RetentionTests", ["Support", "OCI", "Routing", "HostedLog", "Retention"]),
         tests("RoutingTests", ["Upstream", "OCI", "Routing"]),
         tests("StatusReportTests", ["Support", "Gossip", "OCI", "StatusReport"]),
         tests(
@@ -311,7 +313,7 @@ let package = Package(
             [
                 "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange",
                 "PullThrough", "OCI", "GoModule", "Access", "Routing", "StatusReport", "HostedLog",
-                "Replication", "Hosting", "StatusUI",
+                "Retention", "Replication", "Hosting", "StatusUI",
                 "Bundles", "NodeConfig", "EdgeNode", "NodeTestSupport", "ServerTesting", "ArgumentParser",
                 "Logging", "NIOCore",
             ]),

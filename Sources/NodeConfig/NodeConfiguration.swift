@@ -71,7 +71,8 @@ extension NodeConfiguration {
         node = NodeSettings(reader.section(NodeSettings.self), environment: environment)
         tls = TLSSection(reader.section(TLSSection.self)).settings
         limits = LimitSettings(reader.section(LimitSettings.self))
-        store = StoreSettings(reader.section(StoreSettings.self))
+        let storeSection = reader.section(StoreSettings.self)
+        store = StoreSettings(storeSection)
         upstream = UpstreamSettings(
             reader.section(UpstreamSettings.self), node: node, environment: environment)
         bandwidth = BandwidthSettings(reader.section(BandwidthSettings.self))
@@ -80,6 +81,7 @@ extension NodeConfiguration {
         go = GoSettings(reader.section(GoSettings.self), parents: upstream.parents, sumdbs: sumdbs)
         registry = RegistrySettings(
             reader.section(RegistrySettings.self), hasParents: !upstream.parents.isEmpty)
+        store.checkAgeLimits(against: registry.hosted, storeSection)
         cluster = ClusterSettings(reader.section(ClusterSettings.self))
         access = AccessSection(reader.section(AccessSection.self), registry: registry, go: go)
         policy = PolicyEntry.read(reader.list(PolicyEntry.self), registry: registry)

@@ -135,6 +135,7 @@ extension RegistrySettings: RebuiltSection {
         hosted.replicas = section.read("replicas", alias: "copies", .integer(1...64), or: hosted.replicas)
         hosted.requiresReplicas = section.read("require_replicas", .flag, or: hosted.requiresReplicas)
         hosted.immutableTags = section.read("immutable_tags", .tagPatterns, or: hosted.immutableTags)
+        hosted.retention = RetentionPolicy(section, name: hosted.host.text)
         section.finish()
         if name == nil, !section.has("name") {
             section.refuse(

@@ -23,6 +23,7 @@ public struct HostedRegistry: Sendable, Equatable {
     public var requiresReplicas = false
     /// Patterns of tags that cannot be moved after their first push.
     package var immutableTags: [TextPattern] = []
+    package var retention = RetentionPolicy()
 
     /// Whether this is a mirrored registry, to which pushes are forwarded.
     package internal(set) var isExternal = false

@@ -98,7 +98,8 @@ def is_allowed(need, caller, content, setup, is_branch):
         "upload status": may_push or not accepts_pushes,
         "delete": accepts_pushes and content.origin == "hosted" and "delete" in granted,
         "why": bool(caller.principal) and bool(granted) and (may_read or None),
-        "admin": "admin" in granted and not (is_image and content.origin == "hosted" and not is_branch),
+        "admin": "admin" in granted
+        and (not is_image or content.origin != "hosted" or is_branch or "delete" in granted),
     }[need]
 
 

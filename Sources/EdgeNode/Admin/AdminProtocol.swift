@@ -1,6 +1,7 @@
 import Bundles
 import Foundation
 import NodeConfig
+import Retention
 import Support
 
 /// The protocol between commands and a running node. A request is a POST with a JSON body. The response is
@@ -35,6 +36,7 @@ enum AdminProtocol {
         /// The problems found in the store's index.
         var damage: [String]?
         var collected: CollectSummary?
+        var retention: RetentionReport?
         var imported: ImportSummary?
         var exportPlan: ExportSummary?
         var pins: [String]?
@@ -52,7 +54,7 @@ enum AdminProtocol {
         private enum CodingKeys: String, CodingKey {
             case progress, verified, damage, collected, imported, exportPlan, pins
             case missing = "lacking"
-            case cluster
+            case cluster, retention
             case connectivityProbes = "trials"
             case certificate, reloaded, changed, error, status
         }

@@ -100,6 +100,11 @@ package struct AdminResponder: Responder {
             return work { AdminProtocol.Line(verified: try await administration.verify($0)) }
         case "gc":
             return work { _ in AdminProtocol.Line(collected: try await administration.collect()) }
+        case "retention":
+            return withBody(request, RetentionRequest.self) { asked in
+                self.work { _ in AdminProtocol.Line(retention: try await administration.applyRetention(asked))
+                }
+            }
         case "import":
             return withBody(request, ImportRequest.self) { asked in
                 self.work { AdminProtocol.Line(imported: try await administration.importing(asked, $0)) }

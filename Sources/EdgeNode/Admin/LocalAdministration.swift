@@ -4,6 +4,7 @@ import HTTPFront
 import Hosting
 import ProxyFront
 import Replication
+import Retention
 import StatusReport
 import Support
 
@@ -92,10 +93,30 @@ package struct LocalAdministration: StoreAdministration {
 
     package func collect() async throws -> CollectSummary {
         let before = store.usedBytes
+        let retention = try await hosting.retention.run(isDryRun: false)
         try await hosting.collect()
         let freed = max(0, before - store.usedBytes) + (try await store.collectGarbage())
         let totals = try await store.totals()
-        return CollectSummary(freedBytes: freed, storeBytes: totals.usedBytes, objects: totals.objects)
+        var summary = CollectSummary(freedBytes: freed, storeBytes: totals.usedBytes, objects: totals.objects)
+        summary.retention = retention
+        return summary
+    }
+
+    package func applyRetention(_ request: RetentionRequest) async throws -> RetentionReport {
+        if let peer = request.forget {
+            guard try await hosting.retention.forget(peer: peer) else {
+                throw CommandFailure(
+                    .usage, "no peer is named \(peer); use a name that `edgenode retention --dry-run` reports"
+                )
+            }
+            return RetentionReport()
+        }
+        guard let report = try await hosting.retention.run(isDryRun: request.isDryRun) else {
+            throw CommandFailure(
+                .configuration,
+                "no [[registry.hosted]] table has retention rules or expire_untagged; see docs/retention.md")
+        }
+        return report
     }
 
     package func importing(

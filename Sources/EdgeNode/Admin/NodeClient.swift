@@ -6,6 +6,7 @@ import HTTPFront
 import NIOCore
 import NIOPosix
 import NodeConfig
+import Retention
 import StatusReport
 import Support
 import Upstream
@@ -330,6 +331,10 @@ extension NodeClient: StoreAdministration {
 
     package func checkIndex() async throws -> [String] {
         try await result("index", body: [String: String](), \.damage)
+    }
+
+    package func applyRetention(_ request: RetentionRequest) async throws -> RetentionReport {
+        try await result("retention", body: request, \.retention)
     }
 
     package func collect() async throws -> CollectSummary {

@@ -1,5 +1,6 @@
 import Bundles
 import HTTPFront
+import Retention
 import StatusReport
 
 /// The result of verifying the whole store.
@@ -30,12 +31,21 @@ package struct CollectSummary: Codable, Sendable, Equatable {
     package var freedBytes: Int64
     package var storeBytes: Int64
     package var objects: Int
+    /// Nil if no hosted registry has a retention policy.
+    package var retention: RetentionReport?
 
     package init(freedBytes: Int64, storeBytes: Int64, objects: Int) {
         self.freedBytes = freedBytes
         self.storeBytes = storeBytes
         self.objects = objects
     }
+}
+
+/// The arguments of `edgenode retention`.
+package struct RetentionRequest: Codable, Sendable {
+    package var isDryRun: Bool
+    /// A peer to stop waiting for. If it is set, the policies are not applied.
+    package var forget: String?
 }
 
 /// The operator's actions on a store, which is open either in this process or in a running node.
@@ -65,4 +75,6 @@ package protocol StoreAdministration: Sendable {
     func inventory() async throws -> any BodyProducer
     /// Enforces the age limits and the capacity, and reclaims unused space.
     func collect() async throws -> CollectSummary
+    /// Applies the retention policies of the hosted registries.
+    func applyRetention(_ request: RetentionRequest) async throws -> RetentionReport
 }

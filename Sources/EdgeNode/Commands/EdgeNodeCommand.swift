@@ -25,7 +25,7 @@ package struct EdgeNodeCommand: AsyncParsableCommand {
         version: "edgenode \(Version.text)",
         subcommands: [
             RunCommand.self, ReloadCommand.self, StatusCommand.self, ListCommand.self, WhyCommand.self,
-            RemoveCommand.self,
+            RemoveCommand.self, RetentionCommand.self,
             WarmCommand.self, PinCommand.self, UnpinCommand.self,
             PinsCommand.self, VerifyCommand.self, CollectCommand.self, ExportCommand.self, ImportCommand.self,
             PublishCommand.self,

@@ -14,17 +14,22 @@ package struct RemoveCommand: AsyncParsableCommand {
             Pinned content must be unpinned first.
 
             Removed content is fetched again from an upstream or peer when a client requests it; to block \
-            it, add a [[policy]] table. Content that was published to this node is deleted permanently.
+            it, add a [[policy]] table.
+
+            Hosted images and published modules are deleted permanently, on all nodes. Deleting a hosted image \
+            or cancelling a queued push must be confirmed on the terminal or with --yes.
 
             EXAMPLES
               edgenode rm nginx:1.27
               edgenode rm --dry-run registry.corp.example/team/app
+              edgenode rm --yes site/team/app:old
               edgenode rm golang.org/x/net@v0.34.0
             """)
 
     @Argument(help: ArgumentHelp("Images, tags, digests, modules or module@version.", valueName: "name"))
     package var names: [String]
     @Flag(help: "Show what would be removed, without removing it.") package var dryRun = false
+    @Flag(help: "Delete hosted images and cancel queued pushes without asking.") package var yes = false
     @Flag(help: "Print one JSON object for each name.") package var json = false
     @OptionGroup package var options: ConfigurationOptions
     package init() {}
@@ -33,7 +38,7 @@ package struct RemoveCommand: AsyncParsableCommand {
         let failures = try await StoreAccess.withContents(try options.load().configuration) { contents in
             var failures: [String] = []
             for name in names {
-                guard let report = try await contents.remove(name, isDryRun: dryRun) else {
+                guard let report = try await contents.remove(name, mode(for: name, contents)) else {
                     failures.append("\(name) is not cached; list the cached content with `edgenode ls`")
                     continue
                 }
@@ -45,6 +50,26 @@ package struct RemoveCommand: AsyncParsableCommand {
         guard failures.isEmpty else { throw CommandFailure(.incomplete, failures.joined(separator: "\n")) }
     }
 
+    /// Asks for confirmation if the removal needs it and a terminal is attached.
+    private func mode(for name: String, _ contents: any ContentsAccess) async throws -> RemovalMode {
+        if dryRun { return .dryRun }
+        if yes { return .confirmed }
+        guard isatty(STDIN_FILENO) == 1, isatty(STDERR_FILENO) == 1,
+            let report = try await contents.remove(name, .dryRun), report.needsConfirmation == true,
+            report.pins.isEmpty
+        else { return .unconfirmed }
+        for name in report.removed.prefix(20) { Terminal.printError("  \(name)") }
+        if report.removed.count > 20 { Terminal.printError("  ... and \(report.removed.count - 20) more") }
+        Terminal.prompt(
+            report.cancelledPushes == nil
+                ? "Delete this permanently on all nodes (\(ByteSize.rounded(report.freedBytes)))? [y/N] "
+                : "This \(TerminalText.line(report.loss)). Continue? [y/N] ")
+        guard ["y", "yes"].contains(readLine()?.lowercased() ?? "") else {
+            throw CommandFailure(.noPermission, "\(name) was not removed; answer y or pass --yes to confirm")
+        }
+        return .confirmed
+    }
+
     private static func refusal(_ report: RemovalReport, _ name: String) -> String {
         let kept = report.pinned.prefix(3).joined(separator: ", ") + (report.pinned.count > 3 ? " ..." : "")
         return
@@ -54,8 +79,21 @@ package struct RemoveCommand: AsyncParsableCommand {
 
     private func show(_ report: RemovalReport) {
         guard report.pins.isEmpty else { return }
-        for name in report.removed { Terminal.show("\(dryRun ? "would remove" : "removed") \(name)") }
-        Terminal.show("\(dryRun ? "would free" : "freed") \(ByteSize.rounded(report.freedBytes))")
+        let permanent = Set(report.permanent ?? [])
+        for name in report.removed {
+            Terminal.show(
+                permanent.contains(name)
+                    ? "\(dryRun ? "would delete" : "deleted") \(name) on all nodes"
+                    : "\(dryRun ? "would remove" : "removed") \(name)")
+        }
+        for name in report.cancelledPushes ?? [] {
+            Terminal.show("\(dryRun ? "would cancel" : "cancelled") the queued push of \(name)")
+        }
+        let size = ByteSize.rounded(report.freedBytes)
+        Terminal.show(
+            report.awaitsCollection == true && !dryRun
+                ? "released \(size); run `edgenode gc` to free the disk space now"
+                : "\(dryRun ? "would free" : "freed") \(size)")
         for shared in report.shared.sorted(by: { $0.bytes > $1.bytes }).prefix(10) {
             Terminal.show("kept \(ByteSize.rounded(shared.bytes)) shared with \(shared.name)")
         }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import NodeConfig
+import Retention
 import StatusReport
 import Support
 
@@ -70,7 +71,7 @@ package struct VerifyCommand: AsyncParsableCommand {
 package struct CollectCommand: AsyncParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "gc",
-        abstract: "Run garbage collection now, applying the age and size limits.",
+        abstract: "Run garbage collection now, applying the age and size limits and the retention rules.",
         discussion:
             "A running node collects garbage automatically. This command runs it immediately and reports the space freed."
     )
@@ -81,6 +82,10 @@ package struct CollectCommand: AsyncParsableCommand {
     package func run() async throws {
         let report = try await StoreAccess.withStore(try options.load().configuration) {
             try await $0.collect()
+        }
+        if let retention = report.retention {
+            if !retention.deleted.isEmpty { Terminal.show("retention deleted \(retention.totals)") }
+            for warning in retention.warnings { Terminal.printError("edgenode: warning: \(warning)") }
         }
         Terminal.show(
             "freed \(ByteSize.rounded(report.freedBytes)); the store now contains \(pluralize(report.objects, "object")) in"

@@ -43,6 +43,7 @@ enum ExplanationText {
         if !account.partialPlatforms.isEmpty {
             add("incomplete", account.partialPlatforms.joined(separator: ", "))
         }
+        add("deleted", account.deleted.map { time($0, now) })
         add("digest", account.digest)
         add("from", account.origin)
         add("fetched", account.fetched.map { time($0, now) })

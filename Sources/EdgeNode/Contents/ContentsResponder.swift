@@ -76,11 +76,13 @@ package struct ContentsResponder: Responder {
         try admission.demand(.operator, "to remove content", request)
         let fields = QueryFields(request.query)
         let name = try fields.name()
+        let (isDryRun, isConfirmed) = (try fields.flag("dry_run"), try fields.flag("confirm"))
         let report = try await contents.remove(
-            name, isDryRun: try fields.flag("dry_run"), client: request.remoteAddress?.ipAddress
-        ) { resource in
+            name, isDryRun ? .dryRun : isConfirmed ? .confirmed : .unconfirmed,
+            client: request.remoteAddress?.ipAddress, user: admission.user
+        ) { action, resource in
             let admission = try await access.admit(request, to: resource).verdict().get()
-            if let refusal = admission.refusal(of: .admin, on: resource, request) { throw refusal }
+            if let refusal = admission.refusal(of: action, on: resource, request) { throw refusal }
         }
         guard let report else { return .text(.notFound, "\(name) is not cached") }
         return try Self.json(report, status: report.pins.isEmpty ? .ok : Status(409))

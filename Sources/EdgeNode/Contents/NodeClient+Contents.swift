@@ -11,8 +11,9 @@ extension NodeClient: ContentsAccess {
             "\(ContentsResponder.path)?\(query.text)", headers: [("Accept", form.contentType)])
     }
 
-    package func remove(_ name: String, isDryRun: Bool) async throws -> RemovalReport? {
-        let query = "name=\(ContentQuery.escaped(name))" + (isDryRun ? "&dry_run=true" : "")
+    package func remove(_ name: String, _ mode: RemovalMode) async throws -> RemovalReport? {
+        let flag = mode == .dryRun ? "&dry_run=true" : mode == .confirmed ? "&confirm=true" : ""
+        let query = "name=\(ContentQuery.escaped(name))\(flag)"
         let answer = try await get(
             "\(ContentsResponder.path)?\(query)", removes: true, timeout: .minutes(10))
         if answer.status == 404 { return nil }

@@ -1,8 +1,6 @@
 import Access
 import ChunkStore
-import GoModule
 import HTTPFront
-import HostedLog
 import Hosting
 import OCI
 import PullThrough
@@ -14,9 +12,8 @@ import Support
 /// a node, or in a command that has the store to itself.
 package protocol ContentsAccess: Sendable {
     func list(_ query: ContentQuery, _ form: ContentListFormat) async throws -> any BodyProducer
-    /// - Parameter isDryRun: reports what would be removed without removing it.
     /// - Returns: nil if nothing with that name is cached.
-    func remove(_ name: String, isDryRun: Bool) async throws -> RemovalReport?
+    func remove(_ name: String, _ mode: RemovalMode) async throws -> RemovalReport?
     func account(of name: String) async throws -> ContentExplanation
 }
 
@@ -29,11 +26,11 @@ package protocol ContentDiagnostics: Sendable {
 
 /// Accesses the content of a store that this process has open.
 package struct StoreContents: ContentsAccess {
-    private let hosting: HostingService
-    private let store: ChunkStore
+    let hosting: HostingService
+    let store: ChunkStore
     private let names: PinPattern
-    private let audit: any AuditLog
-    private let knowledge: (any ContentDiagnostics)?
+    let audit: any AuditLog
+    let knowledge: (any ContentDiagnostics)?
 
     /// - Parameter knowledge: the diagnostics of a running node, if there is one.
     package init(
@@ -54,41 +51,10 @@ package struct StoreContents: ContentsAccess {
         ContentListBody(try await ContentEnumerator(query, in: store, for: viewer), query, form)
     }
 
-    package func remove(_ name: String, isDryRun: Bool) async throws -> RemovalReport? {
-        try await remove(name, isDryRun: isDryRun, client: nil) { _ in }
-    }
-
-    /// - Parameter client: the requester for the audit log, or nil for a command on this machine.
-    /// - Parameter authorize: throws if the caller may not remove content of that repository or module.
-    func remove(
-        _ name: String, isDryRun: Bool, client: String?, authorize: (AccessResource) async throws -> Void
-    ) async throws -> RemovalReport? {
-        let subject = try await names.cached(name, in: store)
-        try await authorize(subject.resource)
-        if case .repository(let repository) = subject { try refuseHosted(repository) }
-        if case .manifest(let repository, _) = subject { try refuseHosted(repository) }
-        guard var report = try await ContentRemoval.run(subject, in: store, isDryRun: isDryRun) else {
-            return nil
-        }
-        if report.pins.isEmpty, !isDryRun {
-            for name in report.removed { audit.record(AuditEvent(.remove, name, client: client)) }
-            for key in report.removed.map(HostedKey.module)
-            where hosting.content.hosted.read({ $0.exists(key) }) {
-                try await hosting.content.delete(key, by: nil)
-            }
-        }
-        report.holders = await knowledge?.holders(of: subject) ?? []
-        return report
-    }
-
-    /// Throws for a hosted repository. Its content exists nowhere else, so only users that the registry
-    /// authorizes may delete it.
-    private func refuseHosted(_ repository: Repository) throws(CommandFailure) {
-        guard names.isHosted(repository.registry) else { return }
-        throw CommandFailure(
-            .noPermission,
-            "\(repository) is hosted here and is not just a cached copy; delete it with a registry client that has permission: "
-                + "skopeo delete docker://<this node>/\(repository):<tag>")
+    /// Resolves a name. Hosted images keep their names even if their registry is no longer configured.
+    func target(named name: String) async throws -> ContentTarget {
+        if let hosted = hosting.content.target(named: name) { return hosted }
+        return try await names.cached(name, in: store)
     }
 
     package func account(of name: String) async throws -> ContentExplanation {
@@ -97,7 +63,7 @@ package struct StoreContents: ContentsAccess {
 
     /// - Throws: `CommandFailure.noPermission` for content that the viewer may not pull.
     func account(of name: String, for viewer: StatusViewer?) async throws -> ContentExplanation {
-        let subject = try await names.cached(name, in: store)
+        let subject = try await target(named: name)
         var account = try await ContentExplanation(subject, in: store)
         if let viewer, await !viewer.sees(subject.resource, isPrivate: account.namesPrivateContent) {
             throw CommandFailure(
@@ -106,6 +72,11 @@ package struct StoreContents: ContentsAccess {
             )
         }
         await knowledge?.complete(&account, subject)
+        if account.digest == nil, let time = hosting.content.deletionTime(of: subject) {
+            // Peers go on advertising deleted content for a while.
+            account.holders = []
+            if await viewer?.sees(subject.resource, isPrivate: true) ?? true { account.deleted = time }
+        }
         if viewer?.seesMessages == false {
             // An upstream's last error can be about other content.
             for index in account.sources.indices

@@ -36,9 +36,6 @@ package struct PinPattern: Sendable {
         }
     }
 
-    /// Returns whether this node hosts the registry, so that its images exist only in the node's store.
-    func isHosted(_ registry: RegistryHost) -> Bool { directory.upstream(registry)?.hosted != nil }
-
     package func subject(_ text: String) -> ContentSelector {
         // xargs passes on the carriage returns of a list written on Windows.
         ContentSelector(TextDecoding.word(text), registries: registries)

@@ -48,6 +48,8 @@ package enum ReplicationRequest: Hashable, Sendable {
     case store(id: UInt64, HostedGroup, [HostedBlob], readsLog: Bool)
     /// Asks which of these blobs the peer can serve for the group. The reply is a `LocateReply`.
     case locate(HostedGroup, [Digest])
+    /// Asks when the peer last served these manifests, and for its pins. The reply is an `ImageUsage`.
+    case usage(HostedGroup, [Digest])
     /// A part of a client's upload that began on the peer. The bytes are opaque to replication.
     case upload([UInt8])
 
@@ -69,6 +71,9 @@ package enum ReplicationRequest: Hashable, Sendable {
             return .locate(
                 try HostedGroup(from: &reader), try reader.readList(limit: blobLimit, Digest.init(from:)))
         case 4: return .upload(Array(reader.rest))
+        case 16:
+            return .usage(
+                try HostedGroup(from: &reader), try reader.readList(limit: blobLimit, Digest.init(from:)))
         default: return nil
         }
     }
@@ -92,6 +97,11 @@ package enum ReplicationRequest: Hashable, Sendable {
             writer.writeFlag(readsLog)
         case .locate(let group, let digests):
             writer.write(UInt8(3))
+            group.write(to: &writer)
+            writer.writeNumber(digests.count)
+            for digest in digests { digest.write(to: &writer) }
+        case .usage(let group, let digests):
+            writer.write(UInt8(16))
             group.write(to: &writer)
             writer.writeNumber(digests.count)
             for digest in digests { digest.write(to: &writer) }

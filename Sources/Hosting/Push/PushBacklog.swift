@@ -1,4 +1,5 @@
 import ChunkStore
+import OCI
 import Support
 import Synchronization
 
@@ -9,4 +10,6 @@ package final class PushBacklog: Sendable {
     let locations = UploadLocations()
     /// Held while the queue is compared with the store.
     let loading = AsyncMutex()
+    /// Lets the running queue update its metrics and credentials after `cancel`.
+    let afterCancel = Mutex<(@Sendable (RegistryHost) async -> Void)?>(nil)
 }

@@ -175,6 +175,13 @@ package final class PushQueue: QueuedPushes {
         }
     }
 
+    private func noteCancelled(_ registry: RegistryHost) async {
+        measure(registry)
+        do { try await logins.tidy(store) } catch {
+            logger.error("failed to delete the credentials of a cancelled push: \(error)")
+        }
+    }
+
     /// Updates the push metrics of a registry.
     private func measure(_ registry: RegistryHost, delivered: Int = 0) {
         let (waiting, refused) = backlog.slots.withLock { state in
@@ -190,6 +197,10 @@ package final class PushQueue: QueuedPushes {
 
     /// Delivers pushes until the task is cancelled.
     package func run() async {
+        let afterCancel: @Sendable (RegistryHost) async -> Void = { [weak self] in
+            await self?.noteCancelled($0)
+        }
+        backlog.afterCancel.withLock { $0 = afterCancel }
         let number = backlog.slots.withLock { $0.beginRun(at: clock.now) }
         await withDiscardingTaskGroup { group in
             var (isFirst, nextSweep) = (true, clock.now)

@@ -17,6 +17,7 @@ package final class HostingService: Sendable {
     let relay: UploadRelayClient
     let clock: StoreClock
     let logger: Logger
+    package let retention: RetentionRunner
     /// The repositories whose last push was refused for lack of quota or space.
     private let refused = Mutex<Set<Repository>>([])
 
@@ -25,6 +26,8 @@ package final class HostingService: Sendable {
     ) async throws {
         content = try await HostedContent(tables, coordinator: coordinator, audit: audit, logger: logger)
         uploads = UploadSessions(in: coordinator.store)
+        retention = RetentionRunner(
+            content, uploads: uploads, clock: coordinator.clock, audit: audit, logger: logger)
         self.logger = logger
         clock = coordinator.clock
         relay = UploadRelayClient(content.replicator)
@@ -36,7 +39,9 @@ package final class HostingService: Sendable {
 
     /// Runs replication and garbage collection until the task is cancelled. Start it again after a reload.
     package func maintain() async {
+        await retention.start()
         await withDiscardingTaskGroup { tasks in
+            tasks.addTask { await self.retention.maintain() }
             tasks.addTask { await self.content.run() }
             while (try? await Task.sleep(for: .seconds(3600))) != nil {
                 await sweep(after: UploadSessions.lifetime)

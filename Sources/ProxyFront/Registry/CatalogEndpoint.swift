@@ -1,9 +1,11 @@
 import Access
 import ChunkStore
 import HTTPFront
+import HostedLog
 import Logging
 import OCI
 import RegistryCore
+import Replication
 import Routing
 import Support
 
@@ -16,6 +18,7 @@ struct CatalogEndpoint: Sendable {
 
     let directory: RegistryDirectory
     let store: ChunkStore
+    let hosted: HostedStore
     let access: any AccessControl
     let logger: Logger
 
@@ -57,6 +60,11 @@ struct CatalogEndpoint: Sendable {
     /// Callers see only the repositories that they may pull.
     private func isShown(_ stored: CachedRepository, to request: Request) async -> Bool {
         guard let repository = stored.location.value else { return false }
+        // An emptied hosted repository keeps links to its layers until garbage collection.
+        let group = HostedGroup(repository)
+        if hosted.tables.registry(of: group) != nil, !hosted.read({ $0.uses.isUsed(by: group) }) {
+            return false
+        }
         let verdict = await access.admit(request, to: .repository(repository)).verdict()
         return (try? verdict.get())?.includes(stored.access) ?? false
     }

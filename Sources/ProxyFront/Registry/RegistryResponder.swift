@@ -80,7 +80,8 @@ public final class RegistryResponder: Responder {
             source: source, access: rights, names: names, coordinator: coordinator,
             freshFor: settings.listsFreshFor, logger: logger)
         catalog = CatalogEndpoint(
-            directory: directory, store: coordinator.store, access: access, logger: logger)
+            directory: directory, store: coordinator.store, hosted: hosting.content.hosted, access: access,
+            logger: logger)
         hosted =
             directory.upstreams.contains { $0.taking != nil }
             ? HostedEndpoint(

@@ -30,6 +30,10 @@ extension Replicator {
             do { return .ok(LocateReply(try await servable(digests, of: group)).encoded) } catch {
                 return .failed("\(error)")
             }
+        case .usage(let group, let digests):
+            do { return .ok(try await hosted.usageReply(of: digests, in: group)) } catch {
+                return .failed("\(error)")
+            }
         case .upload: return .unsupported
         }
     }

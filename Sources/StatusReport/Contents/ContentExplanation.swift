@@ -49,6 +49,8 @@ package struct ContentExplanation: Codable, Sendable, Equatable {
     package var sources: [Source] = []
     /// The peers that have the content.
     package var holders: [String] = []
+    /// When the name was deleted, if it was hosted.
+    package var deleted: Date?
     package var failures: [ServingFailures.Failure] = []
 
     /// The names under which clients request the content and its parts, used to look up `failures`.
@@ -61,7 +63,7 @@ package struct ContentExplanation: Codable, Sendable, Equatable {
         case name, complete
         case cached = "held"
         case digest, bytes, platforms, origin, fetched, checked, proof, pins, audience
-        case denial, sources, holders, failures
+        case denial, sources, holders, failures, deleted
         case `private`
         case heldCount = "held_count"
         case partialPlatforms = "partial_platforms"

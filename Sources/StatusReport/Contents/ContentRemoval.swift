@@ -8,24 +8,24 @@ package struct ContentRemoval: Sendable {
     package private(set) var report = RemovalReport()
     private var removal = RemovalBatch()
 
-    /// Removes the target from the store, unless it is pinned.
-    /// - Parameter isDryRun: reports what would be removed without removing it.
-    /// - Returns: nil if nothing of the target is cached.
-    package static func run(
-        _ subject: ContentTarget, in store: ChunkStore, isDryRun: Bool = false
-    ) async throws -> RemovalReport? {
+    /// Plans the removal. If nothing of the target is cached, `report.removed` is empty.
+    package static func plan(_ subject: ContentTarget, in store: ChunkStore) async throws -> ContentRemoval {
         let pins = try await store.pins()
-        let plan = try await store.look { try ContentRemoval(subject, $0, pins: pins) }
-        var report = plan.report
-        guard !report.removed.isEmpty else { return nil }
-        if !report.pins.isEmpty || isDryRun { return report }
-        let removed = try await store.remove(plan.removal) { Self.keeps($0) }
-        report.freedBytes = removed.bytes
-        return report
+        return try await store.look { try ContentRemoval(subject, $0, pins: pins) }
     }
 
-    /// Returns whether a name refers to content itself, rather than being metadata about an image.
-    private static func keeps(_ name: String) -> Bool { !name.hasPrefix("oci-") }
+    package func removes(_ name: ReferenceName) -> Bool { removal.names.contains(name.text) }
+
+    /// Removes the content. The caller checks `report.pins` first.
+    /// - Returns: the bytes that were freed.
+    package func apply(to store: ChunkStore) async throws -> Int64 {
+        try await store.remove(removal) { Self.keeps($0) }.bytes
+    }
+
+    /// Returns whether a name refers to content itself or to a queued push, rather than being metadata about an image.
+    private static func keeps(_ name: String) -> Bool {
+        !name.hasPrefix("oci-") || name.hasPrefix("oci-push")
+    }
 
     private init(_ subject: ContentTarget, _ view: StoreView, pins: [String]) throws {
         switch subject {

@@ -57,9 +57,20 @@ package struct RemovalReport: Codable, Sendable, Equatable {
     package var pins: [String] = []
     /// The peers that also have the content, from which clients can still get it.
     package var holders: [String] = []
+    /// The removed names that were hosted, and are therefore deleted on all nodes.
+    package var permanent: [String]?
+    /// The queued pushes that will not reach their registry.
+    package var cancelledPushes: [String]?
+    /// True if the removal must be confirmed.
+    package var needsConfirmation: Bool?
+    /// True if `freedBytes` stay on disk until the next garbage collection.
+    package var awaitsCollection: Bool?
 
     private enum CodingKeys: String, CodingKey {
-        case removed, shared, pinned, pins, holders
+        case removed, shared, pinned, pins, holders, permanent
+        case cancelledPushes = "cancelled_pushes"
+        case needsConfirmation = "needs_confirmation"
+        case awaitsCollection = "awaits_gc"
         case freedBytes = "freed_bytes"
     }
 

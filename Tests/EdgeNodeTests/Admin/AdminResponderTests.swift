@@ -4,6 +4,7 @@ import Foundation
 import HTTPFront
 import NIOCore
 import PullThrough
+import Retention
 import Synchronization
 import Testing
 
@@ -154,6 +155,11 @@ private final class RecordingAdministration: StoreAdministration {
     private func note(_ call: String) throws {
         state.withLock { $0.calls.append(call) }
         if fails.withLock({ $0 }) { throw Fire() }
+    }
+
+    func applyRetention(_ request: RetentionRequest) async throws -> RetentionReport {
+        try note("retention")
+        return RetentionReport()
     }
 
     func pin(_ pattern: String) async throws {

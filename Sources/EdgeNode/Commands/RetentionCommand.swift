@@ -1,0 +1,71 @@
+import ArgumentParser
+import NodeConfig
+import Retention
+import Support
+
+package struct RetentionCommand: AsyncParsableCommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "retention",
+        abstract: "Apply the retention rules of hosted registries now.",
+        discussion: """
+            Lists each deleted tag and manifest with the reason. A running node applies the rules every hour \
+            and at `edgenode gc`. Deletions are permanent, and take effect on all nodes that replicate the registry.
+
+            EXAMPLES
+              edgenode retention --dry-run
+              edgenode retention --forget old-node
+            """)
+
+    @Flag(help: "Show what would be deleted, without deleting it.") package var dryRun = false
+    @Flag(help: "Print the result as JSON.") package var json = false
+    @Option(
+        help: ArgumentHelp(
+            "Stop waiting for a node that is gone for good, instead of applying the rules.", valueName: "node"
+        ))
+    package var forget: String?
+    @OptionGroup package var options: ConfigurationOptions
+    package init() {}
+
+    package func validate() throws {
+        if forget != nil, dryRun || json {
+            throw ValidationError("--forget cannot be combined with --dry-run or --json")
+        }
+    }
+
+    package func run() async throws {
+        let request = RetentionRequest(isDryRun: dryRun, forget: forget)
+        let report = try await StoreAccess.withStore(try options.load().configuration) {
+            try await $0.applyRetention(request)
+        }
+        if let forget {
+            return Terminal.show(
+                "retention on this node ignores the pulls and pins of \(forget) until it returns")
+        }
+        if json {
+            try Terminal.show(json: report)
+        } else {
+            let verb = dryRun ? "would delete" : "deleted"
+            for entry in report.deleted { Terminal.show("\(verb) \(entry.name): \(entry.reason)") }
+            let unlisted = report.tags + report.manifests - report.deleted.count
+            if unlisted > 0 { Terminal.show("... and \(unlisted) more") }
+            Terminal.show("\(verb) \(report.totals)")
+        }
+        guard report.skipped.isEmpty else {
+            throw CommandFailure(.incomplete, report.warnings.joined(separator: "\n"))
+        }
+    }
+}
+
+extension RetentionReport {
+    var totals: String {
+        "\(pluralize(tags, "tag")) and \(pluralize(manifests, "manifest")) (\(ByteSize.rounded(bytes)))"
+    }
+
+    /// One line for each reason why repositories were skipped.
+    var warnings: [String] {
+        Dictionary(grouping: skipped, by: \.reason).map { reason, entries in
+            let others = entries.count > 1 ? " and \(entries.count - 1) more" : ""
+            return "retention skipped \(entries[0].name)\(others): \(reason)"
+        }.sorted()
+    }
+}

@@ -1,0 +1,153 @@
+import Access
+import ChunkStore
+import GoModule
+import HostedLog
+import Hosting
+import OCI
+import PullThrough
+import RegistryCore
+import Replication
+import StatusReport
+import Support
+
+/// How far a removal may go.
+package enum RemovalMode: Sendable {
+    /// Reports what would be removed, without removing it.
+    case dryRun
+    /// Refuses to delete hosted images and to cancel queued pushes.
+    case unconfirmed
+    case confirmed
+}
+
+/// The removal of cached content, hosted images, published modules and queued pushes (docs/retention.md).
+extension StoreContents {
+    package func remove(_ name: String, _ mode: RemovalMode) async throws -> RemovalReport? {
+        try await remove(name, mode, client: nil, user: nil) { _, _ in }
+    }
+
+    /// - Parameter client: the requester for the audit log, or nil for a command on this machine.
+    /// - Parameter authorize: throws if the caller may not do that to the repository or module.
+    func remove(
+        _ name: String, _ mode: RemovalMode, client: String?, user: String?,
+        authorize: (AccessAction, AccessResource) async throws -> Void
+    ) async throws -> RemovalReport? {
+        let subject = try await target(named: name)
+        try await authorize(.admin, subject.resource)
+        var report: RemovalReport?
+        var action = AuditEvent.Action.remove
+        if let removal = HostedRemoval(subject, in: hosting.content) {
+            try await authorize(.delete, subject.resource)
+            report = mode == .confirmed ? try await removal.delete(by: user) : try await removal.preview()
+            try Self.checkConfirmation(of: report, subject, mode)
+            action = .delete
+        } else {
+            report = try await removeStored(subject, mode, user: user)
+            // Peers that still advertise deleted content no longer serve it.
+            if let found = report, found.permanent == nil {
+                report?.holders = await knowledge?.holders(of: subject) ?? []
+            }
+        }
+        if let report, report.pins.isEmpty, mode != .dryRun {
+            for name in report.removed {
+                audit.record(AuditEvent(action, name, client: client, reason: user))
+            }
+        }
+        return report
+    }
+
+    private func removeStored(_ subject: ContentTarget, _ mode: RemovalMode, user: String?) async throws
+        -> RemovalReport?
+    {
+        let published = await publishedVersions(of: subject)
+        let plan = try await ContentRemoval.plan(subject, in: store)
+        let pushes = try await queuedPushes(of: subject, plan)
+        var report = plan.report
+        let (known, lost) = (Set(report.removed), published + pushes.map(\.description))
+        report.removed += Set(lost).subtracting(known).sorted()
+        guard !report.removed.isEmpty else { return nil }
+        if !published.isEmpty { report.permanent = published }
+        if !pushes.isEmpty {
+            (report.cancelledPushes, report.needsConfirmation) = (pushes.map(\.description), true)
+        }
+        // This node may lack the files of a published version, but its pins still count.
+        let unstored = published.filter { !known.contains($0) }
+        for pin in try await store.pins() where !unstored.isEmpty {
+            let pinned = unstored.filter { TextPattern(pin).matches("go/\($0).zip") }
+            if !pinned.isEmpty, !report.pins.contains(pin) { report.pins.append(pin) }
+            report.pinned += pinned.filter { !report.pinned.contains($0) }
+        }
+        try Self.checkConfirmation(of: report, subject, mode)
+        guard report.pins.isEmpty, mode != .dryRun else { return report }
+
+        for key in published.map(HostedKey.module) {
+            try await hosting.content.delete(in: key.group, by: user) {
+                $0.exists(key) ? $0.deleting(key) : []
+            }
+        }
+        try await hosting.uploads.backlog.cancel(pushes, in: store)
+        let freed = try await plan.apply(to: store)
+        // The deletion of a published version has already removed its files.
+        if published.isEmpty { report.freedBytes = freed }
+        return report
+    }
+
+    /// Returns the target's published module versions, including those that are stored only on peers.
+    private func publishedVersions(of subject: ContentTarget) async -> [String] {
+        let content = hosting.content
+        switch subject {
+        case .repository, .manifest: return []
+        case .version(let module):
+            await content.replicator.catchUp(on: HostedGroup(module))
+            return ["\(module)"].filter { version in content.hosted.read { $0.module(version) != nil } }
+        case .module(let path):
+            // All versions of a module have the same replicas.
+            await content.replicator.catchUp(on: .module("\(path.text)@v0.0.0"))
+            return content.hosted.read { state in
+                state.uses.groups.map(\.description).filter {
+                    $0.hasPrefix("\(path.text)@") && state.module($0) != nil
+                }
+            }.sorted()
+        }
+    }
+
+    /// Returns the queued pushes of the target, and of the manifests that are removed with it.
+    private func queuedPushes(of subject: ContentTarget, _ plan: ContentRemoval) async throws -> [PendingPush]
+    {
+        switch subject {
+        case .module, .version: return []
+        case .repository(let repository): return try await PushBacklog.pushes(to: repository, in: store)
+        case .manifest(let repository, let reference):
+            return try await PushBacklog.pushes(to: repository, in: store).filter { push in
+                if case .tag = reference, push.reference == reference { return true }
+                return plan.removes(repository.referenceName(of: push.reference))
+                    || plan.removes(repository.referenceName(of: push.digest))
+            }
+        }
+    }
+
+    private static func checkConfirmation(
+        of report: RemovalReport?, _ subject: ContentTarget, _ mode: RemovalMode
+    ) throws(CommandFailure) {
+        guard mode == .unconfirmed, let report, report.pins.isEmpty, report.needsConfirmation == true else {
+            return
+        }
+        throw CommandFailure(
+            .noPermission,
+            "\(subject.text) is not just a cached copy: removing it \(report.loss). "
+                + "Check with --dry-run, and confirm with --yes (in the HTTP API, confirm=true)")
+    }
+}
+
+extension RemovalReport {
+    /// Describes what cannot be fetched again, as a verb phrase.
+    var loss: String {
+        func list(_ names: [String]) -> String {
+            names.prefix(3).joined(separator: ", ") + (names.count > 3 ? " and \(names.count - 3) more" : "")
+        }
+        if let cancelledPushes {
+            return
+                "cancels the queued push of \(list(cancelledPushes)), which the upstream registry does not have yet"
+        }
+        return "permanently deletes \(list(permanent ?? [])) on all nodes"
+    }
+}

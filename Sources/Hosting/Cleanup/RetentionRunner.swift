@@ -1,0 +1,294 @@
+import ChunkStore
+import HostedLog
+import Logging
+import OCI
+import PullThrough
+import Replication
+import Retention
+import Routing
+import Support
+import Synchronization
+
+/// Applies the retention policies of the hosted registries (docs/retention.md).
+package final class RetentionRunner: Sendable {
+    /// The reason why a repository is left as it is in this run.
+    private enum Obstacle: Error, CustomStringConvertible {
+        case unreachable([String])
+        case notRunning
+        case changed
+
+        var description: String {
+            switch self {
+            case .unreachable(let nodes):
+                "cannot get the pulls and pins of \(nodes.joined(separator: ", ")) (unreachable, or an earlier release); "
+                    + "if a node is gone for good, run `edgenode retention --forget NODE`"
+            case .notRunning: "the node is not running, so it cannot ask its peers for their pulls and pins"
+            case .changed: "the repository kept changing during the run; the next run will try again"
+            }
+        }
+    }
+
+    /// The keys of each repository with a policy. It follows the log, so that a run reads each record only once.
+    private struct KeyIndex {
+        var keys: [String: Set<HostedKey>] = [:]
+        var position: UInt64 = 0
+
+        mutating func update(from state: HostedState, registries: Set<String>) {
+            for key in state.keys(changedAfter: position) {
+                guard let registry = key.group.registry, registries.contains(String(registry)) else {
+                    continue
+                }
+                keys[key.group.description, default: []].insert(key)
+            }
+            position = state.position
+        }
+    }
+
+    /// The state of one run.
+    private struct Run {
+        let isDryRun: Bool
+        let registries: Set<String>
+        var journal: RetentionJournal
+        var index = KeyIndex()
+        var report = RetentionReport()
+        /// The peers that did not answer. They are not waited for again.
+        var silent: Set<String> = []
+    }
+
+    private static let interval: Int64 = 3_600_000
+    /// How often a repository is planned before it counts as too busy.
+    private static let attempts = 3
+
+    private let content: HostedContent
+    private let uploads: UploadSessions
+    private let clock: StoreClock
+    private let audit: any AuditLog
+    private let logger: Logger
+    private let file: RetentionJournalFile
+    /// Held while the journal is in use.
+    private let running = AsyncMutex()
+    private let journal = Mutex<RetentionJournal?>(nil)
+    /// The uptime at which the next automatic run is due. Only a reload that changes a policy postpones it.
+    private let due: Mutex<Int64>
+    private let lastPolicies = Mutex<[RegistryHost: RetentionPolicy]>([:])
+
+    init(
+        _ content: HostedContent, uploads: UploadSessions, clock: StoreClock, audit: any AuditLog,
+        logger: Logger
+    ) {
+        (self.content, self.uploads, self.clock) = (content, uploads, clock)
+        (self.audit, self.logger) = (audit, logger)
+        file = RetentionJournalFile(environment: content.store.environment, logger: logger)
+        due = Mutex(clock.uptime() + Self.interval)
+    }
+
+    private var registries: [HostedRegistry] { content.tables.registries.filter { !$0.retention.isEmpty } }
+
+    private var now: RetentionPlanner.Now {
+        RetentionPlanner.Now(
+            wall: clock.milliseconds(), steady: content.store.environment.clock.milliseconds())
+    }
+
+    /// Takes over a configuration and notes the end of the log. Call it before replication starts, so that every
+    /// later push has a known minimum time.
+    func start() async {
+        let policies = Dictionary(registries.map { ($0.host, $0.retention) }) { first, _ in first }
+        let isChanged = lastPolicies.withLock { last in
+            defer { last = policies }
+            return last != policies
+        }
+        // The operator gets time for a dry run of new rules.
+        if isChanged { due.withLock { $0 = clock.uptime() + Self.interval } }
+        guard !registries.isEmpty else { return }
+        await logFailure {
+            try await withJournal {
+                $0.addCheckpoint(position: content.hosted.read { $0.position }, at: now.steady)
+            }
+        }
+    }
+
+    /// Keeps track of the peers and applies the policies hourly, until the task is cancelled.
+    func maintain() async {
+        guard content.tables.registries.contains(where: { $0.replicas > 1 || !$0.retention.isEmpty }) else {
+            return
+        }
+        while (try? await Task.sleep(for: .seconds(5))) != nil {
+            // An unreadable journal is reported by the hourly run.
+            try? await withJournal { notePeers(in: &$0) }
+            guard clock.uptime() >= due.withLock({ $0 }) else { continue }
+            due.withLock { $0 = clock.uptime() + Self.interval }
+            await logFailure { _ = try await run(isDryRun: false) }
+        }
+    }
+
+    /// Stops waiting for a peer until it is reachable again.
+    /// - Returns: false if no peer has this name.
+    package func forget(peer label: String) async throws -> Bool {
+        try await withJournal { journal in
+            let names =
+                journal.peers.filter { $0.value.label == label }.map(\.key)
+                + content.registryPeers.filter { $0.member.label == label }.map(\.member.name.text)
+            for name in names { journal.peers[name] = nil }
+            journal.forgotten.formUnion(names)
+            return !names.isEmpty
+        }
+    }
+
+    /// - Returns: nil if no registry has a policy.
+    package func run(isDryRun: Bool) async throws -> RetentionReport? {
+        let registries = registries
+        guard !registries.isEmpty else { return nil }
+        await content.replicator.waitUntilReady()
+        return try await withJournal { journal in
+            notePeers(in: &journal)
+            await content.store.flushTouches()
+            var run = Run(isDryRun: isDryRun, registries: Set(registries.map(\.host.text)), journal: journal)
+            content.hosted.read { run.index.update(from: $0, registries: run.registries) }
+            let (position, time) = (run.index.position, now.steady)
+            for repository in run.index.keys.keys.sorted() {
+                try Task.checkCancellation()
+                do { try await apply(to: repository, &run) } catch {
+                    run.report.skipped.append(RetentionReport.Entry(repository, reason: "\(error)"))
+                }
+            }
+            guard !isDryRun else { return run.report }
+            journal.unreferenced = run.journal.unreferenced.filter {
+                !$0.value.isEmpty && run.index.keys[$0.key] != nil
+            }
+            journal.addCheckpoint(position: position, at: time)
+            log(run.report)
+            return run.report
+        }
+    }
+
+    private func apply(to repository: String, _ run: inout Run) async throws {
+        for _ in 0..<Self.attempts {
+            do { return try await attempt(repository, &run) } catch Obstacle.changed { continue }
+        }
+        throw Obstacle.changed
+    }
+
+    private func attempt(_ repository: String, _ run: inout Run) async throws {
+        let (group, pool) = (HostedGroup.repository(repository), content.store.environment.pool)
+        guard let registry = content.tables.registry(of: group) else { return }
+        let graph = content.hosted.read { state -> ImageGraph in
+            run.index.update(from: state, registries: run.registries)
+            return ImageGraph(repository, keys: run.index.keys[repository] ?? [], in: state)
+        }
+        let planner = RetentionPlanner(graph, registry: registry, journal: run.journal, now: now)
+        var usage = try await content.usage(of: graph.nodes.filter { $0.tag == nil }.map(\.digest), in: group)
+        if uploads.repositories.contains(where: { $0.description == repository }) { usage.isPushing = true }
+        var plan = try await pool.run { [usage] in planner.plan(usage: usage) }
+        run.journal.unreferenced[repository] = plan.unreferenced
+        // Peers can only give reasons to keep more, so they are asked only about the candidates.
+        if registry.replicas > 1, !plan.deleted.isEmpty {
+            let candidates = Set(plan.deleted)
+            let digests = Set(candidates.map { graph.nodes[$0].digest }).sorted()
+            usage.merge(try await peerUsage(of: digests, in: group, registry: registry.host.text, &run))
+            plan = try await pool.run { [usage] in planner.plan(usage: usage, among: candidates) }
+        }
+        let (deleted, planned) = (plan.deleted, run.index.position)
+        guard !deleted.isEmpty else { return }
+        if !run.isDryRun {
+            try await content.delete(in: group, by: nil) { state in
+                if state.keys(changedAfter: planned).contains(where: { $0.group == group }) {
+                    throw Obstacle.changed
+                }
+                return graph.changes(deleting: deleted, in: state)
+            }
+        }
+        for (number, reason) in zip(deleted, plan.reasons) {
+            let node = graph.nodes[number]
+            if node.tag == nil { run.report.manifests += 1 } else { run.report.tags += 1 }
+            if run.report.deleted.count < RetentionReport.listLimit {
+                run.report.deleted.append(RetentionReport.Entry("\(node.key)", reason: reason))
+            }
+            guard !run.isDryRun else { continue }
+            audit.record(
+                AuditEvent(.delete, "\(node.key)", reason: "retention: \(reason)", digest: "\(node.digest)"))
+        }
+        run.report.bytes += try await pool.run {
+            graph.blobs(freedBy: deleted).reduce(Int64(0)) { $0 + $1.size }
+        }
+    }
+
+    // MARK: peers
+
+    /// Asks every node that may share the registry.
+    /// - Throws: `Obstacle` unless all of them answer.
+    private func peerUsage(
+        of digests: [Digest], in group: HostedGroup, registry: String, _ run: inout Run
+    ) async throws -> ImageUsage {
+        if !content.hasPeerClient, content.hosted.read({ !$0.cursors.isEmpty }), run.journal.forgotten.isEmpty
+        {
+            throw Obstacle.notRunning
+        }
+        var missing = run.journal.peers.filter { $0.value.registries.contains(registry) }.mapValues(\.label)
+        var usage = ImageUsage()
+        for peer in content.registryPeers {
+            let name = peer.member.name.text
+            let shared = peer.registries ?? run.journal.peers[name]?.registries ?? [registry]
+            guard shared.contains(registry), !run.journal.forgotten.contains(name) else { continue }
+            if peer.member.isAlive || peer.isReachable, !run.silent.contains(name),
+                let reply = await content.usage(of: digests, in: group, at: peer.member.name)
+            {
+                usage.merge(reply)
+                missing[name] = nil
+            } else {
+                run.silent.insert(name)
+                missing[name] = peer.member.label
+            }
+        }
+        guard missing.isEmpty else { throw Obstacle.unreachable(missing.values.sorted()) }
+        return usage
+    }
+
+    private func notePeers(in journal: inout RetentionJournal) {
+        for peer in content.registryPeers {
+            let name = peer.member.name.text
+            if peer.isReachable { journal.forgotten.remove(name) }
+            guard let registries = peer.registries, !journal.forgotten.contains(name) else { continue }
+            journal.peers[name] = RetentionJournal.Peer(label: peer.member.label, registries: registries)
+        }
+    }
+
+    // MARK: journal and log
+
+    /// Runs `body` with exclusive access to the journal, and saves its changes.
+    private func withJournal<Value: Sendable>(
+        _ body: (inout RetentionJournal) async throws -> Value
+    ) async throws -> Value {
+        try await running.locked {
+            let before: RetentionJournal
+            if let loaded = journal.withLock({ $0 }) {
+                before = loaded
+            } else {
+                before = try await file.load()
+            }
+            var changed = before
+            let value = try await body(&changed)
+            journal.withLock { [changed] in $0 = changed }
+            if changed != before { await file.save(changed) }
+            return value
+        }
+    }
+
+    private func log(_ report: RetentionReport) {
+        if !report.deleted.isEmpty {
+            logger.info(
+                "retention deleted hosted images",
+                metadata: [
+                    "tags": "\(report.tags)", "manifests": "\(report.manifests)", "bytes": "\(report.bytes)",
+                ])
+        }
+        guard let first = report.skipped.first else { return }
+        let others = report.skipped.count > 1 ? " and \(report.skipped.count - 1) more" : ""
+        logger.warning("retention skipped \(first.name)\(others): \(first.reason)")
+    }
+
+    private func logFailure(_ body: () async throws -> Void) async {
+        do { try await body() } catch {
+            if !Task.isCancelled { logger.error("retention failed: \(error)") }
+        }
+    }
+}

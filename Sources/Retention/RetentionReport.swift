@@ -1,0 +1,23 @@
+/// The result of a retention run, or of a dry run.
+package struct RetentionReport: Codable, Sendable, Equatable {
+    package struct Entry: Codable, Sendable, Equatable {
+        package var name: String
+        package var reason: String
+
+        package init(_ name: String, reason: String) { (self.name, self.reason) = (name, reason) }
+    }
+
+    /// The number of deletions that a report lists.
+    package static let listLimit = 10_000
+
+    /// The first `listLimit` deleted tags and manifests.
+    package var deleted: [Entry] = []
+    package var tags = 0
+    package var manifests = 0
+    /// The total size of the manifests and blobs that their repositories no longer need.
+    package var bytes: Int64 = 0
+    /// The repositories in which deletions were due but could not be made.
+    package var skipped: [Entry] = []
+
+    package init() {}
+}
