@@ -17,7 +17,7 @@ from . import machine, processes, report, results
 # Names of the sections, and of the modules that measure them.
 SECTIONS = {
     "hot-small": "hot_small", "hot-large": "hot_large", "cold": "cold", "clients": "clients", "rush": "rush", "ingest": "ingest",
-    "cluster": "cluster", "dedup": "dedup", "gossip": "gossip", "scale": "scale",
+    "hosted-push": "hosted_push", "cluster": "cluster", "dedup": "dedup", "gossip": "gossip", "scale": "scale",
 }
 
 
