@@ -26,6 +26,9 @@ class HostedHistory(unittest.TestCase):
         print(f"total\n{describe(sum((result.counts for result in results), Counter()))}", flush=True)
         if failures := [result.failure for result in results if result.failure]:
             self.fail("\n\n".join(failures))
+        # A command that always fails would otherwise pass as a write with an unknown outcome.
+        removals = sum(result.counts["write remove module"] for result in results)
+        self.assertGreater(removals, 0)
         for result in results:
             self.assertGreater(result.counts[OK], 0)
             self.assertGreater(result.counts["blobs"], 0)

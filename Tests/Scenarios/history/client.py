@@ -123,7 +123,7 @@ class Client:
     def remove_module(self, node, version):
         write = Write("remove module", node.name, version, None, now())
         process = node.process
-        result = node.command("rm", version)
+        result = node.command("rm", "--yes", version)
         write.end, write.detail = now(), f"exit {result.returncode} {result.stderr.strip()[:300]}"
         write.outcome = OK if result.returncode == 0 else UNKNOWN
         if node.process is not process or not node.is_running:
