@@ -179,7 +179,13 @@ let package = Package(
             "Bundles",
             [
                 "Support", "HTTPFront", "Gossip", "ChunkStore", "PullThrough", "OCI", "GoModule", "Routing",
-                "GoProxyCore", "Logging", "NIOCore",
+                "GoProxyCore", "HostedLog", "Replication", "Logging", "NIOCore",
+            ], compact),
+        library(
+            "Backup",
+            [
+                "Support", "HTTPFront", "ChunkStore", "PullThrough", "OCI", "GoModule", "GoProxyCore",
+                "RegistryCore", "HostedLog", "Replication", "NIOCore",
             ], compact),
         library(
             "NodeConfig",
@@ -194,7 +200,7 @@ let package = Package(
                 "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange",
                 "PullThrough", "OCI", "GoModule", "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit",
                 "OCIClient", "HostedLog", "Retention", "Replication", "Hosting", "ProxyFront", "StatusUI",
-                "Bundles", "NodeConfig", "Webhooks", "CVersion",
+                "Bundles", "NodeConfig", "Webhooks", "Backup", "CVersion",
                 "ArgumentParser", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix",
             ], compact),
 

@@ -204,17 +204,6 @@ extension HostedContent {
         return try await replicate(key)
     }
 
-    /// Makes the module versions that an import has stored into hosted content.
-    package func adoptImportedModules() async throws {
-        for key in try await hosted.adoptModuleReferences() {
-            await hosted.refresh(hosted.read { $0.blobs(of: key) }.map(\.digest))
-            await notify(
-                hosted.read { $0.module(key.description) }.map { [HostedChange(key, .live, .module($0))] }
-                    ?? [], nil)
-            _ = try await replicate(key)
-        }
-    }
-
     /// Deletes a tag, a manifest, a blob or a module version, as a client does.
     @discardableResult
     package func delete(_ key: HostedKey, by user: String?) async throws -> Acknowledgement {

@@ -2,8 +2,10 @@ import ChunkStore
 import GoModule
 import GoProxyCore
 import Gossip
+import HostedLog
 import OCI
 import PullThrough
+import Replication
 import Routing
 import Support
 
@@ -23,8 +25,9 @@ package struct Exporter: Sendable {
     }
 
     /// Looks up all requested content and the records that verify it.
+    /// - Parameter hosted: fetches the hosted content that only peers store.
     /// - Throws: `CommandFailure` for an invalid name, or the store's errors.
-    package func plan(_ request: ExportRequest) async throws -> (
+    package func plan(_ request: ExportRequest, hosted: HostedContent? = nil) async throws -> (
         summary: ExportSummary, manifest: BundleManifest
     ) {
         var plan = ExportPlan()
@@ -32,6 +35,10 @@ package struct Exporter: Sendable {
         for text in request.modules { modules.append(try Self.module(text)) }
         var modFiles: [ModuleIdentity] = []
         for text in request.modFiles { modFiles.append(try Self.module(text)) }
+        for group in (modules + modFiles).map({ HostedGroup($0) })
+        where hosted?.tables.modules(of: group) != nil {
+            do { try await hosted?.fetchModule(group) } catch { plan.note("\(error)") }
+        }
         for module in modules {
             try await add(module, [.mod, .zip], optional: [.info], request, to: &plan)
         }
@@ -58,7 +65,8 @@ package struct Exporter: Sendable {
             let images = ImageExport(
                 store: store, image: image, isKnown: registries.upstream(image.repository.registry) != nil,
                 platforms: platforms, includesPrivate: request.includesPrivate,
-                isIncomplete: request.isIncomplete)
+                isIncomplete: request.isIncomplete,
+                hosted: hosted?.tables.registry(of: HostedGroup(image.repository)) == nil ? nil : hosted)
             try await images.add(to: &plan)
         }
         return try await finish(plan, request)

@@ -1,5 +1,7 @@
 import ChunkStore
+import HostedLog
 import OCI
+import Replication
 import Routing
 import Support
 
@@ -14,9 +16,19 @@ struct ImageExport: Sendable {
     let platforms: [Platform]
     let includesPrivate: Bool
     let isIncomplete: Bool
+    /// Nil unless the image's registry is hosted.
+    let hosted: HostedContent?
 
     func add(to plan: inout ExportPlan) async throws {
         let repository = image.repository
+        if let hosted {
+            let group = HostedGroup(repository)
+            await hosted.replicator.catchUp(on: group)
+            let target = image.tag.flatMap { tag in
+                hosted.hosted.read { $0.target(ofTag: tag.text, in: group.description) }
+            }
+            if let digest = image.digest ?? target { await hosted.fetchParts(ofManifest: digest, in: group) }
+        }
         var root: Reference?
         var tag: Reference?
         if let digest = image.digest {
@@ -43,6 +55,7 @@ struct ImageExport: Sendable {
     ///   that was not specified.
     private func remedy(ofPart: Bool = false) -> String {
         guard isKnown else { return "\(RegistryDirectoryError.unknown(image.repository.registry))" }
+        if hosted != nil { return "start the nodes that store it, or push or restore it" }
         let wanted = platforms.map { "--platform \($0) " }.joined()
         return "edgenode warm \(wanted.isEmpty && ofPart ? "--all-platforms " : wanted)\(image)"
     }
@@ -69,6 +82,7 @@ struct ImageExport: Sendable {
             plan.refuse("\(image): \(root.digest) is not a valid manifest")
             return nil
         }
+        await hosted?.fetchParts(ofManifest: root.digest, in: HostedGroup(image.repository))
         var location = ExportPlan.ExportStage.manifest
         let chosen = try await chosen(manifest, to: &plan)
         for child in chosen {

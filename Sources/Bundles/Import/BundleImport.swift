@@ -9,6 +9,7 @@ struct BundleImport: Sendable {
     let bundle: BundleFile
     let importer: Importer
     let tally: ImportCounters
+    let hosted: HostedImport?
 
     func run() async throws {
         let objects = bundle.manifest.objects
@@ -16,11 +17,14 @@ struct BundleImport: Sendable {
         try await takeRecords()
         let images = ImageImporter(
             store: importer.store, registries: importer.registries, audit: importer.audit, tally: tally,
-            clock: importer.clock)
+            clock: importer.clock, hosted: hosted)
         for index in objects.indices {
             try Task.checkCancellation()
             for reference in objects[index].references where reference.name.text.hasPrefix("go") {
-                try await collecting { try await take(reference, at: index) }
+                try await collecting {
+                    try await take(reference, at: index)
+                    if let file = ModuleFile(reference.name) { try await hosted?.add(file) }
+                }
             }
             let pictures = objects[index].references.filter { StoredImageName($0.name) != nil }
             if !pictures.isEmpty {

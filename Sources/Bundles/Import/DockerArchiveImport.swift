@@ -114,7 +114,9 @@ struct DockerArchiveImport: Sendable {
         if try await images.store.holding(manifest.digest) == nil {
             // The generated manifest is not in any file, so store its bytes with the digest link. The other
             // names follow.
-            try await images.store.keep(bytes, as: references[0], sync: true)
+            let isHosted = images.hosted?.claims(references[0]) == true
+            try await images.store.keep(
+                bytes, expecting: manifest.digest, references: isHosted ? [] : [references[0]], sync: true)
             tally.stored(manifest.size)
         } else {
             tally.cached()

@@ -21,6 +21,7 @@ struct ImageImporter: Sendable {
     let audit: any AuditLog
     let tally: ImportCounters
     let clock: StoreClock
+    let hosted: HostedImport?
 
     /// Imports one blob, or only sets its names if it is already cached.
     /// - Parameters:
@@ -32,9 +33,13 @@ struct ImageImporter: Sendable {
         _ digest: Digest, size: Int64, from slice: FileSlice?, references: [Reference]
     ) async throws -> Outcome {
         try await check(references, of: digest, from: slice)
-        var wanted: [Reference] = []
+        var (wanted, pushed) = ([Reference](), [Reference]())
         for reference in references {
-            if let merged = try await merged(reference) { wanted.append(merged) }
+            if hosted?.claims(reference) == true {
+                pushed.append(reference)
+            } else if let merged = try await merged(reference) {
+                wanted.append(merged)
+            }
         }
         if let slice {
             let ingest = try await BlobImporter(store).copy(slice, expecting: digest, progress: tally.read)
@@ -46,6 +51,7 @@ struct ImageImporter: Sendable {
             audit.record(
                 AuditEvent(.import, reference.name.text, origin: reference.origin.text, digest: "\(digest)"))
         }
+        for reference in pushed { hosted?.add(reference) }
         noteUnknown(references)
         return slice == nil ? .cached : .stored
     }

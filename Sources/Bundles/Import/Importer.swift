@@ -4,6 +4,7 @@ import GoProxyCore
 import Gossip
 import Logging
 import PullThrough
+import Replication
 import Routing
 import Support
 
@@ -35,19 +36,23 @@ package struct Importer: Sendable {
     /// Imports the file or directory at the request's path.
     ///
     /// Imported content stays if a later step fails, and repeating the import resumes from there.
+    /// - Parameter content: receives the images and modules that belong to hosted tables, as pushes.
     /// - Throws: `CommandFailure` if the source is unusable or the disk is full.
     package func run(
-        _ request: ImportRequest, _ progress: @escaping @Sendable (WorkProgress) -> Void
+        _ request: ImportRequest, pushingTo content: HostedContent? = nil,
+        _ progress: @escaping @Sendable (WorkProgress) -> Void
     ) async throws -> ImportSummary {
         let tally = ImportCounters(progress)
+        let hosted = content.map { HostedImport($0) }
         do {
             switch try await FileBytes.onThread({ try Source(request.path) }) {
             case .bundle(let file):
                 let trust = try trusted + Self.keys(request.trusted)
                 let bundle = try await FileBytes.onThread { try BundleFile(file, trusting: trust) }
-                try await BundleImport(bundle: bundle, importer: self, tally: tally).run()
-            case .tree(let tree): try await take(tree, request, tally)
+                try await BundleImport(bundle: bundle, importer: self, tally: tally, hosted: hosted).run()
+            case .tree(let tree): try await take(tree, request, tally, hosted)
             }
+            try await hosted?.push(tally, audit: audit)
         } catch let error as SourceError {
             throw CommandFailure(.noInput, "\(error)")
         } catch let error as BundleError {
@@ -62,11 +67,12 @@ package struct Importer: Sendable {
         return tally.summary
     }
 
-    private func take(_ tree: any SourceTree, _ request: ImportRequest, _ tally: ImportCounters) async throws
-    {
+    private func take(
+        _ tree: any SourceTree, _ request: ImportRequest, _ tally: ImportCounters, _ hosted: HostedImport?
+    ) async throws {
         let access: Visibility = request.isPublic ? .public : .private
         let images = ImageImporter(
-            store: store, registries: registries, audit: audit, tally: tally, clock: clock)
+            store: store, registries: registries, audit: audit, tally: tally, clock: clock, hosted: hosted)
         if try await FileBytes.onThread({ try tree.file("oci-layout") != nil }) {
             try await OCILayoutImport(
                 tree: tree, name: request.name, access: access, images: images, now: clock.now, tally: tally
@@ -87,7 +93,8 @@ package struct Importer: Sendable {
                 throw CommandFailure(.usage, "--as applies only to images, but the source contains modules")
             }
             try await ModuleTreeImport(
-                tree: files, access: access, modules: modules, sums: sums, now: clock.now, tally: tally
+                tree: files, access: access, modules: modules, sums: sums, now: clock.now, tally: tally,
+                hosted: hosted
             ).run()
         } else {
             throw CommandFailure(

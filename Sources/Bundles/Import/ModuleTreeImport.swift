@@ -14,6 +14,7 @@ struct ModuleTreeImport: Sendable {
     let sums: SumDBs
     let now: Date
     let tally: ImportCounters
+    let hosted: HostedImport?
 
     func run() async throws {
         tally.begin("a module tree", total: tree.files.count)
@@ -55,5 +56,6 @@ struct ModuleTreeImport: Sendable {
         let claim = ModuleClaim(from: .imported, at: now, h1: noted, access: access)
         let outcome = try await modules.take(file, from: slice, claim: claim, progress: tally.read)
         tally.took(file, outcome, bytes: slice.count)
+        try await hosted?.add(file)
     }
 }

@@ -15,6 +15,7 @@ package struct AdminResponder: Responder {
     private let token: [UInt8]
     private let audit: any AuditLog
     private let cluster: (any ClusterAdministration)?
+    private let backup: BackupResponder?
     private let reload: Reload
 
     /// Makes the node reload its configuration.
@@ -23,13 +24,19 @@ package struct AdminResponder: Responder {
     /// - Parameter cluster: nil if the node is not in a cluster.
     package init(
         administration: any StoreAdministration, token: String, audit: any AuditLog,
-        cluster: (any ClusterAdministration)? = nil, reload: @escaping Reload = { ReloadReport() }
+        cluster: (any ClusterAdministration)? = nil, backup: BackupResponder? = nil,
+        reload: @escaping Reload = { ReloadReport() }
     ) {
         self.reload = reload
+        self.backup = backup
         self.administration = administration
         self.cluster = cluster
         self.token = Array("Bearer \(token)".utf8)
         self.audit = audit
+    }
+
+    package func takesUpload(_ method: HTTPMethod, _ target: String) -> Bool {
+        backup?.call(at: target) != nil
     }
 
     package func respond(to request: Request) -> Answer {
@@ -46,6 +53,9 @@ package struct AdminResponder: Responder {
                     .unauthorized,
                     "The admin token from the node's run file is missing or invalid; use the edgenode command.",
                     headers: ["WWW-Authenticate": "Bearer realm=\"edgenode\""]))
+        }
+        if let backup, let call = backup.call(at: request.target) {
+            return file { (nil, try await backup.answer(call, request)) }
         }
         let administration = administration
         switch request.target.dropFirst(AdminProtocol.prefix.count) {

@@ -122,16 +122,16 @@ package struct LocalAdministration: StoreAdministration {
     package func importing(
         _ request: ImportRequest, _ progress: @escaping @Sendable (WorkProgress) -> Void
     ) async throws -> ImportSummary {
-        try await transfers().importer.run(request, progress)
+        try await transfers().importer.run(request, pushingTo: hosting.content, progress)
     }
 
     package func planExport(_ request: ExportRequest) async throws -> ExportSummary {
-        try await transfers().exporter.plan(request).summary
+        try await transfers().exporter.plan(request, hosted: hosting.content).summary
     }
 
     package func export(_ request: ExportRequest) async throws -> (byteCount: Int64, body: any BodyProducer) {
         let transfers = try await transfers()
-        let (summary, manifest) = try await transfers.exporter.plan(request)
+        let (summary, manifest) = try await transfers.exporter.plan(request, hosted: hosting.content)
         guard summary.refused.isEmpty else {
             throw CommandFailure(.incomplete, summary.refused.joined(separator: "\n"))
         }

@@ -142,6 +142,22 @@ package struct NodeClient: Sendable {
         return ReceivedBody(response.body)
     }
 
+    /// Sends a POST, and returns the body of a successful response as a stream.
+    /// - Throws: the same errors as `body`.
+    func post(_ path: String, _ body: HTTPClientRequest.Body?, headers: [(String, String)]) async throws
+        -> any BodyProducer
+    {
+        var request = HTTPClientRequest(url: base + path)
+        (request.method, request.body) = (.POST, body)
+        request.headers.add(contentsOf: headers)
+        let response = try await send(request, timeout: .hours(24 * 7))
+        guard response.status == .ok else {
+            let body = try await response.body.collect(upTo: 1 << 20)
+            throw Self.refusal(response.status.code, Array(body.readableBytesView))
+        }
+        return ReceivedBody(response.body)
+    }
+
     /// Calls `each` for every part of a body as it arrives.
     private static func read(
         _ body: HTTPClientResponse.Body, each: (ByteBuffer) throws -> Void

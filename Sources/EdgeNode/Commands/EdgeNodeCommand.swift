@@ -28,7 +28,7 @@ package struct EdgeNodeCommand: AsyncParsableCommand {
             RemoveCommand.self, RetentionCommand.self,
             WarmCommand.self, PinCommand.self, UnpinCommand.self,
             PinsCommand.self, VerifyCommand.self, CollectCommand.self, ExportCommand.self, ImportCommand.self,
-            PublishCommand.self,
+            PublishCommand.self, BackupCommand.self, RestoreCommand.self,
             InventoryCommand.self, ClusterCommand.self, JoinCommand.self, PeersCommand.self,
             DoctorCommand.self, AlarmsCommand.self, TopCommand.self,
             KeyCommand.self, DataFolderCommand.self,

@@ -18,6 +18,9 @@ package struct ImportCommand: AsyncParsableCommand {
             with or without a running node; a running node must be able to read PATH. Exits with 1 if any \
             content was refused.
 
+            An import into a hosted registry or of a hosted module is a push: it is replicated, overrides an \
+            earlier deletion and cannot move an immutable tag.
+
             A bundle records the visibility of its content. Content from other sources is private unless \
             you pass --public, except for modules that are verified against a checksum database.
 

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Backup
 import ChunkStore
 import Hosting
 import Logging
@@ -40,6 +41,15 @@ enum StoreAccess {
             alone: { hosting, audit, _, _ in
                 try await body(StoreContents(hosting, names: names, audit: audit))
             })
+    }
+
+    /// Runs `body` with the configured store for a backup or a restore, in the same way as `withStore`.
+    static func withBackupNode<Result>(
+        _ configuration: NodeConfiguration, _ body: (any BackupNode) async throws -> Result
+    ) async throws -> Result {
+        try await reach(
+            configuration, running: { try await body($0) },
+            alone: { hosting, audit, _, _ in try await body(LocalBackupNode(hosting, audit: audit)) })
     }
 
     private static func reach<Result>(

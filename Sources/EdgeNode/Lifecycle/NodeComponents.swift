@@ -1,4 +1,5 @@
 import Access
+import Backup
 import Bandwidth
 import ChunkStore
 import Glibc
@@ -188,7 +189,9 @@ final class NodeComponents: Sendable {
                 .prefix(AdminProtocol.prefix), about: "administration",
                 AdminResponder(
                     administration: try serving.withLock { $0 }.administration(key), token: token,
-                    audit: persistent.audit, cluster: persistent.cluster, reload: reload))
+                    audit: persistent.audit, cluster: persistent.cluster,
+                    backup: BackupResponder(LocalBackupNode(persistent.hosting, audit: persistent.audit)),
+                    reload: reload))
         ]
     }
 

@@ -1,0 +1,83 @@
+import Support
+
+/// Adds a snapshot of a node to a backup directory.
+package struct BackupRun {
+    package struct Summary: Sendable {
+        package var snapshot = 0
+        package var names = 0
+        package var queuedPushes = 0
+        package var blobs = 0
+        package var copiedBlobs = 0
+        package var copiedBytes: Int64 = 0
+        /// One line for each name that could not be saved.
+        package var incomplete: [String] = []
+    }
+
+    private static let attemptLimit = 4
+
+    private let node: any BackupNode
+    private let directory: BackupDirectory
+    private let progress: (_ done: Int, _ total: Int) -> Void
+    /// The blobs whose files this run has verified or written.
+    private var saved: Set<Digest> = []
+    private var summary = Summary()
+
+    package init(
+        of node: any BackupNode, to directory: BackupDirectory,
+        progress: @escaping (_ done: Int, _ total: Int) -> Void
+    ) {
+        (self.node, self.directory, self.progress) = (node, directory, progress)
+    }
+
+    /// - Parameter time: in seconds since 1970.
+    /// - Parameter files: reads the files of the data directory that belong to a backup.
+    package mutating func run(at time: Int64, files: () throws -> [String: [UInt8]]) async throws -> Summary {
+        var (attempt, lastMissing) = (1, Set<Digest>())
+        while true {
+            let (contents, lease) = try await node.contents()
+            defer { lease.release() }
+            let (index, files) = (ContentIndex(contents), try files())
+            let blobs = index.blobs
+            let failures = try await copy(blobs)
+            let missing = Set(failures.keys)
+            let incomplete = index.names(needing: missing)
+            // The lease does not cover peers. If one has deleted a blob meanwhile, the next snapshot does not need it.
+            if !incomplete.isEmpty, missing != lastMissing, attempt < Self.attemptLimit {
+                (attempt, lastMissing) = (attempt + 1, missing)
+                continue
+            }
+            summary.snapshot = try directory.addSnapshot(
+                contents, files: files, missing: Array(missing), time: time)
+            (summary.names, summary.queuedPushes) = (index.names.count, index.queuedPushes.count)
+            summary.blobs = blobs.count - missing.count
+            summary.incomplete = incomplete.map { "\($0.name): \($0.blob) \(failures[$0.blob] ?? "")" }
+            return summary
+        }
+    }
+
+    /// - Returns: the reason for each blob that could not be saved.
+    private mutating func copy(_ blobs: [Digest: Int64]) async throws -> [Digest: String] {
+        var failures: [Digest: String] = [:]
+        for (done, (digest, size)) in blobs.sorted(by: { $0.key < $1.key }).enumerated() {
+            progress(done, blobs.count)
+            if saved.contains(digest) || (try? directory.verify(digest)) != nil {
+                saved.insert(digest)
+                continue
+            }
+            do {
+                guard try await directory.add(digest, from: try await node.read(digest)) else {
+                    // Once the node has noticed the damage, the next attempt fetches the blob from a peer.
+                    _ = try await node.missing(among: [digest])
+                    failures[digest] = "could not be read from the node's store; run edgenode verify"
+                    continue
+                }
+                saved.insert(digest)
+                summary.copiedBlobs += 1
+                summary.copiedBytes += size
+            } catch let failure as CommandFailure where failure.status == .incomplete {
+                failures[digest] = failure.message
+            }
+        }
+        return failures
+    }
+}

@@ -1,0 +1,83 @@
+import ArgumentParser
+import Backup
+import Foundation
+import NodeConfig
+import Support
+
+package struct BackupCommand: AsyncParsableCommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "backup",
+        abstract: "Back up hosted content, keys and pins to a directory.",
+        discussion: """
+            Adds a consistent snapshot of everything that no upstream can provide again: hosted images and \
+            modules, queued pushes, pins, pinned checksums, and the node's keys and cluster membership. Cached \
+            content and the configuration are not included. Only new or damaged blobs are copied. Works with or \
+            without a running node. Exits with 1 if some content could not be saved.
+
+            EXAMPLE
+              edgenode backup --keep 14 /srv/backup/edgenode
+            """)
+
+    @Argument(
+        help: ArgumentHelp("The backup directory. It is created if it is missing.", valueName: "directory"),
+        completion: .directory)
+    package var path: String
+    @Option(
+        help: ArgumentHelp(
+            "After a complete backup, delete all but the newest snapshots.", valueName: "count"))
+    package var keep: Int?
+    @OptionGroup package var options: ConfigurationOptions
+    package init() {}
+
+    package func validate() throws {
+        guard keep ?? 1 >= 1 else { throw ValidationError("--keep must be at least 1") }
+    }
+
+    package func run() async throws {
+        let configuration = try options.load().configuration
+        let files = NodeFiles(folder: DataDirectory(configuration.node.dataDirectory))
+        // Snapshots of an empty store must not displace real ones.
+        if access(files.folder.store, F_OK) != 0, errno == ENOENT {
+            throw CommandFailure(
+                .noInput, "there is no store in \(files.folder.path); check --config and node.data_dir")
+        }
+        let directory = try BackupDirectory(path, forWriting: true)
+        let line = ProgressLine()
+        let summary = try await StoreAccess.withBackupNode(configuration) { node in
+            try checkOwner(of: directory, key: try files.read(NodeFiles.key))
+            var run = BackupRun(of: node, to: directory) { line.show("backing up: \($0) of \($1) blobs") }
+            return try await run.run(at: Int64(Date.now.timeIntervalSince1970), files: files.readAll)
+        }
+        line.end()
+        for reason in summary.incomplete { Terminal.printError("not saved: \(reason)") }
+        Terminal.show(
+            "saved snapshot \(summary.snapshot): \(pluralize(summary.names, "name")), "
+                + "\(pluralize(summary.queuedPushes, "queued push", "queued pushes")); "
+                + "copied \(summary.copiedBlobs) of \(pluralize(summary.blobs, "blob")), "
+                + ByteSize.rounded(summary.copiedBytes))
+        guard summary.incomplete.isEmpty else {
+            throw CommandFailure(
+                .incomplete,
+                "the snapshot lacks \(pluralize(summary.incomplete.count, "name")), and no snapshot was deleted; "
+                    + "start the nodes that store the content, push it again or delete it, then repeat the backup"
+            )
+        }
+        guard let keep else { return }
+        let pruned: (snapshots: Int, bytes: Int64)
+        do { pruned = try directory.prune(keeping: keep) } catch let failure as CommandFailure {
+            throw CommandFailure(failure.status, "the snapshot was saved, but --keep failed: \(failure)")
+        }
+        Terminal.show("deleted \(pluralize(pruned.snapshots, "snapshot")), \(ByteSize.rounded(pruned.bytes))")
+    }
+
+    /// Keeps another node, such as a reinstalled and still empty one, from displacing the snapshots.
+    private func checkOwner(of directory: BackupDirectory, key: [UInt8]?) throws {
+        let last = try directory.snapshotNumbers().reversed().lazy.compactMap { try? directory.snapshot($0) }
+            .first { _ in true }
+        guard let saved = last?.files[NodeFiles.key], saved != key.map({ Digest(of: $0) }) else { return }
+        throw CommandFailure(
+            .cannotCreate,
+            "\(path) contains the backups of a node with another key; specify another directory, "
+                + "or become that node with edgenode restore --replace-identity")
+    }
+}

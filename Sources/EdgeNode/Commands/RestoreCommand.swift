@@ -1,0 +1,232 @@
+import ArgumentParser
+import Backup
+import Foundation
+import HostedLog
+import NodeConfig
+import Replication
+import Support
+
+package struct RestoreCommand: AsyncParsableCommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "restore",
+        abstract: "Restore hosted content, or a whole node, from a backup.",
+        discussion: """
+            Without names, the newest snapshot is merged into the node: lost content returns and corrupt blobs are \
+            repaired, but later deletions and pushes stay in effect. An empty data directory also gets the node's \
+            keys, cluster membership, pins and queued pushes.
+
+            A NAME is a repository, a tag, REPOSITORY@DIGEST, a module or MODULE@VERSION. It is pushed again from \
+            the newest snapshot that has it, even if it was deleted since. Works with or without a running node. \
+            Exits with 1 if some content was not restored, and with 65 if a file of the backup is corrupt.
+
+            EXAMPLES
+              edgenode restore /srv/backup/edgenode
+              edgenode restore /srv/backup/edgenode site/app:v1 corp.example/lib@v1.2.0
+              edgenode restore --dry-run --snapshot 12 /srv/backup/edgenode
+            """)
+
+    @Argument(help: ArgumentHelp("The backup directory.", valueName: "directory"), completion: .directory)
+    package var path: String
+    @Argument(
+        help: ArgumentHelp("The images and modules to restore. Default: everything.", valueName: "name"))
+    package var names: [String] = []
+    @Option(help: ArgumentHelp("Use this snapshot instead of the newest.", valueName: "number"))
+    package var snapshot: Int?
+    @Flag(help: "List the snapshots.")
+    package var list = false
+    @Flag(help: "List the content and verify its files in the backup, without changing the node.")
+    package var dryRun = false
+    @Flag(
+        help:
+            "Replace this node's keys and cluster membership by those in the backup. The node must be stopped."
+    )
+    package var replaceIdentity = false
+    @Flag(help: "Do not restore the keys and cluster membership, even into an empty data directory.")
+    package var noIdentity = false
+    @Flag(help: "Restore the queued pushes even if the identity is not restored. The node must be stopped.")
+    package var queuedPushes = false
+    @Flag(help: "Merge a snapshot that is older than 90 days, although that may undo deletions.")
+    package var allowOld = false
+    @OptionGroup package var options: ConfigurationOptions
+    package init() {}
+
+    package func validate() throws {
+        if replaceIdentity, noIdentity {
+            throw ValidationError("--replace-identity and --no-identity exclude each other")
+        }
+        if !names.isEmpty, replaceIdentity || queuedPushes || list {
+            throw ValidationError(
+                "--replace-identity, --queued-pushes and --list cannot be combined with names")
+        }
+    }
+
+    package func run() async throws {
+        let directory = try BackupDirectory(path, forWriting: false)
+        let numbers = try snapshot.map { [$0] } ?? directory.snapshotNumbers()
+        guard let newest = numbers.last else {
+            throw CommandFailure(.noInput, "\(path) contains no snapshot: no backup has finished there")
+        }
+        if list { return try showSnapshots(numbers, of: directory) }
+        if names.isEmpty {
+            let chosen = try suggestingOthers { try directory.snapshot(newest) }
+            if dryRun { return try show(chosen, of: directory) }
+            return try await restore(chosen, from: directory)
+        }
+        let selections = try suggestingOthers { try RestoreSelection.find(names, in: numbers, of: directory) }
+        guard !dryRun else {
+            for selection in selections {
+                Terminal.show("snapshot \(selection.snapshot)")
+                for (name, target) in selection.names { Terminal.show("\(name) \(target)") }
+            }
+            return try Self.fail(ifCorrupt: selections.flatMap { directory.corruptFiles(of: $0) })
+        }
+        let line = ProgressLine()
+        let summary = try await StoreAccess.withBackupNode(try options.load().configuration) { node in
+            var run = RestoreRun(from: directory, to: node) { line.show("restoring: \($0) of \($1) blobs") }
+            for selection in selections { try await run.push(selection) }
+            return run.summary
+        }
+        line.end()
+        for name in summary.report.pushed { Terminal.show("pushed \(name)") }
+        let used = selections.map { "\($0.snapshot)" }.joined(separator: " and ")
+        try finish(
+            summary, "restored \(pluralize(summary.report.pushed.count, "name")) from snapshot \(used)")
+    }
+
+    private func restore(_ snapshot: Snapshot, from directory: BackupDirectory) async throws {
+        let configuration = try options.load().configuration
+        let target = NodeFiles(folder: DataDirectory(configuration.node.dataDirectory))
+        let (line, queued) = (ProgressLine(), snapshot.index.queuedPushes)
+        var notes: [String] = []
+        let summary = try await StoreAccess.withBackupNode(configuration) { node in
+            // A killed node leaves its run file behind, so only an answer proves that a node is running.
+            _ = try await node.missing(among: [])
+            let isRunning = node is NodeClient
+            guard !isRunning || !replaceIdentity && !queuedPushes else {
+                throw CommandFailure(
+                    .unavailable, "a running node is using \(target.folder.path): stop it first")
+            }
+            let (key, savedKey) = (
+                try target.read(NodeFiles.key).map { Digest(of: $0) }, snapshot.files[NodeFiles.key]
+            )
+            let installsIdentity =
+                savedKey != nil && (replaceIdentity || key == nil && !noIdentity && !isRunning)
+            let restoresQueue = installsIdentity || queuedPushes
+            let files = try restoresQueue ? snapshot.files.mapValues { try directory.bytes(of: $0) } : [:]
+            var local = snapshot.contents.local
+            notes = []
+            if !installsIdentity, key != savedKey {
+                local.pins = []
+                notes.append(
+                    "the keys, cluster membership and pins in the backup belong to another node and were not restored; "
+                        + "to become that node, stop this one and pass --replace-identity")
+            }
+            if !restoresQueue, !queued.isEmpty {
+                local.queue = []
+                notes.append(
+                    "skipped \(pluralize(queued.count, "queued push", "queued pushes")) that may have been delivered "
+                        + "since; to deliver them again, stop the node and pass --queued-pushes")
+            } else {
+                notes += queued.map { "queued again: \($0)" }
+            }
+            let hasPeers =
+                installsIdentity
+                ? files[NodeFiles.membership] != nil : ClusterDirectory(target.folder).isJoined
+            var run = RestoreRun(from: directory, to: node) { line.show("restoring: \($0) of \($1) blobs") }
+            try await run.merge(snapshot, local: local) { hasRecords in
+                if hasRecords || hasPeers { try checkAge(of: snapshot) }
+                if restoresQueue { try target.addLogins(from: files) }
+            }
+            if installsIdentity {
+                let previous = try target.installIdentity(from: files)
+                notes.append(
+                    "restored the node's identity" + (previous.map { "; the previous one is in \($0)" } ?? "")
+                )
+            }
+            return run.summary
+        }
+        line.end()
+        for note in notes { Terminal.printError("note: \(note)") }
+        if !summary.superseded.isEmpty {
+            let rest = summary.superseded.count - 20
+            Terminal.printError(
+                "note: deleted or changed after the snapshot, and restored only by name: "
+                    + summary.superseded.prefix(20).joined(separator: ", ")
+                    + (rest > 0 ? " and \(rest) more" : ""))
+        }
+        try finish(
+            summary,
+            "restored snapshot \(snapshot.number) of \(Self.time(of: snapshot)): "
+                + "\(pluralize(summary.added, "name")) added, \(summary.present) already present")
+    }
+
+    private func checkAge(of snapshot: Snapshot) throws {
+        let lifetime = HostedContent.tombstoneLifetime.components.seconds
+        guard !allowOld, snapshot.time < Int64(Date.now.timeIntervalSince1970) - lifetime else { return }
+        throw CommandFailure(
+            .badData,
+            "snapshot \(snapshot.number) is older than \(lifetime / 86_400) days, after which nodes forget deletions, "
+                + "so it may bring back deleted images; restore by name, or pass --allow-old")
+    }
+
+    private func finish(_ summary: RestoreRun.Summary, _ result: String) throws {
+        for note in summary.report.notes { Terminal.printError("note: \(note)") }
+        for reason in summary.report.refused { Terminal.printError("not restored: \(reason)") }
+        Terminal.show(
+            "\(result); copied \(pluralize(summary.copiedBlobs, "blob")), \(ByteSize.rounded(summary.copiedBytes))"
+        )
+        try Self.fail(ifCorrupt: summary.corruptFiles)
+        guard summary.report.refused.isEmpty else {
+            throw CommandFailure(
+                .incomplete, "\(pluralize(summary.report.refused.count, "name")) not restored")
+        }
+    }
+
+    private func suggestingOthers<Value>(_ body: () throws -> Value) throws -> Value {
+        do { return try body() } catch let failure as CommandFailure where failure.status == .badData {
+            throw CommandFailure(.badData, "\(failure); choose another snapshot with --list and --snapshot")
+        }
+    }
+
+    // MARK: listing
+
+    private func showSnapshots(_ numbers: [Int], of directory: BackupDirectory) throws {
+        var corrupt: [String] = []
+        for number in numbers {
+            do {
+                let snapshot = try directory.snapshot(number)
+                let incomplete = snapshot.incompleteNames.count
+                Terminal.show(
+                    "\(number)  \(Self.time(of: snapshot))  \(pluralize(snapshot.index.names.count, "name")), "
+                        + ByteSize.rounded(snapshot.byteCount)
+                        + (incomplete > 0 ? ", \(incomplete) incomplete" : ""))
+            } catch let failure as CommandFailure where failure.status == .badData {
+                corrupt.append(failure.message)
+            }
+        }
+        try Self.fail(ifCorrupt: corrupt)
+    }
+
+    private func show(_ snapshot: Snapshot, of directory: BackupDirectory) throws {
+        let (index, incomplete) = (snapshot.index, snapshot.incompleteNames)
+        Terminal.show("snapshot \(snapshot.number) of \(Self.time(of: snapshot))")
+        for key in index.names { Terminal.show("\(key) \(index.target(of: key) ?? "")") }
+        for name in index.queuedPushes { Terminal.show("queued push: \(name)") }
+        for pin in snapshot.contents.local.pins { Terminal.show("pin: \(pin)") }
+        for name in snapshot.files.keys.sorted() { Terminal.show("file: \(name)") }
+        Terminal.show(pluralize(snapshot.contents.local.checksums.count, "pinned checksum"))
+        for name in incomplete { Terminal.printError("incomplete: \(name)") }
+        try Self.fail(ifCorrupt: directory.corruptFiles(of: snapshot))
+        guard incomplete.isEmpty else {
+            throw CommandFailure(.incomplete, "the snapshot lacks \(pluralize(incomplete.count, "name"))")
+        }
+    }
+
+    private static func fail(ifCorrupt files: [String]) throws {
+        guard files.isEmpty else { throw CommandFailure(.badData, files.joined(separator: "\n")) }
+    }
+
+    private static func time(of snapshot: Snapshot) -> String {
+        Date(timeIntervalSince1970: Double(snapshot.time)).ISO8601Format()
+    }
+}

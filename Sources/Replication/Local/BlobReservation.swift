@@ -1,0 +1,44 @@
+import HostedLog
+import Support
+import Synchronization
+
+/// Keeps a growing set of blobs from being evicted or deleted, like `HostedStore.reserving`, until it is released or
+/// deallocated.
+package final class BlobReservation: Sendable {
+    private let hosted: HostedStore
+    private let digests = Mutex<Set<Digest>>([])
+
+    package init(in hosted: HostedStore) { self.hosted = hosted }
+
+    deinit { release() }
+
+    package func add(_ more: some Sequence<Digest>) { hosted.memory.withLock { add(more, to: &$0) } }
+
+    /// Returns the current state and reserves its blobs in one step, so that no deletion comes in between.
+    package func addHostedBlobs() -> HostedState {
+        hosted.memory.withLock { memory in
+            let state = memory.state
+            add(state.uses.digests, to: &memory)
+            return state
+        }
+    }
+
+    package func release() {
+        hosted.memory.withLock { memory in
+            let released = digests.withLock { digests in
+                defer { digests = [] }
+                return digests
+            }
+            for digest in released {
+                let count = memory.reserved[digest, default: 1] - 1
+                memory.reserved[digest] = count > 0 ? count : nil
+            }
+        }
+    }
+
+    private func add(_ more: some Sequence<Digest>, to memory: inout HostedStore.Memory) {
+        let list = Array(more)
+        let added = digests.withLock { digests in list.filter { digests.insert($0).inserted } }
+        for digest in added { memory.reserved[digest, default: 0] += 1 }
+    }
+}
