@@ -164,7 +164,8 @@ let package = Package(
             [
                 "Support", "Bandwidth", "Deflate", "HTTPFront", "Upstream", "ChunkStore", "PeerExchange",
                 "PullThrough", "OCI", "GoModule", "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit",
-                "OCIClient", "RegistryCore", "HostedLog", "Retention", "Replication", "Logging", "NIOCore",
+                "OCIClient", "RegistryCore", "HostedLog", "Retention", "Replication", "DequeModule",
+                "Logging", "NIOCore",
             ]),
         library(
             "ProxyFront",

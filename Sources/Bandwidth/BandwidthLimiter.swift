@@ -1,6 +1,7 @@
 import Synchronization
 
 /// Counts the bytes that arrive over the WAN link of this node's zone and limits them to the scheduled rate.
+/// Uploads to upstreams are limited to the same rate separately, because a link carries both directions at once.
 ///
 /// Content served from the store to clients and to peers in the same zone never passes through the limiter.
 public final class BandwidthLimiter: Sendable {
@@ -26,6 +27,7 @@ public final class BandwidthLimiter: Sendable {
     public let received = ReceivedBytes(
         "edgenode_received_bytes_total", "Content bytes received, by source.", label: "from")
     private let state: Mutex<State>
+    private let uploads = Mutex(UploadPacer())
 
     public init(_ rates: BandwidthSchedule = BandwidthSchedule()) {
         let now = ContinuousClock.now
@@ -59,6 +61,16 @@ public final class BandwidthLimiter: Sendable {
                 past: flow.past)
         }
         return ThrottledStream(id: id, flow: flow, bandwidth: self)
+    }
+
+    /// Waits until the next part of an upload may be sent.
+    /// - Returns: The size of that part in bytes, at most `count`.
+    /// - Throws: `CancellationError`.
+    public func waitToSend(upTo count: Int) async throws -> Int {
+        let (rate, now) = (self.rate, ContinuousClock.now)
+        let part = uploads.withLock { $0.reserve(upTo: count, rate: rate, now: now) }
+        if part.start > now { try await Task.sleep(until: part.start, tolerance: .zero) }
+        return part.count
     }
 
     fileprivate func waitForBandwidth(_ id: UInt64, _ flow: Flow) async {

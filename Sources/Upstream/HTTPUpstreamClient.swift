@@ -250,6 +250,9 @@ public final class HTTPUpstreamClient: UpstreamTransport {
             metadata.status = Int(response.status.code)
             metadata.location = response.headers.first(name: "location").map { String($0.prefix(8192)) }
             metadata.range = response.headers.first(name: "range").map { String($0.prefix(64)) }
+            metadata.minimumChunkLength = response.headers.first(name: "oci-chunk-min-length").flatMap {
+                Int64($0)
+            }
             metadata.subject = response.headers.first(name: "oci-subject").map { String($0.prefix(256)) }
         }
         let body = pump(

@@ -61,7 +61,7 @@ public final class UpstreamPool: Sendable {
     private let logger: Logger
     private let entries = Mutex<[Upstream: Entry]>([:])
 
-    /// - Parameter bandwidth: The limiter that all downloads pass through.
+    /// - Parameter bandwidth: The limiter that all downloads and uploads pass through.
     public convenience init(
         transport: any UpstreamTransport, breaker: CircuitBreaker.Configuration = .init(),
         retryPolicy: UpstreamRetryPolicy = .init(), metrics: UpstreamMetricsFamily,
@@ -151,6 +151,9 @@ public final class UpstreamPool: Sendable {
         var request = request
         request.tls = upstream.tls
         if upstream.isParent { request.via = localHop.map(RequestChain.current.via) }
+        if case .change(let change) = request.method {
+            request.method = .change(change.throttled(by: bandwidth))
+        }
         let stream = bandwidth.stream(expecting: request.firstBytes)
         request.bandwidth = stream
         // Downloads from cluster members are throttled part by part instead.

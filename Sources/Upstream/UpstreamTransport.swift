@@ -129,6 +129,8 @@ public struct UpstreamMetadata: Sendable, Equatable {
     public var range: String?
     /// `OCI-Subject`: the registry lists the pushed manifest as a referrer of this digest.
     public var subject: String?
+    /// `OCI-Chunk-Min-Length`: the minimum size in bytes of every chunk of an upload but the last.
+    public var minimumChunkLength: Int64?
 
     public init() {}
 }

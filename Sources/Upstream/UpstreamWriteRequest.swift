@@ -23,6 +23,8 @@ public struct UpstreamWriteRequest: Sendable, Equatable {
     /// blob in chunks").
     public var contentRange: String?
     public var body: Body
+    /// The time that the bandwidth limit may add to the request.
+    var throttlingSeconds: Int64 = 0
 
     public init(
         _ verb: Verb, contentType: String? = nil, contentRange: String? = nil, body: Body = .none
@@ -40,7 +42,7 @@ public struct UpstreamWriteRequest: Sendable, Equatable {
     }
 
     /// The timeout for the whole request. The kernel closes a dead connection sooner.
-    var timeout: Duration { .seconds(60 + min(length >> 10, 7 * 86400)) }
+    var timeout: Duration { .seconds(60 + min((length >> 10) + throttlingSeconds, 7 * 86400)) }
 
     /// Bodies are compared by their length alone.
     public static func == (one: UpstreamWriteRequest, other: UpstreamWriteRequest) -> Bool {
@@ -55,7 +57,7 @@ public struct UpstreamRequestBody: AsyncSequence, Sendable {
     /// Returns the next bytes, or nil at the end.
     public typealias Next = @Sendable () async throws -> ByteBuffer?
 
-    private let begin: @Sendable () -> Next
+    let begin: @Sendable () -> Next
 
     public init(_ begin: @escaping @Sendable () -> Next) { self.begin = begin }
 

@@ -68,7 +68,7 @@ class Server:
                 pass
 
             def handle_request(self):
-                self.body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+                self.body = server.read_body(self)
                 if server.down:
                     self.close_connection = True
                     return
@@ -92,6 +92,9 @@ class Server:
         self.listener = Listener(("127.0.0.1", 0), Handler)
         self.url = f"http://127.0.0.1:{self.listener.server_port}"
         threading.Thread(target=self.listener.serve_forever, args=(0.05,), daemon=True).start()
+
+    def read_body(self, request):
+        return request.rfile.read(int(request.headers.get("Content-Length", 0)))
 
     def close(self):
         self.listener.shutdown()

@@ -129,7 +129,7 @@ extension HostedEndpoint {
                     let references =
                         manifestStore.references(to: verifiedManifest, in: repository) + waiting
                     try await store.keep(bytes, expecting: digest, references: references, sync: true)
-                    return pushes.add(waiting)
+                    return pushes.add(waiting, blobs: Set(manifest.children.map(\.digest)))
                 }
             }
         } catch {

@@ -1,12 +1,10 @@
 import ChunkStore
 import HTTPFront
-import NIOCore
 import OCI
 import OCIClient
 import PullThrough
 import RegistryCore
 import Support
-import Synchronization
 import Upstream
 
 /// Pushes one manifest to its registry, with the blobs that the registry lacks (OCI distribution
@@ -19,23 +17,17 @@ struct ImagePush: Sendable {
         case refused(RegistryError)
     }
 
-    /// Blobs up to this size, in bytes, are uploaded in one request.
-    private static let small: Int64 = 1 << 20
-    private static let chunks: ClosedRange<Int64> = 1 << 20...16 << 20
-    private static let answerLimit: Int64 = 64 << 10
-    /// The maximum number of consecutive network failures when querying an upload's progress. Some registries
-    /// never answer that query.
-    private static let silencesAtMost = 5
-
     let push: PendingPush
     let connection: RegistryConnection
     let source: any RegistrySource
     let coordinator: FetchCoordinator
-    let locations: UploadLocations
+    let uploads: UploadStates
     let identity: UpstreamIdentity
 
     private var repository: Repository { push.repository }
-    private var store: ChunkStore { coordinator.store }
+    private var writer: RepositoryWriter {
+        RepositoryWriter(repository: repository, connection: connection, identity: identity)
+    }
 
     /// Opens the manifest, or a blob that is linked to the repository.
     private func open(_ digest: Digest) async throws -> StoredObject? {
@@ -144,19 +136,8 @@ struct ImagePush: Sendable {
                     "neither \(repository.registry) nor this node has \(part.digest), which the manifest references; push it first",
                     detail: ["digest": "\(part.digest)"]))
         }
-        let key = UploadLocations.Key(repository: repository, digest: part.digest)
-        if let location = locations[key], let offset = try await progress(of: location, key) {
-            do throws(Failure) { return try await upload(object, from: offset, key) } catch {
-                guard case .refused = error else { throw error }
-                // The registry may have rejected only that upload session.
-                locations[key] = nil
-            }
-        }
-        guard try await begin(key) else { return }
-        do throws(Failure) { try await upload(object, from: 0, key) } catch {
-            if case .refused = error { locations[key] = nil }
-            throw error
-        }
+        var upload = UpstreamUpload(object, to: writer, store: coordinator.store, states: uploads)
+        try await upload.run()
     }
 
     private func has(_ part: Descriptor) async throws(Failure) -> Bool {
@@ -170,157 +151,11 @@ struct ImagePush: Sendable {
         }
     }
 
-    /// - Returns: false if the registry mounted the blob from another of its repositories.
-    private func begin(_ key: UploadLocations.Key) async throws(Failure) -> Bool {
-        let start = "\(Repository.prefix)\(repository.registry)/"
-        let others = ((try? await store.references(to: key.digest)) ?? []).compactMap {
-            link -> RepositoryName? in
-            guard link.name.text.hasPrefix(start) else { return nil }
-            return RepositoryKey(link.name.text)?.value.flatMap { $0 == repository ? nil : $0.name }
-        }
-        if let other = others.first {
-            do throws(Failure) {
-                let metadata = try await send(
-                    "blobs/uploads/", UpstreamWriteRequest(.post), query: "mount=\(key.digest)&from=\(other)",
-                    source: other)
-                if metadata.status == 201 { return false }
-                locations[key] = UploadLocations.Location(url: try location(metadata))
-                return true
-            } catch {
-                // Permission to push here does not imply permission to pull from the source.
-                if case .unreachable(let failure) = error, !failure.isDenial { throw error }
-            }
-        }
-        locations[key] = UploadLocations.Location(
-            url: try location(try await send("blobs/uploads/", UpstreamWriteRequest(.post))))
-        return true
-    }
-
-    /// Returns the URL at which an upload continues. A registry behind a load balancer may report the wrong
-    /// scheme.
-    private func location(_ metadata: UpstreamMetadata) throws(Failure) -> UpstreamURL {
-        guard let endpoint = connection.endpoints.first, let location = metadata.location,
-            let url = try? endpoint.upstream.base.resolving(location: location)
-        else {
-            throw .unreachable(
-                .unusable(
-                    upstream: repository.registry.text,
-                    reason: "the upload response has no usable Location header")
-            )
-        }
-        let origin = endpoint.upstream.base.origin
-        return url.origin.host == origin.host
-            ? UpstreamURL(origin: origin, path: url.path, query: url.query) : url
-    }
-
-    /// Returns the number of bytes that the registry has received, or nil if the upload must restart.
-    private func progress(
-        of location: UploadLocations.Location, _ key: UploadLocations.Key
-    ) async throws(Failure) -> Int64? {
-        var location = location
-        let metadata: UpstreamMetadata
-        do throws(Failure) {
-            metadata = try await send("blobs/uploads/", UpstreamWriteRequest(.get), at: location.url)
-        } catch {
-            // A network failure says nothing about the upload.
-            guard case .unreachable(let failure) = error, failure.isWANFailure,
-                location.silences < Self.silencesAtMost
-            else { return nil }
-            location.silences += 1
-            locations[key] = location
-            throw error
-        }
-        location.silences = 0
-        if let next = try? self.location(metadata) { location.url = next }
-        let offset = Self.count(metadata.range) ?? 0
-        // Some registries discard an interrupted request entirely, so send smaller chunks then.
-        location.chunk =
-            offset > location.known
-            ? location.chunk ?? Self.chunks.upperBound
-            : max(Self.chunks.lowerBound, (location.chunk ?? 2 * Self.chunks.upperBound) / 2)
-        location.known = offset
-        locations[key] = location
-        return offset
-    }
-
-    /// Returns the byte count of a `0-<last>` range. One byte cannot be distinguished from none.
-    private static func count(_ range: String?) -> Int64? {
-        guard let range, let dash = range.lastIndex(of: "-"),
-            let last = Int64(range[range.index(after: dash)...]), last >= 0
-        else { return nil }
-        return last == 0 ? 0 : last + 1
-    }
-
-    private func upload(
-        _ object: StoredObject, from offset: Int64, _ key: UploadLocations.Key
-    ) async throws(Failure) {
-        let size = object.size
-        guard offset <= size, var location = locations[key] else {
-            throw .refused(
-                RegistryError(
-                    .badRequest, .blobUploadInvalid, "the registry reports more bytes than were sent"))
-        }
-        var offset = offset
-        var body = UpstreamWriteRequest.Body.none
-        if offset == 0, size <= Self.small {
-            do { body = .bytes(try await object.wholeBytes(atMost: Self.small)) } catch {
-                throw .refused(
-                    RegistryError(
-                        .notFound, .blobUnknown,
-                        "failed to read \(key.digest) from this node's store: \(error)"))
-            }
-        } else {
-            while offset < size {
-                let end = location.chunk.map { min(size, offset + $0) } ?? size
-                let change = UpstreamWriteRequest(
-                    .patch, contentType: MediaType.octets,
-                    contentRange: location.chunk == nil ? nil : "\(offset)-\(end - 1)",
-                    body: .parts(Self.parts(of: object, offset..<end), length: end - offset))
-                let metadata = try await send("blobs/uploads/", change, at: location.url)
-                location.url = try self.location(metadata)
-                offset = Self.count(metadata.range).map { $0 > offset ? min($0, end) : end } ?? end
-                location.known = offset
-                locations[key] = location
-            }
-        }
-        let query = [location.url.query, "digest=\(key.digest)"].compactMap(\.self).joined(separator: "&")
-        let end = UpstreamURL(origin: location.url.origin, path: location.url.path, query: query)
-        _ = try await send(
-            "blobs/uploads/", UpstreamWriteRequest(.put, contentType: MediaType.octets, body: body), at: end)
-        locations[key] = nil
-    }
-
-    private static func parts(of object: StoredObject, _ range: Range<Int64>) -> UpstreamRequestBody {
-        UpstreamRequestBody {
-            let next = Mutex(range.lowerBound)
-            return {
-                let start = next.withLock { $0 }
-                guard start < range.upperBound else { return nil }
-                let end = min(range.upperBound, start + 256 << 10)
-                let bytes = try await object.read(start..<end)
-                next.withLock { $0 = end }
-                return ByteBuffer(bytes: bytes)
-            }
-        }
-    }
-
-    // MARK: requests
-
     private func send(
-        _ resource: String, _ change: UpstreamWriteRequest, query: String? = nil,
-        at location: UpstreamURL? = nil,
-        source: RepositoryName? = nil
+        _ resource: String, _ change: UpstreamWriteRequest
     ) async throws(Failure) -> UpstreamMetadata {
-        var request = UpstreamRegistryRequest(
-            kind: .push, repository: repository.name, resource: resource, query: query,
-            limit: Self.answerLimit)
-        (request.change, request.page, request.source) = (change, location, source)
-        do throws(UpstreamFailure) {
-            let answer = try await connection.change(request, as: identity)
-            answer.body.cancel()
-            return answer.metadata
-        } catch {
-            throw Failure(error, of: repository, as: identity)
+        do throws(UpstreamFailure) { return try await writer.send(resource, change) } catch {
+            throw writer.classify(error)
         }
     }
 }

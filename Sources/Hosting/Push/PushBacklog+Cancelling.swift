@@ -16,18 +16,25 @@ extension PushBacklog {
     /// that is in progress may still succeed.
     package func cancel(_ pushes: [PendingPush], in store: ChunkStore) async throws {
         guard let repository = pushes.first?.repository else { return }
-        let names = Set(pushes.map(\.name))
         // A concurrent scan of the store would otherwise queue the pushes again.
         try await loading.locked {
             for push in pushes { try await store.removeReference(push.name) }
             let cancelled = slots.withLock { state -> [PushSlots.Slot] in
-                defer { state.slots.removeAll { names.contains($0.push.name) } }
-                return state.slots.filter { names.contains($0.push.name) }
+                var cancelled: [PushSlots.Slot] = []
+                for push in pushes { cancelled += state.drop(push, at: ContinuousClock.now).slots }
+                return cancelled
             }
             for slot in cancelled { slot.outcome.fulfil(.refused(.denied("an operator cancelled the push"))) }
         }
+        // The pushes behind a stalled one are due now.
+        let wakeSignal = slots.withLock { $0.wakeSignal }
+        wakeSignal.fulfil(())
         let others = try await Self.pushes(to: repository, in: store)
-        for push in pushes { try await store.releaseBlobs(of: push, butThoseOf: others) }
+        if others.isEmpty { uploads.removeAll(in: repository) }
+        var unused: Set<Digest> = []
+        for push in pushes { unused.formUnion(try await store.listed(by: push.digest)) }
+        for push in others { unused.subtract(try await store.listed(by: push.digest)) }
+        try await store.releaseBlobs(Array(unused), in: repository)
         await afterCancel.withLock { $0 }?(repository.registry)
     }
 }

@@ -7,7 +7,7 @@ import Synchronization
 /// during a reload could be delivered after a later push of the same tag.
 package final class PushBacklog: Sendable {
     let slots = Mutex(PushSlots())
-    let locations = UploadLocations()
+    let uploads = UploadStates()
     /// Held while the queue is compared with the store.
     let loading = AsyncMutex()
     /// Lets the running queue update its metrics and credentials after `cancel`.

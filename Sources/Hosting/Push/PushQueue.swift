@@ -23,8 +23,6 @@ package final class PushQueue: QueuedPushes {
 
     /// How long a pushing client waits for the registry's response.
     private static let timeout = Duration.seconds(25)
-    /// The initial and maximum backoff after a registry failure.
-    private static let rest = (first: Duration.seconds(1), longest: Duration.seconds(60))
     /// The delay before a rejected push is retried, in case the cause has been fixed.
     private static let refusedBackoff = Duration.seconds(900)
     /// After this many failures of a responding registry, a push counts as rejected.
@@ -75,13 +73,14 @@ package final class PushQueue: QueuedPushes {
         try await backlog.loading.locked {
             if !again, backlog.slots.withLock({ $0.isLoaded }) { return }
             let found = try await store.references(prefix: PendingPush.prefix).compactMap { PendingPush($0) }
-            let new = backlog.slots.withLock { state -> [PendingPush] in
-                let known = Set(state.slots.map(\.push.name))
-                let new = found.filter { !known.contains($0.name) }
-                state.slots = (state.slots + new.map { Slot(push: $0, due: clock.now) }).sorted {
-                    $0.push.name.text < $1.push.name.text
-                }
-                return new
+            let new = backlog.slots.withLock { state in found.filter { !state.contains($0) } }
+            var blobs: [Digest: Set<Digest>] = [:]
+            for digest in Set(new.map(\.digest)) {
+                // The delivery reports an unreadable manifest.
+                blobs[digest] = try? await store.listed(by: digest)
+            }
+            backlog.slots.withLock { state in
+                for push in new { state.insert(push, blobs: blobs[push.digest], at: clock.now) }
             }
             // After a crash, the tags under which local clients pull the image may be missing.
             for push in new { try await show(push) }
@@ -92,7 +91,7 @@ package final class PushQueue: QueuedPushes {
     /// Points the local tag to the pushed manifest, unless a later push of the tag is queued.
     package func show(_ push: PendingPush) async throws {
         guard case .tag(let tag) = push.reference else { return }
-        if backlog.slots.withLock({ $0.slots.contains { $0.push.overtakes(push) } }) { return }
+        if backlog.slots.withLock({ $0.latest(push.target)?.push.overtakes(push) == true }) { return }
         let link = push.repository.referenceName(of: push.digest)
         guard var reference = try await store.reference(link) else { return }
         reference.name = push.repository.referenceName(of: tag)
@@ -109,31 +108,23 @@ package final class PushQueue: QueuedPushes {
         do { try await load() } catch {
             logger.error("failed to read the push queue: \(error)")
         }
-        return backlog.slots.withLock { state in
-            state.slots.last { $0.push.repository.referenceName(of: $0.push.reference) == name }
-                .map { ($0.push.digest, $0.refusal != nil) }
-        }
+        return backlog.slots.withLock { $0.latest(name) }.map { ($0.push.digest, $0.refusal != nil) }
     }
 
     /// Returns a number for the next push that is greater than all earlier ones.
     func nextNumber() async throws -> Int64 {
         try await load()
         let now = coordinator.clock.now.milliseconds
-        return backlog.slots.withLock { state in
-            let newest = state.slots.last.flatMap { slot in
-                Int64(slot.push.name.text.dropFirst(PendingPush.prefix.count).prefix { $0 != "/" })
-            }
-            state.last = max(now, state.last + 1, (newest ?? 0) + 1)
-            return state.last
-        }
+        return backlog.slots.withLock { $0.nextNumber(now: now) }
     }
 
     /// Appends newly stored pushes to the queue. Call it before storing another push to the same repository,
     /// because pushes are delivered in this order.
-    func add(_ references: [Reference]) -> [Waiting] {
+    /// - Parameter blobs: the digests that the pushed manifest lists.
+    func add(_ references: [Reference], blobs: Set<Digest>) -> [Waiting] {
         let pushes = references.compactMap { PendingPush($0) }
         let waiting = backlog.slots.withLock { state in
-            pushes.map { Waiting(push: $0, outcome: state.watch($0, at: clock.now)) }
+            pushes.map { Waiting(push: $0, outcome: state.watch($0, blobs: blobs, at: clock.now)) }
         }
         wakeUp()
         return waiting
@@ -149,11 +140,8 @@ package final class PushQueue: QueuedPushes {
             last = (try? await outcome.value(until: end, clock: clock)) ?? .kept
             guard case .delivered = last else { break }
         }
-        let names = Set(pushes.map(\.name))
         backlog.slots.withLock { state in
-            for index in state.slots.indices where names.contains(state.slots[index].push.name) {
-                state.slots[index].isWatched = false
-            }
+            for push in pushes { state.unwatch(push, at: clock.now) }
         }
         // A rejection may have arrived at the last moment.
         for outcome in outcomes { if case .refused = outcome.current { last = outcome.current ?? last } }
@@ -164,11 +152,13 @@ package final class PushQueue: QueuedPushes {
     private func drop(_ push: PendingPush) async {
         do {
             // A concurrent scan of the store would otherwise queue the push again.
-            try await backlog.loading.locked {
-                backlog.slots.withLock { $0.slots.removeAll { $0.push.name == push.name } }
+            let removal = try await backlog.loading.locked {
+                let removal = backlog.slots.withLock { $0.drop(push, at: clock.now) }
                 try await store.removeReference(push.name)
+                return removal
             }
-            if push.login != nil { try await logins.tidy(store) }
+            forgetUploads(ifNothingIsQueuedFor: push.repository)
+            if removal.hasUnusedLogin { try await logins.tidy(store) }
         } catch {
             logger.error(
                 "push of \(push.description) was rejected and will be retried after a restart: \(error)")
@@ -182,13 +172,17 @@ package final class PushQueue: QueuedPushes {
         }
     }
 
+    private func forgetUploads(ifNothingIsQueuedFor repository: Repository) {
+        backlog.slots.withLock { state in
+            if !state.hasPushes(to: repository) { backlog.uploads.removeAll(in: repository) }
+        }
+    }
+
     /// Updates the push metrics of a registry.
     private func measure(_ registry: RegistryHost, delivered: Int = 0) {
-        let (waiting, refused) = backlog.slots.withLock { state in
-            let slots = state.slots.filter { $0.push.repository.registry == registry }
-            return (slots.count, slots.count { $0.refusal != nil })
-        }
-        connection(registry)?.metrics.notePushes(waiting: waiting, refused: refused, delivered: delivered)
+        let counts = backlog.slots.withLock { $0.counts[registry] } ?? PushSlots.Counts()
+        connection(registry)?.metrics.notePushes(
+            waiting: counts.waiting, refused: counts.refused, delivered: delivered)
     }
 
     private func wakeUp() { backlog.slots.withLock { $0.wakeSignal }.fulfil(()) }
@@ -229,15 +223,15 @@ package final class PushQueue: QueuedPushes {
         // After a reload the next run answers the waiting clients. If the node is stopping, they need not wait for that.
         Task { [backlog, clock] in
             try? await clock.sleep(until: clock.now + Self.handover, tolerance: nil)
-            let abandoned = backlog.slots.withLock { $0.runs == number ? $0.slots : [] }
-            for slot in abandoned { slot.outcome.fulfil(.kept) }
+            let abandoned = backlog.slots.withLock { $0.runs == number ? $0.outcomes : [] }
+            for outcome in abandoned { outcome.fulfil(.kept) }
         }
     }
 
     private func work(on repository: Repository) async {
         var isUnreachable = false
         while !isUnreachable, !Task.isCancelled,
-            let slot = backlog.slots.withLock({ $0.first(of: repository, at: clock.now) })
+            let slot = backlog.slots.withLock({ $0.next(of: repository, at: clock.now) })
         {
             guard let connection = connection(repository.registry) else {
                 refused(
@@ -258,21 +252,24 @@ package final class PushQueue: QueuedPushes {
             }
             let push = ImagePush(
                 push: slot.push, connection: connection, source: source, coordinator: coordinator,
-                locations: backlog.locations,
-                identity: identity)
+                uploads: backlog.uploads, identity: identity)
             do throws(ImagePush.Failure) {
                 try await push.run()
                 await delivered(slot)
             } catch {
+                let stall = backlog.uploads.takeStall(in: repository)
                 switch error {
-                case .refused(let reason): refused(slot, reason)
+                case .refused(let reason): refused(slot, reason, stall: stall)
                 case .unreachable(let failure):
                     if Task.isCancelled { break }
-                    if !reported(failure, of: slot) { isUnreachable = !failed(slot, failure) }
+                    if !reported(failure, of: slot, stall: stall) {
+                        isUnreachable = !failed(slot, failure, stall: stall)
+                    }
                 }
             }
         }
-        backlog.slots.withLock { _ = $0.working.remove(repository) }
+        backlog.slots.withLock { $0.endWork(on: repository, at: clock.now) }
+        forgetUploads(ifNothingIsQueuedFor: repository)
         measure(repository.registry)
         wakeUp()
     }
@@ -280,54 +277,48 @@ package final class PushQueue: QueuedPushes {
     /// Handles a failure other than an outage while a client waits for this repository. That client must not
     /// be told that its push is queued.
     /// - Returns: false if no client is waiting or the registry is unreachable.
-    private func reported(_ failure: UpstreamFailure, of slot: Slot) -> Bool {
+    private func reported(_ failure: UpstreamFailure, of slot: Slot, stall: UploadStall?) -> Bool {
         guard let rejection = failure.rejection,
-            let failures = backlog.slots.withLock({ $0.countWatchedFailure(of: slot.push) })
+            let failures = backlog.slots.withLock({
+                $0.isWatched(slot.push.repository) ? $0.countFailure(of: slot.push) : nil
+            })
         else { return false }
-        if !failure.isLostUpload || failures > Self.uploadRestarts { refused(slot, rejection) }
+        if !failure.isLostUpload || failures > Self.uploadRestarts || stall != nil {
+            refused(slot, rejection, stall: stall)
+        }
         return true
     }
 
     /// - Returns: whether the push was given up, so that the next one may be tried.
-    private func failed(_ slot: Slot, _ failure: UpstreamFailure) -> Bool {
-        let repository = slot.push.repository
-        let (isNew, isSpent, watched) = backlog.slots.withLock { state -> (Bool, Bool, [OneShot<Outcome>]) in
-            let pause = min((state.backoffs[repository]?.pause ?? Self.rest.first / 2) * 2, Self.rest.longest)
-            state.backoffs[repository] = (clock.now + pause, pause)
-            let isNew = state.failures.updateValue("\(failure)", forKey: repository.registry) == nil
-            var isSpent = false
-            if failure.isOfPush, let index = state.slots.firstIndex(where: { $0.push.name == slot.push.name })
-            {
-                state.slots[index].failures += 1
-                isSpent = state.slots[index].failures >= Self.attempts
-            }
-            let watched = state.slots.filter { $0.push.repository == repository && $0.isWatched }
-            for index in state.slots.indices where state.slots[index].push.repository == repository {
-                state.slots[index].isWatched = false
-            }
-            return (isNew, isSpent, watched.map(\.outcome))
+    private func failed(_ slot: Slot, _ failure: UpstreamFailure, stall: UploadStall?) -> Bool {
+        let push = slot.push
+        let (isNew, isSpent, backoff) = backlog.slots.withLock { state in
+            let isNew = state.failures.updateValue("\(failure)", forKey: push.repository.registry) == nil
+            let isSpent = failure.isOfPush && state.countFailure(of: push) >= Self.attempts
+            // A push that is given up does not delay the later ones.
+            return (isNew, isSpent, state.backOff(after: push, stall: isSpent ? nil : stall, at: clock.now))
         }
-        for outcome in watched { outcome.fulfil(.kept) }
-        if isNew { logger.warning("push of \(slot.push.description) failed and stays queued: \(failure)") }
+        for outcome in backoff.watched { outcome.fulfil(.kept) }
+        if isNew { logger.warning("push of \(push.description) failed and stays queued: \(failure)") }
+        if backoff.isNewStall, let stall {
+            logger.critical(
+                "queued push of \(push.description) makes no progress: \(stall) (\(failure)); it is retried less often now, so check the link and any gateway in front of the registry, then run `edgenode reload` to retry at once"
+            )
+        }
         if isSpent {
-            refused(
-                slot, RegistryError(.badRequest, .unknown, "\(failure) (after \(Self.attempts) attempts)"))
+            let reason = RegistryError(.badRequest, .unknown, "\(failure) (after \(Self.attempts) attempts)")
+            refused(slot, reason, stall: stall)
         }
         return isSpent
     }
 
-    private func refused(_ slot: Slot, _ reason: RegistryError) {
-        let (isWatched, isNew) = backlog.slots.withLock { state -> (Bool, Bool) in
-            guard let index = state.slots.firstIndex(where: { $0.push.name == slot.push.name }) else {
-                return (true, false)
-            }
-            let isNew = state.slots[index].refusal == nil
-            state.slots[index].due = clock.now + Self.refusedBackoff
-            if !state.slots[index].isWatched { state.slots[index].refusal = reason.message }
-            return (state.slots[index].isWatched, isNew)
+    private func refused(_ slot: Slot, _ reason: RegistryError, stall: UploadStall? = nil) {
+        let pause = max(Self.refusedBackoff, stall?.backoff ?? .zero)
+        let needsAlarm = backlog.slots.withLock {
+            $0.refuse(slot.push, reason: reason.message, for: pause, at: clock.now)
         }
         slot.outcome.fulfil(.refused(reason))
-        guard !isWatched, isNew else { return }
+        guard needsAlarm else { return }
         logger.critical(
             "queued push of \(slot.push.description) is refused: \(reason.message); it stays queued and will be retried, so fix the cause or push the tag again"
         )
@@ -338,30 +329,22 @@ package final class PushQueue: QueuedPushes {
     private func delivered(_ slot: Slot) async {
         let push = slot.push
         do {
-            let done = try await backlog.loading.locked {
-                // This push supersedes earlier rejected pushes of the same tag.
-                let done = backlog.slots.withLock { state -> [PendingPush] in
-                    let done = state.slots.filter {
-                        $0.push.name == push.name || $0.refusal != nil && push.overtakes($0.push)
-                    }
-                    let names = Set(done.map(\.push.name))
-                    state.slots.removeAll { names.contains($0.push.name) }
-                    state.backoffs[push.repository] = nil
+            let removal = try await backlog.loading.locked {
+                let removal = backlog.slots.withLock { state in
                     if state.failures.removeValue(forKey: push.repository.registry) != nil {
                         logger.notice("\(push.repository.registry) accepts pushes again")
                     }
-                    return done.map(\.push)
+                    return state.removeDelivered(push, at: clock.now)
                 }
                 // Drop the cached tag list, so that it is fetched from the registry again.
                 try await store.removeReference(push.repository.tagsName)
-                for push in done { try await store.removeReference(push.name) }
-                return done
+                for slot in removal.slots { try await store.removeReference(slot.push.name) }
+                return removal
             }
-            let others = backlog.slots.withLock {
-                $0.slots.map(\.push).filter { $0.repository == push.repository }
-            }
-            try await store.releaseBlobs(of: push, butThoseOf: others)
-            if done.contains(where: { $0.login != nil }) { try await logins.tidy(store) }
+            // The registry may lack the blobs of a superseded push, and a client may be about to list them again.
+            let blobs = removal.unusedBlobs.filter { slot.blobs?.contains($0) == true }
+            try await store.releaseBlobs(blobs, in: push.repository)
+            if removal.hasUnusedLogin { try await logins.tidy(store) }
         } catch {
             logger.error(
                 "failed to dequeue \(push.description) after pushing it; it will be pushed again: \(error)")
@@ -375,7 +358,7 @@ package final class PushQueue: QueuedPushes {
     package func sweep(after age: Duration) async {
         do {
             try await load()
-            let waiting = Set(backlog.slots.withLock { $0.slots.map(\.push.repository) })
+            let waiting = backlog.slots.withLock { $0.repositories }
             let end = coordinator.clock.now.addingTimeInterval(-Double(age.components.seconds))
             try await store.releaseBlobs(from: end, butThoseOf: waiting)
         } catch {
@@ -387,6 +370,6 @@ package final class PushQueue: QueuedPushes {
     /// The status of the queued pushes, by registry.
     package var states: [String: NodeStatus.Registry.Pushes] {
         let now = coordinator.clock.now
-        return backlog.slots.withLock { $0.told(at: now) }
+        return backlog.slots.withLock { $0.status(at: now) }
     }
 }

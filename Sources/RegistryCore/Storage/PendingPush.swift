@@ -57,13 +57,19 @@ package struct PendingPush: Hashable, Sendable {
         }
     }
 
+    /// The position in the order of arrival, as passed to `reference`.
+    package var number: Int64? { Int64(name.text.dropFirst(Self.prefix.count).prefix { $0 != "/" }) }
+
+    /// The name of the tag or digest that was pushed.
+    package var target: ReferenceName { repository.referenceName(of: reference) }
+
     /// Returns whether this is a later push of the same tag.
     package func overtakes(_ other: PendingPush) -> Bool {
         repository == other.repository && reference == other.reference && name.text > other.name.text
     }
 
     package var description: String {
-        String(repository.referenceName(of: reference).text.dropFirst(Repository.prefix.count))
+        String(target.text.dropFirst(Repository.prefix.count))
     }
 }
 

@@ -12,14 +12,11 @@ extension ChunkStore {
         Set(try await parsedManifest(manifest)?.children.map(\.digest) ?? [])
     }
 
-    /// Releases the blobs retained for a push, except those that another push needs.
-    package func releaseBlobs(of push: PendingPush, butThoseOf others: [PendingPush]) async throws {
-        var needed: Set<Digest> = []
-        for digest in Set(others.map(\.digest)) { needed.formUnion(try await listed(by: digest)) }
-        for blob in try await listed(by: push.digest).subtracting(needed) {
-            if let name = push.repository.pushName(of: blob) { try await removeReference(name) }
-        }
+    /// Releases blobs that no queued push needs.
+    package func releaseBlobs(_ blobs: [Digest], in repository: Repository) async throws {
+        for case let name? in blobs.map(repository.pushName) { try await removeReference(name) }
     }
+
     /// Releases the blobs received up to `end`, except in repositories with pending pushes.
     package func releaseBlobs(from end: Date, butThoseOf waiting: Set<Repository>) async throws {
         for kept in try await references(prefix: PendingPush.blobPrefix) where kept.learned <= end {

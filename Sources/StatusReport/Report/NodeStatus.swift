@@ -149,7 +149,7 @@ public struct NodeStatus: Sendable, Codable, Equatable {
             public var oldestSeconds = 0
             /// A human-readable reason why the pushes are still queued.
             public var detail: String?
-            /// The repository that `detail` is about, if the registry refused a push. It is not encoded.
+            /// The repository that `detail` is about, if a push is refused or stalled. It is not encoded.
             package var refusedRepository: Repository?
 
             private enum CodingKeys: String, CodingKey { case waiting, refused, oldestSeconds, detail }

@@ -97,7 +97,7 @@ struct PushQueueTests {
         try await RegistryNode.running(FakeRegistry()) { node in
             let queue = try makeQueue(node)
             let pushes = try await Self.store(["one"], in: node)
-            async let outcome = queue.deliver(queue.add(pushes))
+            async let outcome = queue.deliver(queue.add(pushes, blobs: []))
             try await waitUntil { queue.states["far.test"]?.waiting == 1 }
             let run = Task {
                 while !Task.isCancelled { await Task.yield() }
@@ -118,7 +118,7 @@ struct PushQueueTests {
     func clientTimeout() async throws {
         try await RegistryNode.running(FakeRegistry()) { node in
             let queue = try makeQueue(node)
-            let waiting = queue.add(try await Self.store(["one"], in: node))
+            let waiting = queue.add(try await Self.store(["one"], in: node), blobs: [])
             async let outcome = queue.deliver(waiting)
             try await clock.waitForSleeper(dueIn: .seconds(25))
             clock.advance(by: .seconds(25))
