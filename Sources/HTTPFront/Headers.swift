@@ -56,6 +56,13 @@ public struct Headers: Sendable {
         fields.contains { matches($0, name.utf8) }
     }
 
+    /// Returns whether a line of `name` has a value with this prefix. It does not allocate.
+    package func hasValue(_ name: String, startingWith prefix: String) -> Bool {
+        fields.contains {
+            matches($0, name.utf8) && wire[Int($0.valueStart)..<Int($0.valueEnd)].starts(with: prefix.utf8)
+        }
+    }
+
     /// Appends one line. Control characters, and any non-token characters in the name, are replaced so that
     /// forwarded text cannot inject another field.
     public mutating func add(_ name: String, _ value: String) {

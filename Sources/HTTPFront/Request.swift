@@ -27,7 +27,7 @@ public struct Request: Sendable {
     package var wantsParts: Bool { headers.known.contains(.range) }
     /// Whether the request came from this machine.
     public var isLoopback: Bool
-    /// Whether the request came over TLS.
+    /// Whether the request came over TLS, to this node or to a proxy that it trusts.
     public var isSecure: Bool
     /// Whether the server would cache the response, so that setting `Response.reuse` is worthwhile.
     package var wantsReuse = false

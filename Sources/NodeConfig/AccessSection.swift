@@ -1,6 +1,7 @@
 import Access
 import OCI
 import Support
+import Upstream
 
 /// The `[access]` section. `NodeSecrets` adds the contents of the files that it names.
 package struct AccessSection: Sendable, Equatable {
@@ -10,6 +11,8 @@ package struct AccessSection: Sendable, Equatable {
     package var credentialsFile: String?
     /// Upstream registries whose accounts may log in to this node.
     package var loginRegistries: [RegistryHost] = []
+    /// The proxies whose `X-Forwarded-Proto` header is trusted.
+    package var trustedProxies: [IPNetwork] = []
     package var verifiedCredentials = VerifiedCredentialCache.Configuration()
 }
 
@@ -27,6 +30,7 @@ extension AccessSection: RebuiltSection {
         settings.showsStatusToAnyone =
             section.read("status", .choice, or: StatusFor.anyone) == .anyone
         settings.challenges = section.read("challenge", .flag, or: settings.challenges)
+        trustedProxies = section.read("trusted_proxies", .networks, or: [])
         settings.rememberFor = section.read(
             "remember_for", .anyDuration, or: settings.rememberFor)
         verifiedCredentials.freshFor = section.read(
@@ -139,6 +143,19 @@ extension AccessSection: RebuiltSection {
     private func missing<Value>(_ key: String, _ remedy: String, _ section: SectionReader) -> Value? {
         if !section.has(key) { section.refuse(key, "is missing; \(remedy)") }
         return nil
+    }
+}
+
+extension SettingKind where Value == [IPNetwork] {
+    fileprivate static var networks: SettingKind {
+        SettingKind<String>.string.map { (text: String) throws(InvalidSetting) -> IPNetwork in
+            guard let network = IPNetwork(text) else {
+                throw InvalidSetting(
+                    "\"\(text)\" is not an IP address or a network; use a form such as \"10.0.0.5\" or \"10.42.0.0/16\""
+                )
+            }
+            return network
+        }.list()
     }
 }
 

@@ -46,7 +46,21 @@ public struct HostedRegistry: Sendable, Equatable {
         immutableTags = patterns.map { TextPattern($0) }
     }
 
-    package func isImmutable(_ tag: Tag) -> Bool { immutableTags.contains { $0.matches(tag.text) } }
+    package func isImmutable(_ tag: Tag) -> Bool {
+        immutableTags.contains { $0.matches(tag.text) } && !tag.listsAttachments
+    }
+}
+
+extension Tag {
+    /// Whether clients move this tag to attach another signature, attestation or SBOM to an image. These are
+    /// cosign's `sha256-<hex>.sig`, `.att` and `.sbom`, and the fallback tag `sha256-<hex>` (OCI distribution
+    /// specification 1.1, "Referrers Tag Schema"), which truncates a sha512 digest to 64 digits.
+    fileprivate var listsAttachments: Bool {
+        guard text.hasPrefix("sha256-") || text.hasPrefix("sha512-") else { return false }
+        let rest = text.utf8.dropFirst("sha256-".utf8.count)
+        return rest.prefix { ASCII.hexValue($0) != nil && !ASCII.isUpper($0) }.count == 64
+            && ["", ".sig", ".att", ".sbom"].contains { rest.dropFirst(64).elementsEqual($0.utf8) }
+    }
 }
 
 extension RegistryUpstream {

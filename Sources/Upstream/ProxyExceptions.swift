@@ -6,7 +6,7 @@
 public struct ProxyExceptions: Sendable, Equatable {
     fileprivate enum Host: Equatable {
         case all
-        case network(NetworkAddress, bits: Int)
+        case network(IPNetwork)
         /// Matches names that end in `suffix`, which starts with a dot, and with `orItself` also the name
         /// without that dot.
         case below(suffix: String, orItself: Bool)
@@ -38,8 +38,7 @@ public struct ProxyExceptions: Sendable, Equatable {
             guard entry.port ?? origin.port == origin.port else { return false }
             return switch entry.host {
             case .all: true
-            case .network(let network, let bits):
-                address.map { $0.isEqual(to: network, inFirst: bits) } ?? false
+            case .network(let network): address.map(network.contains) ?? false
             case .below(let suffix, let orItself):
                 address == nil
                     && (origin.host.hasSuffix(suffix) || orItself && origin.host == suffix.dropFirst())
@@ -54,16 +53,9 @@ extension ProxyExceptions.Entry {
             self.init(host: .all, port: nil)
             return
         }
-        if let slash = text.firstIndex(of: "/") {
-            let address = text[..<slash]
-            // Reject short forms such as 10.1, which parse to a different address than the author of a
-            // network intends.
-            guard address.contains(":") || address.split(separator: ".").count == 4,
-                let network = NetworkAddress(String(address)),
-                let bits = Int(text[text.index(after: slash)...]),
-                (0...network.bytes.count * 8).contains(bits)
-            else { return nil }
-            self.init(host: .network(network, bits: bits), port: nil)
+        if text.contains("/") {
+            guard let network = IPNetwork(text) else { return nil }
+            self.init(host: .network(network), port: nil)
             return
         }
         var name = text[...]
@@ -78,7 +70,7 @@ extension ProxyExceptions.Entry {
         }
         if name.hasPrefix("["), name.hasSuffix("]") { name = name.dropFirst().dropLast() }
         if let address = NetworkAddress(String(name)) {
-            self.init(host: .network(address, bits: address.bytes.count * 8), port: port)
+            self.init(host: .network(IPNetwork(address)), port: port)
             return
         }
         if name.hasPrefix("*.") { name = name.dropFirst() }
@@ -94,15 +86,5 @@ extension ProxyExceptions.Entry {
             })
         else { return nil }
         self.init(host: .below(suffix: suffix, orItself: orItself), port: port)
-    }
-}
-
-extension NetworkAddress {
-    /// Returns whether both addresses have the same family and the same first `bits` bits.
-    fileprivate func isEqual(to other: NetworkAddress, inFirst bits: Int) -> Bool {
-        guard bytes.count == other.bytes.count else { return false }
-        let (whole, rest) = (bits / 8, bits % 8)
-        return bytes[..<whole] == other.bytes[..<whole]
-            && (rest == 0 || (bytes[whole] ^ other.bytes[whole]) >> (8 - rest) == 0)
     }
 }

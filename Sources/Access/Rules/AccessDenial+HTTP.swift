@@ -49,7 +49,7 @@ extension Admission {
         if let user { throw .forbidden(reason: "\(words); \(user) does not have that role") }
         throw request.mayCarrySecrets
             ? .unauthorized(reason: words)
-            : .forbidden(reason: "\(words), and credentials are accepted only over TLS")
+            : .forbidden(reason: "\(words), and credentials are accepted only over TLS\(request.proxyHint)")
     }
 
     /// Returns the reason why the client may not perform an action on the resource to which it was admitted,
@@ -77,7 +77,8 @@ extension Admission {
         if let user { return .forbidden(reason: "\(user) may not \(deed) \(resource): \(remedy)") }
         let needed = "credentials are required to \(deed) \(resource)"
         guard request.mayCarrySecrets else {
-            return .forbidden(reason: "\(needed), and this node accepts credentials only over TLS")
+            return .forbidden(
+                reason: "\(needed), and this node accepts credentials only over TLS\(request.proxyHint)")
         }
         let unknown =
             foreignCredential == nil
@@ -96,7 +97,7 @@ extension Admission {
             return .forbidden(
                 reason:
                     "\(subject) is private, and no access rule of this node grants it to anonymous clients; "
-                    + "add a rule, or log in over TLS")
+                    + "add a rule, or log in over TLS\(request.proxyHint)")
         }
         if foreignCredential != nil {
             return .unauthorized(

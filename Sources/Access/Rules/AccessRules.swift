@@ -187,16 +187,18 @@ public final class AccessRules: AccessControl {
         case checked(@Sendable () async -> Identity)
     }
 
-    private static let inTheClear = AccessDenial.forbidden(
-        reason:
-            "credentials are accepted only over TLS or from localhost; the supplied credentials were ignored, "
-            + "but they crossed the network unencrypted")
+    private static func inTheClear(_ request: Request) -> AccessDenial {
+        .forbidden(
+            reason:
+                "credentials are accepted only over TLS or from localhost; the supplied credentials were ignored, "
+                + "but they crossed the network unencrypted\(request.proxyHint)")
+    }
 
     public func token(for request: Request, purpose: SessionTokenIssuer.Purpose?) -> Result<
         String, AccessDenial
     >? {
         let header = request.headers["Authorization"] ?? ""
-        guard header.isEmpty || request.mayCarrySecrets else { return .failure(Self.inTheClear) }
+        guard header.isEmpty || request.mayCarrySecrets else { return .failure(Self.inTheClear(request)) }
         // Other nodes have the key, and must not learn the secret of this node's own commands.
         if case .bearer(let token) = ClientCredential(parsing: header),
             token.hasPrefix(SessionTokenIssuer.prefix) || Digest(of: token.utf8) == commandToken?.digest
@@ -212,7 +214,7 @@ public final class AccessRules: AccessControl {
     }
 
     private func identify(_ request: Request, _ header: String) -> Identification {
-        guard request.mayCarrySecrets else { return .unseen(Self.inTheClear) }
+        guard request.mayCarrySecrets else { return .unseen(Self.inTheClear(request)) }
         switch ClientCredential(parsing: header) {
         case .empty: return .known(.anybody())
         case .unusable(let reason): return .known(.anybody(rejectionReason: .unauthorized(reason: reason)))
@@ -330,7 +332,8 @@ public final class AccessRules: AccessControl {
         }
         guard request.mayCarrySecrets else {
             return .forbidden(
-                reason: "access to \(subject) is restricted, and this node accepts credentials only over TLS")
+                reason: "access to \(subject) is restricted, and this node accepts credentials only over TLS"
+                    + request.proxyHint)
         }
         return .unauthorized(
             reason: "access to \(subject) is restricted: credentials for this node are required")

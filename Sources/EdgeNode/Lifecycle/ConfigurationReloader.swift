@@ -1,3 +1,4 @@
+import Access
 import Foundation
 import Gossip
 import HTTPFront
@@ -36,7 +37,10 @@ final class ConfigurationReloader: Sendable {
         (self.output, logger) = (output, output.logger("node"))
     }
 
-    func responder() -> any Responder { Router(parts.routes) }
+    func responder() -> any Responder {
+        let (router, proxies) = (Router(parts.routes), parts.configuration.access.trustedProxies)
+        return proxies.isEmpty ? router : TrustedProxyResponder(router, proxies: proxies)
+    }
 
     func controlResponder() throws(CommandFailure) -> any Responder {
         let routes = try parts.controlRoutes(token: token, key: key) { [weak self] in

@@ -131,7 +131,7 @@ package struct AdmittedChange: Sendable {
     /// Returns the URL of a path below the repository, in the form that this client uses.
     package func location(_ rest: String) -> String {
         let query = asked.namespace.map { "?ns=\(PercentEncoding.encodeQuery($0))" } ?? ""
-        return "/v2/\(asked.path)/\(rest)\(query)"
+        return request.location(ofPath: "/v2/\(asked.path)/\(rest)\(query)")
     }
 
     /// The client's credentials for the target registry, which this node does not recognize as its own.

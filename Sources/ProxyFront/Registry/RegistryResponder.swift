@@ -162,6 +162,11 @@ public final class RegistryResponder: Responder {
     }
 
     private func answer(_ target: RegistryTarget, _ request: Request) -> Answer {
+        guard case .blob = target.asked.endpoint, request.isFromOllama else { return read(target, request) }
+        return read(target, request).withBlobLocation(of: request)
+    }
+
+    private func read(_ target: RegistryTarget, _ request: Request) -> Answer {
         let resource = AccessResource.repository(target.repository)
         let verdict = access.admit(request, to: resource)
         // Most clients are admitted immediately, which needs no escaping closure.

@@ -1,0 +1,62 @@
+import HTTPFront
+import NIOCore
+import Upstream
+
+/// Treats a request as having arrived over TLS if a proxy in `access.trusted_proxies` says so in
+/// `X-Forwarded-Proto` (docs/access.md).
+///
+/// The response cache does not distinguish client addresses. That is safe here, because it holds only
+/// content for requests without credentials, which is the same with and without TLS.
+package struct TrustedProxyResponder: Responder {
+    private let inner: any Responder
+    private let proxies: [IPNetwork]
+
+    package init(_ inner: any Responder, proxies: [IPNetwork]) {
+        (self.inner, self.proxies) = (inner, proxies)
+    }
+
+    package func takesUpload(_ method: HTTPMethod, _ target: String) -> Bool {
+        inner.takesUpload(method, target)
+    }
+
+    package func respond(to request: Request) -> Answer {
+        guard !request.isSecure, request.claimsTLS,
+            let address = request.remoteAddress.flatMap({ NetworkAddress($0) }),
+            proxies.contains(where: { $0.contains(address) })
+        else { return inner.respond(to: request) }
+        var request = request
+        request.isSecure = true
+        return inner.respond(to: request)
+    }
+}
+
+extension Request {
+    /// Whether `X-Forwarded-Proto` reports TLS for every hop. A proxy may append to a value that its client
+    /// sent, so one `https` among other values proves nothing.
+    fileprivate var claimsTLS: Bool {
+        guard let value = headers["X-Forwarded-Proto"] else { return false }
+        if value == "https" { return true }
+        return value.split(separator: ",", omittingEmptySubsequences: false).allSatisfy {
+            $0.filter { $0 != " " }.lowercased() == "https"
+        }
+    }
+
+    /// The end of a message that refuses credentials without TLS, for clients that use TLS as far as a proxy.
+    var proxyHint: String {
+        guard claimsTLS else {
+            return "; a proxy that terminates TLS must set X-Forwarded-Proto and be in access.trusted_proxies"
+        }
+        return
+            "; if \(client ?? "the sender") is a proxy that terminates TLS, add it to access.trusted_proxies"
+    }
+}
+
+extension NetworkAddress {
+    fileprivate init?(_ socket: SocketAddress) {
+        switch socket {
+        case .v4(let four): self.init(bytes: withUnsafeBytes(of: four.address.sin_addr) { Array($0) })
+        case .v6(let six): self.init(bytes: withUnsafeBytes(of: six.address.sin6_addr) { Array($0) })
+        case .unixDomainSocket: return nil
+        }
+    }
+}
