@@ -162,6 +162,15 @@ class PushUploads(Scenario):
         wait_until(lambda: self.registry.digest("app", "2"), "the later push arrives", seconds=50)
         self.assertEqual(self.registry.digest("app", "1"), image.digest)
 
+    def test_cancelling_a_stalled_push_lets_the_later_ones_proceed(self):
+        self.start(breaks=[8 * MIB] * 100, after_break="forget", announce=8 * MIB)
+        self.expect(self.site.push(APP, "1", image_of(4 * MIB)), 201)
+        wait_until(lambda: "makes no progress" in self.site.log, "the alarm")
+        self.expect(self.site.push(APP, "2", Image("later")), 201)
+        self.site.command("rm", "--yes", f"{APP}:1")
+        wait_until(lambda: self.registry.digest("app", "2"), "the later push arrives", seconds=40)
+        self.assertEqual(len(self.registry.patches), 3)
+
     def test_all_pushes_together_keep_to_the_bandwidth_limit(self):
         self.start('[bandwidth]\nrate = "1 MiB/s"\n')
         # One layer is sent as a stream, and the other with the request that completes its upload.

@@ -40,6 +40,16 @@ struct PushScenarioTests {
     @Test("a push through the node arrives, is queued visibly, or fails")
     func pushThrough() async throws { try await runScenarios("test_push_through") }
 
+    @Test("a layer is delivered over a link that breaks, at a bounded cost")
+    func uploads() async throws { try await runScenarios("test_push_uploads") }
+
+    @Test("ollama and cosign get what they need", arguments: ["Ollama", "Signatures"])
+    func clients(_ name: String) async throws { try await runScenarios("test_push_clients.\(name)") }
+
+    @Test(
+        "only a listed proxy can vouch for TLS", .enabled(if: geteuid() == 0, "network namespaces need root"))
+    func trustedProxies() async throws { try await runScenarios("test_push_clients.TrustedProxies") }
+
     @Test("an upload continues at any node")
     func balancer() async throws { try await runScenarios("test_balancer") }
 
