@@ -7,6 +7,11 @@ extension ChunkStore {
         maintenance.checkQuarantineSoon()
     }
 
+    /// Returns the names that a quarantined blob gets back when it is restored, or nil if it is not quarantined.
+    package func quarantinedNames(of digest: Digest) -> [ReferenceName]? {
+        environment.quarantine.item(digest)?.entry.names.compactMap { try? ReferenceName($0.name) }
+    }
+
     /// Returns the digests whose blobs are not stored. It runs after all pending evictions, so a blob that became an
     /// original before this call and is not returned stays in the store.
     package func absentBlobs(among digests: [Digest]) async throws -> [Digest] {

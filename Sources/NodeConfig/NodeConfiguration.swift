@@ -71,8 +71,7 @@ extension NodeConfiguration {
         node = NodeSettings(reader.section(NodeSettings.self), environment: environment)
         tls = TLSSection(reader.section(TLSSection.self)).settings
         limits = LimitSettings(reader.section(LimitSettings.self))
-        let storeSection = reader.section(StoreSettings.self)
-        store = StoreSettings(storeSection)
+        store = StoreSettings(reader.section(StoreSettings.self))
         upstream = UpstreamSettings(
             reader.section(UpstreamSettings.self), node: node, environment: environment)
         bandwidth = BandwidthSettings(reader.section(BandwidthSettings.self))
@@ -81,7 +80,6 @@ extension NodeConfiguration {
         go = GoSettings(reader.section(GoSettings.self), parents: upstream.parents, sumdbs: sumdbs)
         registry = RegistrySettings(
             reader.section(RegistrySettings.self), hasParents: !upstream.parents.isEmpty)
-        store.checkAgeLimits(against: registry.hosted, storeSection)
         cluster = ClusterSettings(reader.section(ClusterSettings.self))
         access = AccessSection(reader.section(AccessSection.self), registry: registry, go: go)
         policy = PolicyEntry.read(reader.list(PolicyEntry.self), registry: registry)

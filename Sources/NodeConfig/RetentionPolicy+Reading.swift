@@ -44,19 +44,6 @@ extension RetentionPolicy.Rule {
     }
 }
 
-extension StoreSettings {
-    /// Warns of age limits that are meant for a hosted registry, where they have no effect.
-    func checkAgeLimits(against registries: [HostedRegistry], _ section: SectionReader) {
-        for limit in maxUnused
-        where registries.contains(where: { limit.pattern.hasPrefix("oci/\($0.host)/") }) {
-            section.warn(
-                "max_unused",
-                "\"\(limit.pattern)\" has no effect on hosted images; use expire_untagged or [[registry.hosted.retention]]"
-            )
-        }
-    }
-}
-
 extension SettingKind where Value == Duration? {
     fileprivate static var retentionPeriod: SettingKind {
         SettingKind<Duration>.duration(.seconds(1)...Duration.decade).map {

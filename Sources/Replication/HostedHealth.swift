@@ -33,7 +33,7 @@ package struct HostedHealth: Sendable, Equatable {
     package var shortBlobs: [String: Int] = [:]
     /// The number of existing module versions that a table covers.
     package var moduleVersions = 0
-    /// The registries and module paths that have content in the store but no table in the configuration, sorted.
+    /// The repositories and module paths that have content in the store but no table in the configuration, sorted.
     package var unconfigured: [String] = []
     /// Why the log cannot be written, if changes from peers are only in memory.
     package var saveFailure: String?
@@ -76,7 +76,7 @@ extension HostedContent {
         var unconfigured: Set<String> = []
         for group in groups {
             if tables.replicas(of: group) == nil {
-                unconfigured.insert(String(group.registry ?? group.description.prefix { $0 != "@" }))
+                unconfigured.insert(String(group.description.prefix { $0 != "@" }))
             } else if case .module = group {
                 health.moduleVersions += 1
             }

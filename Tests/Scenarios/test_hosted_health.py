@@ -94,10 +94,9 @@ class SingleNode(Pulls):
         zeros = dict.fromkeys(("unavailable", "under_replicated", "unconfigured"), 0)
         self.assertEqual(metrics(site), {"health_known": 1, "log_writable": 1, "missing": 2, **zeros})
 
-        # The corrupt file is gone now, but the loss is still reported.
         stop_cleanly(site)
         verified = site.command("verify", check=False)
-        self.assertEqual((verified.returncode, verified.stdout.split(": ")[-1]), (1, "0 corrupt\n"))
+        self.assertEqual(verified.returncode, 1)
         self.assertIn("missing: site/app:v2\n", verified.stderr)
         self.assertIn("warning the health of hosted content is unknown", doctor(site))
         site.start()
@@ -108,6 +107,33 @@ class SingleNode(Pulls):
         await_totals(site, 0, 0, 0)
         self.expect_pull(site, "site/app", "v2", Image("second", first.layer))
         site.command("verify")
+
+    def test_missing_content_is_restored_from_a_backup_or_deleted(self):
+        site, saved, unsaved = self.node(IMAGES), large_image("saved"), large_image("unsaved")
+        self.expect(site.push("site/app", "saved", saved), 201)
+        site.command("backup", site.folder / "backup")
+        self.expect(site.push("site/app", "unsaved", unsaved), 201)
+        for image in (saved, unsaved):
+            flip_bit(site, image)
+        site.command("verify", check=False)
+        await_totals(site, 2, 0, 0)
+        site.command("restore", site.folder / "backup")
+        await_totals(site, 1, 0, 0)
+        self.expect_pull(site, "site/app", "saved", saved)
+        site.command("rm", "--yes", *names(site, "missing"))
+        await_totals(site, 0, 0, 0)
+        site.command("verify")
+
+    def test_content_without_a_table_is_deleted_by_the_names_in_the_warning(self):
+        # Names without a known registry now mean the default one.
+        common = '[registry]\npublic = false\ndefault = "far.test"\n' + self.serve(Registry()).table("far.test")
+        site = self.node(common + IMAGES + MODULES)
+        self.expect(site.push("site/app", "v1", Image("a")), 201)
+        self.expect(site.ask("PUT", ZIP, body=module_zip("corp.example/lib")), 201)
+        site.configure(common)
+        site.command("reload")
+        site.command("rm", "--yes", *names(site, "unconfigured"))
+        wait_until(lambda: "hosted" not in status(site), "the node hosts nothing")
 
     def test_lists_are_bounded_and_name_only_what_the_viewer_may_pull(self):
         rule = '[[access.rule]]\ncontent = ["oci/site/a"]\nwho = ["token:reader"]\ngrant = "private"\n'
@@ -134,7 +160,8 @@ class SingleNode(Pulls):
         site = self.node(registry.table("far.test", 'push = ["anyone"]'))
         self.expect(site.push("far.test/app", "v1", image), 201)
         flip_bit(site, image)
-        for text in (site.command("verify", check=False).stderr, await_alarm(site, "is corrupt on disk")):
+        found, quarantined = (site.command("verify", check=False).stderr for _ in range(2))
+        for text in (found, quarantined, await_alarm(site, "is corrupt on disk")):
             self.assertRegex(text, "queued push of far.test/app:v1.* push it again")
             self.assertNotIn("fetched again", text)
         self.expect(site.push("far.test/app", "v1", image), 201)
@@ -151,7 +178,7 @@ class SingleNode(Pulls):
 
         site.configure(common + IMAGES.replace("site", "renamed"))
         site.command("reload")
-        warning = "table: corp.example/lib, site"
+        warning = "table: corp.example/lib, site/app"
         wait_until(lambda: warning in site.log, "the reload warns")
         site.stop()
         self.assertIn(warning, site.command("verify").stderr)
@@ -183,7 +210,8 @@ class SingleNode(Pulls):
         self.assertEqual(re.findall(r'max_unused: "(.*?)" has no effect', warnings), dead)
         self.assertIn("[[registry.hosted.retention]]", warnings)
         self.assertIn("require_replicas has no effect with replicas = 1", warnings)
-        site.configure(IMAGES + MODULES)
+        retention = '[[registry.hosted.retention]]\nrepositories = ["ci/*"]\nkeep_pulled_within = "7d"\n'
+        site.configure(IMAGES + retention + MODULES)
         self.assertEqual(site.command("config", "check").stderr, "")
 
 

@@ -108,7 +108,7 @@ class Rules(DeletionScenario):
             site.configure(hosted(rule(text)))
             self.assertIn("registry.hosted.retention", self.refused(site, 78, "config", "check"))
         site.configure('[store]\nmax_unused = { "oci/site/*" = "1d" }\n' + hosted())
-        self.assertIn("no effect on hosted images", site.command("config", "check").stderr)
+        self.assertIn("matches only hosted content", site.command("config", "check").stderr)
         self.push(site, "1", Image("1"))
         site.configure(hosted(rule("keep_last = 0")))
         site.command("reload")

@@ -77,9 +77,10 @@ package struct LocalAdministration: StoreAdministration {
         await content.replicator.waitUntilReady()
         var originals = 0
         for damage in report.damaged {
+            let quarantined = store.quarantinedNames(of: damage.digest)
             let consequence = await content.consequence(
-                ofCorrupt: damage.digest, names: queued[damage.digest] ?? [])
-            if consequence != nil { originals += 1 }
+                ofCorrupt: damage.digest, names: queued[damage.digest] ?? quarantined ?? [])
+            if consequence != nil || quarantined != nil { originals += 1 }
             summary.damaged.append("\(damage.digest): \(damage.what)" + (consequence.map { "; \($0)" } ?? ""))
         }
         await content.hosted.refresh()

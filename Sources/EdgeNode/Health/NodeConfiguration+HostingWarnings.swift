@@ -92,7 +92,7 @@ extension NodeConfiguration {
         let literal = String(decoding: TextPattern(pattern).beginning, as: UTF8.self)
         let text = "store.max_unused: \"\(pattern)\" has no effect, because it matches only hosted content"
         if registry.hosted.contains(where: { literal.hasPrefix("\(Repository.prefix)\($0.host)/") }) {
-            return .init(text, remedy: "use [[registry.hosted.retention]] to delete old images")
+            return .init(text, remedy: "use [[registry.hosted.retention]] or expire_untagged instead")
         }
         // A table covers all paths below the ones that it matches, so the complete path elements decide.
         let rest = literal.dropFirst("go/".count)

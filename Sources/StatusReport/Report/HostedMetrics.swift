@@ -34,7 +34,7 @@ public final class HostedMetricsFamily: Metric {
             status.underReplicated?.total)
         gauge(
             "edgenode_hosted_unconfigured",
-            "Registries and modules that have hosted content but no table in the configuration.",
+            "Repositories and modules that have hosted content but no table in the configuration.",
             status.unconfigured.total)
         gauge(
             "edgenode_hosted_log_writable",

@@ -9,7 +9,7 @@ public struct HostedStatus: Sendable, Codable, Equatable {
     }
 
     public struct Item: Sendable, Codable, Equatable {
-        /// A tag, an untagged manifest or a module version; in `unconfigured`, a registry or a module path.
+        /// A tag, an untagged manifest or a module version; in `unconfigured`, a repository or a module path.
         public var name: String
         /// The number of reachable nodes that store the least replicated part. Nil in `unconfigured`.
         public var replicas: Int?
@@ -42,7 +42,7 @@ public struct HostedStatus: Sendable, Codable, Equatable {
     public var unavailable: List?
     /// Content that can be pulled, but has fewer replicas than its table asks for.
     public var underReplicated: List?
-    /// The registries and modules that have content in the store but no table in the configuration.
+    /// The repositories and modules that have content in the store but no table in the configuration.
     public var unconfigured = List()
     /// The reason why changes from peers cannot be written to the log of hosted content.
     public var logFailure: String?
