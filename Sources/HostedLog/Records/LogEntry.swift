@@ -2,21 +2,25 @@ import Support
 
 /// How far one node has read another node's log.
 package struct LogCursor: Hashable, Sendable {
-    /// The run of the other node that appended the entry at `position`.
+    /// The run of the other node that appended the entry at `end`.
     package var run: UInt64 = 0
     package var position: UInt64 = 0
+    /// The last position of the log when it was read. It is greater than `position` if there were more pages.
+    package var end: UInt64 = 0
     /// A hash of the tables of both nodes. Records outside of them were skipped, so a change restarts the reading.
     package var scope: UInt64 = 0
 
     package init() {}
 
     init(from reader: inout WireReader) throws(WireError) {
-        (run, position, scope) = (try reader.read(), try reader.readNumber(limit: 1 << 62), try reader.read())
+        (run, position) = (try reader.read(), try reader.readNumber(limit: 1 << 62))
+        (end, scope) = (try reader.readNumber(limit: 1 << 62), try reader.read())
     }
 
     func write(to writer: inout WireWriter) {
         writer.write(run)
         writer.writeNumber(position)
+        writer.writeNumber(end)
         writer.write(scope)
     }
 }

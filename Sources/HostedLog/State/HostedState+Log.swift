@@ -27,19 +27,28 @@ extension HostedState {
         }
         var next = LogCursor()
         next.position = hasMore ? end : position
-        (next.run, next.scope) = (runs.last { $0.start < next.position }?.id ?? 0, scope)
+        (next.run, next.end, next.scope) = (runs.last?.id ?? 0, position, scope)
         return (next, hasMore)
     }
 
     /// Returns the position up to which a peer with this cursor has read this log.
     package func sharedPosition(_ cursor: LogCursor) -> UInt64 {
-        guard let run = runs.lastIndex(where: { $0.id == cursor.run }) else { return 0 }
-        return min(cursor.position, run + 1 < runs.count ? runs[run + 1].start : position)
+        var shared = position
+        if let run = runs.lastIndex(where: { $0.id == cursor.run }) {
+            if run + 1 < runs.count { shared = runs[run + 1].start }
+        } else if cursor.run != 0 || !runs.isEmpty {
+            // A corrupt log can have records but no runs, and must still be readable in pages.
+            return 0
+        }
+        // The pages so far skipped superseded records, and the changes that superseded them may now be lost.
+        if cursor.position < cursor.end, shared < cursor.end { return 0 }
+        return min(cursor.position, shared)
     }
 
     /// Forgets superseded positions, and the deletions that are no longer needed.
     ///
-    /// The deletion of a module version is kept forever, because the version must never get other contents.
+    /// The deletion of a module version is kept forever, because the version must never get other contents. So is
+    /// that of a blob: a later push can undo it on the peers only if this node knows of it.
     /// - Parameters:
     ///   - time: deletions before this time may be forgotten.
     ///   - readByAll: the position up to which all peers have read this log. Later deletions are kept.
@@ -48,7 +57,9 @@ extension HostedState {
         for (position, key) in order {
             guard let entry = entries[key], entry.position == position else { continue }
             let isExpired = !entry.isCounted && position <= readByAll && entry.record.legacyTime < time
-            if isExpired, position < self.position, isForgettable(key) {
+            // On a peer that remembers it, a write that lost to the deletion would compete with the next one.
+            let hidesWrite = entry.record.versions.contains { $0.presence == .live }
+            if isExpired, !hidesWrite, position < self.position, isForgettable(key) {
                 entries[key] = nil
             } else {
                 kept.append((position, key))
@@ -62,8 +73,7 @@ extension HostedState {
         case .tag: true
         // Pushing the manifest again must not bring back a tag that its deletion hides.
         case .manifest(let repository, let digest): tags(of: digest, in: repository).isEmpty
-        case .blob(_, let digest): !uses.contains(digest, in: key.group)
-        case .module: false
+        case .blob, .module: false
         }
     }
 

@@ -192,11 +192,12 @@ package final class Replicator: Sendable {
             if before.link != .down, table.withLock({ $0[name]?.link }) == .down { return nil }
             while let holdings = table.withLock({ $0[name]?.holdings.cursor }) {
                 let cursor = hosted.read { $0.cursors[name.text] } ?? LogCursor()
+                let tables = hosted.tables
                 guard
                     let bytes = await call(
-                        .sync(hosted.tables.scope, cursor, holdings, lock: lock), at: name),
+                        .sync(tables.scope, cursor, holdings, lock: lock), at: name),
                     let reply = await parse(bytes, from: name, as: SyncReply.init(parsing:)),
-                    await take(reply, from: name)
+                    await take(reply, from: name, for: tables)
                 else { return nil }
                 guard reply.hasMore || reply.holdings.hasMore else { return Synced(ticket: reply.ticket) }
                 guard reply.cursor != cursor || table.withLock({ $0[name]?.holdings.cursor }) != holdings
@@ -216,9 +217,9 @@ package final class Replicator: Sendable {
         }
     }
 
+    /// - Parameter tables: those of the request, even if they were reloaded since: the reply's cursor stands for them.
     /// - Returns: false if the peer became unreachable, and nothing was merged.
-    private func take(_ reply: SyncReply, from name: PeerName) async -> Bool {
-        let tables = hosted.tables
+    private func take(_ reply: SyncReply, from name: PeerName, for tables: HostedTables) async -> Bool {
         let records = reply.records.filter { $0.key.isValid && tables.isReplicated($0.key.group) }
         // Manifests come first, so that a tag moves straight from one stored manifest to the next.
         let manifests = records.compactMap { record -> (HostedGroup, Digest)? in
