@@ -290,6 +290,7 @@ let package = Package(
         tests(
             "RegistryCoreTests",
             ["Support", "ChunkStore", "OCI", "RegistryCore", "ProxyTestSupport", "Logging"]),
+        tests("HostedLogTests", ["Support", "HostedLog", "ServerTesting"], optimized),
         tests(
             "HostingTests",
             [

@@ -90,6 +90,10 @@ let package = Package(
             swiftSettings: settings
         ),
         .executableTarget(name: "FuzzHTTP", dependencies: ["HTTPFront"], swiftSettings: settings),
+        // The replication of hosted content: its messages, its log entries, and the state that they change.
+        .target(name: "HostedLog", dependencies: ["Support"], swiftSettings: settings),
+        .executableTarget(
+            name: "FuzzHosted", dependencies: ["Support", "HostedLog"], swiftSettings: settings),
     ]
         + ["FuzzZip", "FuzzPath", "FuzzNote", "FuzzTile"].map { name in
             .executableTarget(name: name, dependencies: ["FuzzChecks"], swiftSettings: settings)

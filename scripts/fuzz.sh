@@ -18,6 +18,7 @@ if [ "${1:-}" = --quick ]; then
     export SWIFT_DETERMINISTIC_HASHING=1
     rm -rf "$corpus"
 fi
+if [ $# -eq 1 ]; then build+=(--product "$1"); fi
 "${build[@]}"
 bin=.build/release
 mkdir -p .build/findings

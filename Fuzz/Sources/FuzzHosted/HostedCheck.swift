@@ -1,0 +1,1 @@
+../../../Tests/HostedLogTests/Fuzz/HostedCheck.swift

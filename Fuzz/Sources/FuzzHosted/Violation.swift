@@ -1,0 +1,1 @@
+../../../Tests/HostedLogTests/Support/Violation.swift

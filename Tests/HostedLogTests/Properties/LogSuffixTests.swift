@@ -1,0 +1,111 @@
+import HostedLog
+import Testing
+
+/// Histories that are too long or too particular for the simulation to find reliably.
+@Suite("Reading and compacting a hosted log")
+struct LogSuffixTests {
+    private let image = Catalog.manifests[0]
+
+    private func publish(_ version: String, at node: inout SimulatedNode, time: Int64) {
+        let change = HostedChange(.module(version), .live, .module(Catalog.modules[0]))
+        #expect(node.commit([change], time: time, witnesses: 1) != nil)
+    }
+
+    private func push(at node: inout SimulatedNode, time: Int64, witnesses: Int = 1) {
+        let changes = node.state.pushing(
+            image.record, as: image.digest, to: "one/app", tags: [], isImmutable: Catalog.isImmutable)
+        #expect(node.commit(changes, time: time, witnesses: witnesses) != nil)
+    }
+
+    /// Reads at most `pages` pages of one record each.
+    private func read(_ source: inout SimulatedNode, at reader: inout SimulatedNode, pages: Int = 1000) {
+        for _ in 0..<pages {
+            let cursor = reader.state.cursors["0"] ?? LogCursor()
+            let reply = source.suffix(for: 1, wanted: reader.scope, after: cursor, pageSize: 1)
+            reader.take(reply, from: 0)
+            if !reply.hasMore { break }
+        }
+    }
+
+    @Test("a new peer can page through records that are older than every run that compaction kept")
+    func manyRuns() throws {
+        var (source, reader) = (SimulatedNode(writer: 1, run: 1), SimulatedNode(writer: 2, run: 1))
+        for run in 2...300 {
+            publish("corp.example/lib@v1.0.\(run)", at: &source, time: 1)
+            try source.restart(from: source.disk, run: UInt64(run))
+        }
+        try source.compact(forgettingBefore: 0, readByAll: 0)
+        read(&source, at: &reader)
+        #expect(reader.state.count == 299)
+    }
+
+    @Test("a record that a page skipped as superseded is sent after the log has lost the later change")
+    func truncatedBetweenPages() throws {
+        var (source, reader) = (SimulatedNode(writer: 1, run: 1), SimulatedNode(writer: 2, run: 1))
+        for version in ["a@v1.0.0", "b@v1.0.0"] { publish(version, at: &source, time: 1) }
+        let copy = source.disk
+        publish("a@v1.0.0", at: &source, time: 2)
+        read(&source, at: &reader, pages: 1)
+        try source.restart(from: copy, run: 2)
+        read(&source, at: &reader)
+        #expect(reader.state.module("a@v1.0.0") != nil)
+    }
+
+    @Test("positions that a restored log uses again are read again")
+    func reusedPositions() throws {
+        var (source, reader) = (SimulatedNode(writer: 1, run: 1), SimulatedNode(writer: 2, run: 1))
+        publish("a@v1.0.0", at: &source, time: 1)
+        let copy = source.disk
+        publish("b@v1.0.0", at: &source, time: 2)
+        read(&source, at: &reader)
+        try source.restart(from: copy, run: 2)
+        publish("c@v1.0.0", at: &source, time: 3)
+        read(&source, at: &reader)
+        #expect(reader.state.count == 3)
+    }
+
+    @Test("a deletion is kept while it hides a tag or a concurrent write", arguments: [true, false])
+    func hidingDeletion(hidesTag: Bool) throws {
+        var (node, peer) = (SimulatedNode(writer: 1, run: 1), SimulatedNode(writer: 2, run: 1))
+        let key = HostedKey.manifest(repository: "one/app", image.digest)
+        let change =
+            hidesTag
+            ? HostedChange(.tag(repository: "one/app", "dev"), .live, .tag(image.digest))
+            : HostedChange(key, .live, .manifest(image.record))
+        _ = peer.commit([change], time: 1, witnesses: 1)
+        _ = node.commit(node.state.deleting(key), time: 2, witnesses: 1)
+        read(&peer, at: &node)
+        publish("a@v1.0.0", at: &node, time: 3)
+        try node.compact(forgettingBefore: 100, readByAll: .max)
+        #expect(node.state.record(key)?.winner?.presence == .deleted)
+    }
+
+    @Test("a blob that was deleted long ago is served by all nodes after it is pushed again")
+    func oldBlobDeletion() throws {
+        var (source, reader) = (SimulatedNode(writer: 1, run: 1), SimulatedNode(writer: 2, run: 1))
+        let key = HostedKey.blob(repository: "one/app", image.record.blobs[0].digest)
+        #expect(source.commit(source.state.deleting(key), time: 1, witnesses: 1) != nil)
+        publish("a@v1.0.0", at: &source, time: 2)
+        read(&source, at: &reader)
+        try source.compact(forgettingBefore: 100, readByAll: .max)
+        push(at: &source, time: 200)
+        read(&source, at: &reader)
+        #expect(source.state.exists(key) && reader.state.exists(key))
+    }
+
+    @Test("a deletion is forgotten only when it is old and all peers have read it")
+    func forgetting() throws {
+        var node = SimulatedNode(writer: 1, run: 1)
+        let keys = [HostedKey.manifest(repository: "one/app", image.digest), .module("a@v1.0.0")]
+        push(at: &node, time: 1)
+        publish("a@v1.0.0", at: &node, time: 1)
+        #expect(node.commit(keys.flatMap(node.state.deleting), time: 50, witnesses: 1) != nil)
+        publish("b@v1.0.0", at: &node, time: 60)
+        try node.compact(forgettingBefore: 50, readByAll: .max)
+        try node.compact(forgettingBefore: 100, readByAll: 2)
+        #expect(node.state.record(keys[0]) != nil)
+        try node.compact(forgettingBefore: 100, readByAll: .max)
+        #expect(node.state.record(keys[0]) == nil)
+        #expect(node.state.record(keys[1])?.winner?.value.module == Catalog.modules[0])
+    }
+}
