@@ -114,6 +114,9 @@ extension HostedEndpoint {
         if case .blob(let repository, let digest) = key,
             content.hosted.read({ $0.manifest(digest, in: repository) }) != nil
         {
+            do { try content.hosted.read { try $0.checkDeletion(of: key, in: admitted.registry) } } catch {
+                throw refusal(error, admitted)
+            }
             throw RegistryError(
                 .notFound, .blobUnknown, "\(digest) is a manifest: delete it at manifests/\(digest)")
         }
