@@ -16,7 +16,7 @@ def alive_peers(node):
 
 
 class ClusterScenario(Scenario):
-    def cluster(self, count, configuration):
+    def cluster(self, count, configuration, program=None):
         """Starts `count` nodes with the role `private`, and waits until all see each other.
 
         `node.base` is the part of a node's configuration that a later `node.configure` must keep.
@@ -24,6 +24,7 @@ class ClusterScenario(Scenario):
         network = f"127.{random.SystemRandom().randrange(100, 250)}.{os.getpid() % 250}"
         nodes = [self.node() for _ in range(count)]
         for number, node in enumerate(nodes, 1):
+            node.program = program or node.program
             node.base = f'[node]\nname = "n{number}"\n[cluster]\nlisten = "{network}.{number}:22891"\n'
             node.configure(node.base + configuration)
         nodes[0].command("cluster", "init", "--role", "private")

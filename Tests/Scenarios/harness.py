@@ -48,6 +48,7 @@ class Node:
 
     def __init__(self, folder):
         self.folder, self.process, self.port = Path(folder), None, 0
+        self.program = PROGRAM
         self.environment = {
             "PATH": "/usr/bin:/bin",
             "HOME": str(folder),
@@ -72,7 +73,7 @@ class Node:
     def command(self, *words, stdin=None, check=True):
         configuration = [] if words[0] == "password" else ["--config", self.folder / "cluster.toml"]
         result = subprocess.run(
-            [PROGRAM, *words, *configuration],
+            [self.program, *words, *configuration],
             env=self.environment,
             input=stdin,
             capture_output=True,
@@ -86,7 +87,7 @@ class Node:
     def start(self):
         with open(self.folder / "log", "w") as log:
             self.process = subprocess.Popen(
-                [PROGRAM, "run", "--config", self.folder / "cluster.toml"],
+                [self.program, "run", "--config", self.folder / "cluster.toml"],
                 env=self.environment,
                 stdout=log,
                 stderr=log,

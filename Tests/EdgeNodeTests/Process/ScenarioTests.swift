@@ -7,7 +7,7 @@ import Testing
 private func runScenarios(_ module: String, seconds: Double = 840) async throws {
     let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path + "/../../Scenarios"
     var environment = ["PATH": "/usr/bin:/bin", "PYTHONPATH": folder, "EDGENODE": NodeProcess.program]
-    environment["EDGENODE_SOAK"] = ProcessInfo.processInfo.environment["EDGENODE_SOAK"]
+    for name in ["EDGENODE_SOAK", "EDGENODE_PREVIOUS"] { environment[name] = ProcessInfo.processInfo.environment[name] }
     let python = try TestProcess(
         "/usr/bin/python3", ["-B", "-m", "unittest", module], environment: environment)
     let result = try await python.wait(seconds: seconds)
@@ -19,6 +19,19 @@ private func runScenarios(_ module: String, seconds: Double = 840) async throws 
 struct AccessMatrixTests {
     @Test("agrees with the model of the documented rules, for every route, caller and kind of content")
     func matrix() async throws { try await runScenarios("test_access_matrix") }
+}
+
+@Suite("Hosted content across releases")
+struct HostedUpgradeTests {
+    @Test("a store with the first format of the hosted log opens")
+    func releasedLog() async throws { try await runScenarios("test_hosted_upgrade.ReleasedLog") }
+
+    @Test(
+        "a cluster replicates during a rolling upgrade",
+        .enabled(
+            if: ProcessInfo.processInfo.environment["EDGENODE_PREVIOUS"] != nil,
+            "set EDGENODE_PREVIOUS to a build of commit f94722c8"))
+    func rollingUpgrade() async throws { try await runScenarios("test_hosted_upgrade.RollingUpgrade") }
 }
 
 @Suite("The history checker for hosted content")
