@@ -81,3 +81,18 @@ struct HostedHealthScenarioTests {
     @Test("lost content is named, and every remedy works")
     func health() async throws { try await runScenarios("test_hosted_health") }
 }
+
+@Suite("The life cycle of hosted content, seen from outside")
+struct HostedLifecycleScenarioTests {
+    @Test("originals survive eviction, corruption and the loss of the index")
+    func originals() async throws { try await runScenarios("test_originals") }
+
+    @Test("the backup page works to its end")
+    func backup() async throws { try await runScenarios("test_backup") }
+
+    @Test("retention rules delete only what they should")
+    func retention() async throws { try await runScenarios("test_retention") }
+
+    @Test("deleting frees quota and disk space")
+    func removal() async throws { try await runScenarios("test_hosted_removal") }
+}
