@@ -177,10 +177,12 @@ package struct BackupDirectory: Sendable {
     }
 
     /// Deletes all but the newest snapshots, and the blobs that those do not need.
-    /// - Throws: before it deletes anything, if a snapshot that is to be kept is unreadable.
+    /// - Throws: before it deletes anything, if a snapshot that is to be kept is unreadable, or if the node has
+    ///   lost content that a deleted snapshot has.
     package func prune(keeping count: Int) throws -> (snapshots: Int, bytes: Int64) {
         let files = try snapshotFiles()
         let kept = files.keys.sorted().suffix(count)
+        try checkNothingIsLost(byDeleting: files.keys.filter { !kept.contains($0) }, newest: kept.last)
         var needed: Set<String> = []
         for number in kept {
             let snapshot = try snapshot(number)

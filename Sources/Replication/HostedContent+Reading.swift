@@ -11,9 +11,15 @@ extension HostedContent {
         package let name: String
         /// Whether no node has it at all.
         package let isLost: Bool
+        /// Whether it was replicated earlier, and its table no longer is.
+        let wasReplicated: Bool
 
         package var description: String {
-            isLost
+            if wasReplicated {
+                return "\(name) is not stored on this node, and its table no longer has `replicas`; "
+                    + "set `replicas` again on all nodes, or push it again"
+            }
+            return isLost
                 ? "\(name) was pushed, but its data is corrupt or lost on every node; push it again or run `edgenode restore`"
                 : "\(name) is stored only on nodes that are currently unreachable; try again later"
         }
@@ -21,7 +27,9 @@ extension HostedContent {
 
     /// Returns the error for a part of a group that could not be fetched.
     package func unavailable(_ name: String, part digest: Digest, of group: HostedGroup) -> Unavailable {
-        Unavailable(name: name, isLost: peerReplica(of: digest, in: group) == .absent)
+        Unavailable(
+            name: name, isLost: peerReplica(of: digest, in: group) == .absent,
+            wasReplicated: !tables.isReplicated(group) && hosted.read { !$0.cursors.isEmpty })
     }
 
     /// Returns a manifest that has no reference on this node. The peers are asked before the answer is nil.

@@ -55,19 +55,29 @@ extension HostedContent {
 
     private var knowsPeers: Bool { !isClusterMember.load(ordering: .relaxed) || !replicator.peers().isEmpty }
 
+    /// Whether this node has no records and has read no peer's log, as after the loss of its disk during an outage.
+    private var isEmptyAndCutOff: Bool {
+        guard !tables.scope.isEmpty, hosted.read({ $0.count == 0 && $0.cursors.isEmpty }) else {
+            return false
+        }
+        let peers = replicator.peers()
+        return !peers.isEmpty && !peers.contains { $0.isReachable || $0.isCounted }
+    }
+
     package func peerReplica(of digest: Digest, in group: HostedGroup) -> PeerReplica {
         guard tables.isReplicated(group) else { return .absent }
         guard knowsPeers else { return .possible }
+        let unknown: PeerReplica = replicator.expectsFormerPeers ? .possible : .absent
         let holders = replicator.peers().filter {
             $0.mayShare(group) && (!$0.isCounted || $0.holdings.contains(digest))
         }
         return holders.isEmpty
-            ? .absent : holders.contains { $0.isReachable && $0.isCounted } ? .reachable : .possible
+            ? unknown : holders.contains { $0.isReachable && $0.isCounted } ? .reachable : .possible
     }
 
     /// Counts the replicas. If something is short, this examines every name, so call it on a thread that may block.
     package func health() -> HostedHealth {
-        let (isKnown, knowsPeers) = (replicator.isReady, self.knowsPeers)
+        let (isKnown, knowsPeers) = (replicator.isReady && !isEmptyAndCutOff, self.knowsPeers)
         let counts = isKnown ? replicator.takeCensus().counts.filter(\.isShort) : []
         let (groups, tables, saveFailure) = hosted.memory.withLock {
             (Array($0.state.uses.groups), $0.tables, $0.saveFailure)
@@ -83,6 +93,7 @@ extension HostedContent {
         }
         health.unconfigured = unconfigured.sorted()
         guard !counts.isEmpty else { return health }
+        let knowsAll = knowsPeers && !replicator.expectsFormerPeers
         var short: [HostedGroup: [Digest: ReplicaCensus.Count]] = [:]
         var layers: [String: Set<Digest>] = [:]
         for count in counts {
@@ -96,7 +107,7 @@ extension HostedContent {
         let keys = hosted.read { $0.records.map(\.key) }
         let problems = stride(from: 0, to: keys.count, by: 500).flatMap { start in
             hosted.read {
-                Self.problems(of: keys[start...].prefix(500), short, in: $0, knowsPeers: knowsPeers)
+                Self.problems(of: keys[start...].prefix(500), short, in: $0, knowsPeers: knowsAll)
             }
         }
         health.problems = problems.map { (name: $0.key.description, problem: $0) }

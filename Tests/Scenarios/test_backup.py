@@ -185,6 +185,19 @@ class OneNode(BackupScenario):
         self.assertEqual(len(node.command("restore", "--list", self.backup).stdout.splitlines()), 1)
         node.command("restore", "--dry-run", self.backup)
 
+    def test_the_backup_of_a_lost_store_does_not_displace_the_good_one(self):
+        node = self.node(hosted())
+        self.fill(node)
+        node.command("backup", self.backup)
+        node.stop()
+        shutil.rmtree(self.data(node) / "store")
+        node.start()
+        for _ in range(2):
+            self.assertIn("restore --snapshot 1", self.fails(node, 1, "backup", "--keep", "1", self.backup))
+        node.command("restore", "--snapshot", "1", self.backup)
+        self.serves_all(node)
+        node.command("backup", "--keep", "1", self.backup)
+
     def test_corruption(self):
         node = self.node(hosted())
         self.fill(node)

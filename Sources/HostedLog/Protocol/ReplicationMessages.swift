@@ -5,6 +5,8 @@ package struct ReplicationScope: Hashable, Sendable {
     package var registries: [String]
     /// Globs as in GOPRIVATE.
     package var modules: [String]
+    /// A hash of the settings that exclude modules although a glob matches them; 0 if there are none.
+    package var exclusions: UInt64 = 0
 
     package init(registries: [String] = [], modules: [String] = []) {
         (self.registries, self.modules) = (registries, modules)
@@ -25,6 +27,7 @@ package struct ReplicationScope: Hashable, Sendable {
         self.init(
             registries: try reader.readList(limit: 4096, name),
             modules: try reader.readList(limit: 4096, name))
+        exclusions = try reader.read()
     }
 
     func write(to writer: inout WireWriter) {
@@ -32,6 +35,7 @@ package struct ReplicationScope: Hashable, Sendable {
             writer.writeNumber(list.count)
             for name in list { writer.writeText(name) }
         }
+        writer.write(exclusions)
     }
 }
 

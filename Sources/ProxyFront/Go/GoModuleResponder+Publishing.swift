@@ -117,9 +117,12 @@ extension GoModuleResponder {
         else { return nil }
         await content.replicator.waitUntilReady()
         guard let version = resource.version else {
-            // Lists are built from the versions in the store.
-            for group in content.incompleteVersions(of: resource.module.text) {
-                try? await content.fetchModule(group)
+            // `@latest` needs the files of the newest version. The list needs none.
+            if resource.kind == .latest,
+                let newest = CachedModule.newest(of: incompleteVersions(of: resource.module))
+            {
+                try? await content.fetchModule(
+                    HostedGroup(ModuleIdentity(path: resource.module, version: newest)))
             }
             return nil
         }
@@ -135,6 +138,10 @@ extension GoModuleResponder {
         return nil
     }
 
+    private func incompleteVersions(of module: ModulePath) -> [ModuleVersion] {
+        publisher?.content.incompleteVersions(of: module.text).compactMap(\.module?.version) ?? []
+    }
+
     /// Returns whether a file of a hosted module may be requested from peers. A peer that does not replicate it may
     /// still have cached a version that was removed here.
     func mayFetchFromPeers(_ resource: GoResource) -> Bool {
@@ -148,10 +155,11 @@ extension GoModuleResponder {
     /// answer, in which case peers may have the content.
     package func hosted(_ resource: GoResource, _ admission: Admission) async -> NamedContent? {
         guard
-            let module = try? await CachedModule(
-                resource.module, in: coordinator, admits: { admission.includes($0.access) }),
-            !module.zips.isEmpty
+            var module = try? await CachedModule(
+                resource.module, in: coordinator, admits: { admission.includes($0.access) })
         else { return nil }
+        if admission.includesPrivate { module.add(incompleteVersions(of: resource.module)) }
+        guard !module.zips.isEmpty else { return nil }
         let bytes: [UInt8]
         switch resource.kind {
         case .list: bytes = VersionList.bytes(module.zips)

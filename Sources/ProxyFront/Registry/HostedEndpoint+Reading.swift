@@ -70,6 +70,9 @@ extension HostedEndpoint {
         if let stored = try await admitted.readable(
             admitted.repository.referenceName(of: digest), in: coordinator)
         {
+            if admitted.request.method == .head, admitted.admission.mayPush {
+                content.hosted.promise(digest, in: HostedGroup(admitted.repository))
+            }
             return blobs.cached(stored.object, admitted, as: stored.reference.access)
         }
         let remote: (FetchRequest, size: Int64)?

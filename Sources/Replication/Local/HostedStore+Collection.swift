@@ -13,6 +13,20 @@ extension HostedStore {
             uploads: blobs.map { .upload(repository: "\(repository)", $0, time: now) }, isDurable: isDurable)
     }
 
+    /// Keeps `deleteUnusedBlobs` from deleting a blob for ten minutes, if no manifest lists it. A client that has learned
+    /// that the repository has the blob sends its manifest without uploading it.
+    package func promise(_ digest: Digest, in group: HostedGroup) {
+        let now = ContinuousClock.now
+        memory.withLock { memory in
+            guard !memory.state.uses.contains(digest, in: group), !memory.state.uploads.contains(digest)
+            else { return }
+            if memory.promised.count % 1024 == 1023 {
+                memory.promised = memory.promised.filter { $0.value > now }
+            }
+            memory.promised[digest] = now + .seconds(600)
+        }
+    }
+
     /// Ends the protection of uploads. Their blobs stay readable until they are evicted or collected.
     package func releaseUploads(where isEnded: (PendingUploads.Upload) -> Bool) async {
         let ended = read { $0.uploads.all }.filter(isEnded).map {
@@ -57,6 +71,7 @@ extension HostedStore {
         memory.withLock { memory in
             var batch = RemovalBatch()
             for link in links where memory.reserved[link.digest] == nil {
+                if let end = memory.promised[link.digest], end > .now { continue }
                 guard let key = RepositoryKey(link.name.text), !key.isTag else { continue }
                 let repository = String(key.repository.dropFirst(Repository.prefix.count))
                 guard !memory.state.uses.contains(link.digest, in: .repository(repository)),

@@ -17,6 +17,8 @@ package final class HostedStore: Sendable {
         var tagLists = TagLists()
         /// The blobs that are about to become hosted content, with the number of operations that need each.
         var reserved: [Digest: Int] = [:]
+        /// The unlisted blobs that a client was told it need not upload, and until when they are not collected.
+        var promised: [Digest: ContinuousClock.Instant] = [:]
         /// Entries that were applied although the disk refused them, and the reason.
         var unsaved: [LogEntry] = []
         var saveFailure: String?
@@ -197,6 +199,9 @@ package final class HostedStore: Sendable {
                     conflicts += record.losers.filter { !known.contains($0) }.map { (record, $0) }
                 }
                 if case .upload(_, let blob, _) = entry { memory.holdings.set(blob.digest, isStored: true) }
+                if case .record(let record, _) = entry, !memory.promised.isEmpty {
+                    for blob in record.value?.manifest?.blobs ?? [] { memory.promised[blob.digest] = nil }
+                }
                 keys += memory.state.apply(entry)
             }
             memory.tagLists.update(keys, from: memory.state)

@@ -13,9 +13,15 @@ package struct HostedTables: Sendable, Equatable {
 
     package init(registries: [HostedRegistry] = [], modules: [HostedModules] = []) {
         (self.registries, self.modules) = (registries, modules)
-        scope = ReplicationScope(
+        var scope = ReplicationScope(
             registries: registries.filter { $0.replicas > 1 }.map(\.host.text).sorted(),
             modules: modules.filter { $0.replicas > 1 }.flatMap(\.modules.patterns).map(\.text).sorted())
+        // The first table that matches applies, so one without replicas can hide modules from a later one.
+        if !scope.modules.isEmpty, modules.contains(where: { $0.replicas == 1 }) {
+            let order = modules.map { "\($0.replicas > 1) \($0.modules.patterns.map(\.text))" }
+            scope.exclusions = Digest(of: order.joined().utf8).shortID
+        }
+        self.scope = scope
     }
 
     package var isEmpty: Bool { registries.isEmpty && modules.isEmpty }

@@ -28,6 +28,8 @@ struct ReplicaPeer: Sendable {
     var nextPoll = ContinuousClock.now
     /// The position up to which the peer has read this node's log.
     var readPosition: UInt64 = 0
+    /// A group to which this node wrote while the peer could not be told.
+    var missedWrite: HostedGroup?
     /// Held while this node reads the peer's log.
     let reading = AsyncMutex()
 

@@ -94,7 +94,9 @@ extension Replicator {
             let files = hosted.read { $0.module(group.description)?.files } ?? []
             return files.filter { digests.contains($0.digest) && hosted.holds($0.digest) }
         }
-        return try await hosted.linkedBlobs(digests, in: repository).map {
+        let linked = try await hosted.linkedBlobs(digests, in: repository)
+        for digest in linked.keys { hosted.promise(digest, in: group) }
+        return linked.map {
             HostedBlob($0.key, size: $0.value)
         }
     }

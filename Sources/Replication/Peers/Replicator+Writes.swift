@@ -18,7 +18,17 @@ extension Replicator {
         _ group: HostedGroup, isWriteOnce: Bool, _ body: (_ witnesses: Int) async throws -> Value
     ) async throws -> Value {
         await waitUntilReady()
-        return try await groupLocks[Int(UInt(bitPattern: group.hashValue) % UInt(groupLocks.count))].locked {
+        let lock = groupLocks.withLock { locks in
+            let (lock, users) = locks[group] ?? (AsyncMutex(), 0)
+            locks[group] = (lock, users + 1)
+            return lock
+        }
+        defer {
+            groupLocks.withLock { locks in
+                locks[group] = locks[group].flatMap { $0.users > 1 ? ($0.lock, $0.users - 1) : nil }
+            }
+        }
+        return try await lock.locked {
             defer { tickets.withLock { $0[group] = nil } }
             let deadline = ContinuousClock.now + Self.lockTimeout
             var (ticket, includesSilent) = (UInt64.random(in: 0 ... .max), isWriteOnce)
@@ -68,7 +78,18 @@ extension Replicator {
         let replies = await each(reachablePeers(of: group)) {
             await self.ask($0, toStore: [], of: group, readsLog: true, within: Self.silence * 2)
         }
+        for peer in peers() where peer.shares(group) && replies[peer.member.name] != .stored {
+            update(peer.member.name) { $0.missedWrite = group }
+        }
         return 1 + replies.values.count { $0 == .stored }
+    }
+
+    /// Has a peer that is reachable again read the writes that it missed, without waiting for its own next poll.
+    func announceMissedWrites(to peer: PeerName) {
+        var missed: HostedGroup?
+        update(peer) { missed = $0.missedWrite.take() }
+        guard let group = missed else { return }
+        Task { _ = await ask(peer, toStore: [], of: group, readsLog: true, within: Self.silence) }
     }
 
     /// Has as many nodes store all of `blobs` as the group's table asks for. A node that fails is replaced by the next.

@@ -15,6 +15,8 @@ package final class Replicator: Sendable {
     static let silence = Duration.seconds(2)
     /// How long after the start requests wait for the peers to be found.
     private static let startupTimeout = Duration.seconds(4)
+    /// How long after the start a node that this one has replicated with is expected to rejoin.
+    private static let rejoinTimeout = Duration.seconds(3600)
 
     /// The result of reading a peer's log to its end.
     struct Synced: Sendable {
@@ -28,13 +30,14 @@ package final class Replicator: Sendable {
     let table = Mutex<[PeerName: ReplicaPeer]>([:])
     /// This node's tickets for the groups that it is about to write to.
     let tickets = Mutex<[HostedGroup: UInt64]>([:])
-    /// Serializes this node's own writes to a group. Groups share these locks.
-    let groupLocks = (0..<64).map { _ in AsyncMutex() }
+    /// The locks that serialize this node's own writes to a group, with the number of writes that use each.
+    let groupLocks = Mutex<[HostedGroup: (lock: AsyncMutex, users: Int)]>([:])
     let census = Mutex(ReplicaCensus())
     /// The `store` requests of peers that are in progress.
     let storeJobs = SingleFlight<UInt64, StoreReply>()
     private let polls = SingleFlight<PeerName, Void>()
     private let startup = SingleFlight<Bool, Void>()
+    private let start = ContinuousClock.now
     private let hasStarted = Atomic(false)
 
     init(_ hosted: HostedStore, coordinator: FetchCoordinator, logger: Logger) {
@@ -65,6 +68,16 @@ package final class Replicator: Sendable {
             return members.compactMap { next[$0.name] }
         }
     }
+
+    /// Whether this node has read the log of a node that is not a member now. After a restart, gossip no longer knows
+    /// the members that were shut down.
+    var hasFormerPeers: Bool {
+        let members = Set(peers().map(\.member.name.text))
+        return hosted.read { $0.cursors.keys.contains { !members.contains($0) } }
+    }
+
+    /// Whether a node that is not a member now may still come back with replicas.
+    var expectsFormerPeers: Bool { ContinuousClock.now - start < Self.rejoinTimeout && hasFormerPeers }
 
     /// Returns the peers that take part in a write to the group.
     /// - Parameter includingSilent: also those that missed the last call, but that gossip considers alive.
@@ -112,7 +125,12 @@ package final class Replicator: Sendable {
             update(peer) { ($0.link, $0.lastSeen) = (.up, .now) }
             return bytes
         case .unsupported?: update(peer) { ($0.link, $0.lastSeen) = (.legacy, .now) }
-        default: if !Task.isCancelled { update(peer) { $0.link = .down } }
+        default:
+            guard !Task.isCancelled else { break }
+            update(peer) { known in
+                if known.link == .up { known.nextPoll = .now }
+                known.link = .down
+            }
         }
         return nil
     }
@@ -181,7 +199,12 @@ package final class Replicator: Sendable {
         }
     }
 
-    private func poll(_ peer: PeerName) { polls.start(peer) { _ = await self.sync(with: peer) } }
+    private func poll(_ peer: PeerName) {
+        polls.start(peer) {
+            guard await self.sync(with: peer) != nil else { return }
+            self.announceMissedWrites(to: peer)
+        }
+    }
 
     /// Reads a peer's log and holdings to their ends.
     /// - Returns: nil if the peer did not answer.

@@ -7,7 +7,9 @@ import Testing
 private func runScenarios(_ module: String, seconds: Double = 840) async throws {
     let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path + "/../../Scenarios"
     var environment = ["PATH": "/usr/bin:/bin", "PYTHONPATH": folder, "EDGENODE": NodeProcess.program]
-    for name in ["EDGENODE_SOAK", "EDGENODE_PREVIOUS"] { environment[name] = ProcessInfo.processInfo.environment[name] }
+    for name in ["EDGENODE_SOAK", "EDGENODE_PREVIOUS"] {
+        environment[name] = ProcessInfo.processInfo.environment[name]
+    }
     let python = try TestProcess(
         "/usr/bin/python3", ["-B", "-m", "unittest", module], environment: environment)
     let result = try await python.wait(seconds: seconds)
@@ -62,6 +64,9 @@ struct PushScenarioTests {
     @Test(
         "only a listed proxy can vouch for TLS", .enabled(if: geteuid() == 0, "network namespaces need root"))
     func trustedProxies() async throws { try await runScenarios("test_push_clients.TrustedProxies") }
+
+    @Test("replicas survive reloads, restarts and garbage collection")
+    func replicaChanges() async throws { try await runScenarios("test_replica_changes") }
 
     @Test("an upload continues at any node")
     func balancer() async throws { try await runScenarios("test_balancer") }
