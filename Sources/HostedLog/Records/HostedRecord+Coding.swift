@@ -190,10 +190,15 @@ extension HostedRecord {
     /// The maximum number of writers of one key.
     private static let writerLimit = 4096
 
-    package init(from reader: inout WireReader) throws(WireError) {
+    /// Decodes bytes that this process has encoded.
+    init(uncheckedFrom reader: inout WireReader, writerLimit: Int = .max) throws(WireError) {
         self.init(try HostedKey(from: &reader))
-        seen = try reader.readList(limit: Self.writerLimit, WriteID.init(from:))
+        seen = try reader.readList(limit: writerLimit, WriteID.init(from:))
         versions = try reader.readList(limit: seen.count, HostedVersion.init(from:))
+    }
+
+    package init(from reader: inout WireReader) throws(WireError) {
+        try self.init(uncheckedFrom: &reader, writerLimit: Self.writerLimit)
         guard zip(seen, seen.dropFirst()).allSatisfy({ $0.writer < $1.writer }),
             zip(versions, versions.dropFirst()).allSatisfy({ $0.id.writer < $1.id.writer }),
             versions.allSatisfy({ seen.contains($0.id) && key.admits($0) })

@@ -130,13 +130,15 @@ extension HostedRecord {
         // Starting at the time keeps a log that was restored from a file copy from repeating its own IDs.
         let next = min(max(counter(of: author.writer) + 1, UInt64(time)), UInt64(Self.timeLimit))
         let id = WriteID(writer: author.writer, counter: next)
+        // Repeating a write must not weaken it in a conflict.
+        let witnesses = max(1, author.witnesses, value == change.value ? Int(winner?.witnesses ?? 0) : 0)
         var record = HostedRecord(key)
         record.seen = (seen.filter { $0.writer != id.writer } + [id]).sorted()
         record.versions = [
             HostedVersion(
                 id: id, presence: change.presence, value: change.value, time: time,
                 legacyTime: min(max(time, legacyTime + 1), Self.timeLimit),
-                witnesses: change.isWriteOnce ? UInt8(clamping: max(1, author.witnesses)) : 0)
+                witnesses: change.isWriteOnce ? UInt8(clamping: witnesses) : 0)
         ]
         return record
     }

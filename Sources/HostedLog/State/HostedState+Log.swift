@@ -18,12 +18,12 @@ extension HostedState {
     ) -> (cursor: LogCursor, hasMore: Bool) {
         var end = cursor.scope == scope ? sharedPosition(cursor) : 0
         var hasMore = false
-        for (position, key) in order[order.partitioningIndex { [end] in $0.position > end }...] {
-            if let entry = entries[key], entry.position == position, isWanted(key), !take(entry.record) {
+        for slot in table.slots(after: end) {
+            if let record = table.record(in: slot), isWanted(record.key), !take(record) {
                 hasMore = true
                 break
             }
-            end = position
+            end = slot.position
         }
         var next = LogCursor()
         next.position = hasMore ? end : position
@@ -53,19 +53,15 @@ extension HostedState {
     ///   - time: deletions before this time may be forgotten.
     ///   - readByAll: the position up to which all peers have read this log. Later deletions are kept.
     package mutating func compact(forgettingBefore time: Int64, readByAll: UInt64) {
-        var kept: [(position: UInt64, key: HostedKey)] = []
-        for (position, key) in order {
-            guard let entry = entries[key], entry.position == position else { continue }
-            let isExpired = !entry.isCounted && position <= readByAll && entry.record.legacyTime < time
+        var kept = table
+        table = RecordTable()
+        kept.retain { record, slot in
+            let isExpired = !slot.isCounted && slot.position <= readByAll && record.legacyTime < time
             // On a peer that remembers it, a write that lost to the deletion would compete with the next one.
-            let hidesWrite = entry.record.versions.contains { $0.presence == .live }
-            if isExpired, !hidesWrite, position < self.position, isForgettable(key) {
-                entries[key] = nil
-            } else {
-                kept.append((position, key))
-            }
+            let hidesWrite = record.versions.contains { $0.presence == .live }
+            return !isExpired || hidesWrite || slot.position >= position || !isForgettable(record.key)
         }
-        (order, runs) = (kept, runs.suffix(Self.runLimit))
+        (table, runs) = (kept, runs.suffix(Self.runLimit))
     }
 
     private func isForgettable(_ key: HostedKey) -> Bool {
@@ -80,10 +76,8 @@ extension HostedState {
     /// Calls `body` with the entries of the shortest log that produces this state.
     package func forEachLogEntry(_ body: (LogEntry) throws -> Void) rethrows {
         for run in runs { try body(.run(id: run.id, start: run.start)) }
-        for (position, key) in order {
-            if let entry = entries[key], entry.position == position {
-                try body(.record(entry.record, position: position))
-            }
+        for slot in table.slots {
+            if let record = table.record(in: slot) { try body(.record(record, position: slot.position)) }
         }
         for (peer, cursor) in cursors.sorted(by: { $0.key < $1.key }) {
             try body(.cursor(peer: peer, cursor))

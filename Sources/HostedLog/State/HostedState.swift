@@ -5,58 +5,46 @@ import Support
 /// This is the core of replication. It has no clock, random source or I/O. To change it, turn records into log entries
 /// with `entries(for:run:)`, make those durable, and `apply` them.
 package struct HostedState: Sendable {
-    struct Entry {
-        var record: HostedRecord
-        /// The position of the record's last change in this node's log.
-        var position: UInt64
-        /// Whether the record currently counts in `tagsByManifest`, `parentCounts` and `uses`.
-        var isCounted = false
-    }
-
     struct Run {
         let id: UInt64
         let start: UInt64
     }
 
-    var entries: [HostedKey: Entry] = [:]
-    /// The keys in order of position. A key that changed again also remains at its earlier positions until compaction.
-    var order: [(position: UInt64, key: HostedKey)] = []
+    var table = RecordTable()
     var runs: [Run] = []
     package internal(set) var position: UInt64 = 0
     /// How far the log of each peer has been read.
     package internal(set) var cursors: [String: LogCursor] = [:]
     package private(set) var uses = BlobUses()
     package private(set) var uploads = PendingUploads()
-    private var tagsByManifest: [HostedKey: Set<String>] = [:]
+    private var tagsByManifest = ManifestTags()
     private var tagsByRepository: [String: Set<String>] = [:]
     /// For each manifest, the number of existing indexes that list it.
-    private var parentCounts: [HostedKey: Int] = [:]
-    /// One copy of each repository name and media type, which the records share to save memory.
-    private var texts: Set<String> = []
+    private var parentCounts: [KeyFingerprint: Int] = [:]
 
     package init() {}
 
     // MARK: reading
 
-    package var count: Int { entries.count }
+    package var count: Int { table.count }
 
-    /// All records, including those of deleted names, in no particular order.
-    package var records: some Sequence<HostedRecord> { entries.values.lazy.map(\.record) }
+    /// All records, including those of deleted names, in log order.
+    package var records: some Sequence<HostedRecord> {
+        table.slots.lazy.compactMap { [table] in table.record(in: $0) }
+    }
 
-    package func record(_ key: HostedKey) -> HostedRecord? { entries[key]?.record }
+    package func record(_ key: HostedKey) -> HostedRecord? { table[key].flatMap(table.record) }
 
     /// Returns a manifest if it exists.
     package func manifest(_ digest: Digest, in repository: String) -> ManifestRecord? {
-        guard let entry = entries[.manifest(repository: repository, digest)], entry.isCounted else {
-            return nil
-        }
-        return entry.record.winner?.value.manifest
+        guard let slot = table[.manifest(repository: repository, digest)], slot.isCounted else { return nil }
+        return table.record(in: slot)?.winner?.value.manifest
     }
 
     /// Returns the target of a tag. A tag exists only while its manifest does.
     package func target(ofTag tag: String, in repository: String) -> Digest? {
         guard let digest = record(.tag(repository: repository, tag))?.value?.target,
-            manifest(digest, in: repository) != nil
+            exists(.manifest(repository: repository, digest))
         else { return nil }
         return digest
     }
@@ -66,7 +54,7 @@ package struct HostedState: Sendable {
 
     /// Returns the tags that point to a digest, even if its manifest does not exist.
     package func tags(of digest: Digest, in repository: String) -> Set<String> {
-        tagsByManifest[.manifest(repository: repository, digest)] ?? []
+        tagsByManifest[.manifest(repository: repository, digest)]
     }
 
     /// Returns the existing tags of a repository, in no particular order.
@@ -76,7 +64,7 @@ package struct HostedState: Sendable {
 
     /// Whether an existing index of the repository lists the manifest.
     package func isListedByIndex(_ digest: Digest, in repository: String) -> Bool {
-        parentCounts[.manifest(repository: repository, digest)] != nil
+        parentCounts[KeyFingerprint(.manifest(repository: repository, digest))] != nil
     }
 
     /// Whether a client deleted the blob from the repository, and has not uploaded it since.
@@ -87,7 +75,7 @@ package struct HostedState: Sendable {
     package func exists(_ key: HostedKey) -> Bool {
         switch key {
         case .tag(let repository, let tag): target(ofTag: tag, in: repository) != nil
-        case .manifest(let repository, let digest): manifest(digest, in: repository) != nil
+        case .manifest: table[key]?.isCounted ?? false
         case .blob(let repository, let digest):
             uses.contains(digest, in: key.group) && !isDeleted(blob: digest, in: repository)
         case .module(let version): module(version) != nil
@@ -160,18 +148,17 @@ package struct HostedState: Sendable {
     }
 
     private mutating func merge(_ given: HostedRecord, at position: UInt64) -> [HostedKey] {
-        let record = interned(self.record(given.key)?.merged(with: given) ?? given)
+        let record = self.record(given.key)?.merged(with: given) ?? given
         let key = record.key
         let typeBefore = visibleType(of: key)
         var children = setCounted(key, false)
-        entries[key] = Entry(record: record, position: position)
-        order.append((position, key))
+        table.append(record, at: position)
         self.position = max(self.position, position)
         children += setCounted(key, shouldCount(key))
         var changed = [key]
         if visibleType(of: key) != typeBefore { changed += tagKeys(of: key) }
         while let child = children.popLast() {
-            guard let isCounted = entries[child]?.isCounted, isCounted != shouldCount(child) else { continue }
+            guard let isCounted = table[child]?.isCounted, isCounted != shouldCount(child) else { continue }
             children += setCounted(child, !isCounted)
             changed += [child] + tagKeys(of: child)
         }
@@ -180,7 +167,7 @@ package struct HostedState: Sendable {
 
     /// Returns the keys of the tags that point to a manifest, sorted.
     package func tagKeys(of manifest: HostedKey) -> [HostedKey] {
-        (tagsByManifest[manifest] ?? []).sorted().map { .tag(repository: manifest.group.description, $0) }
+        tagsByManifest[manifest].sorted().map { .tag(repository: manifest.group.description, $0) }
     }
 
     private func visibleType(of key: HostedKey) -> String? {
@@ -190,25 +177,26 @@ package struct HostedState: Sendable {
 
     private func shouldCount(_ key: HostedKey) -> Bool {
         guard let presence = record(key)?.winner?.presence else { return false }
-        return presence == .live || presence == .released && parentCounts[key] != nil
+        return presence == .live || presence == .released && parentCounts[KeyFingerprint(key)] != nil
     }
 
     /// Adds a record to the derived tables, or removes it from them.
     /// - Returns: the manifests whose number of parents changed.
     private mutating func setCounted(_ key: HostedKey, _ isCounted: Bool) -> [HostedKey] {
-        guard let entry = entries[key], entry.isCounted != isCounted else { return [] }
-        entries[key]?.isCounted = isCounted
+        guard let slot = table[key], slot.isCounted != isCounted, let record = table.record(in: slot) else {
+            return []
+        }
+        table.setCounted(key, isCounted)
         var (blobs, children) = ([HostedBlob](), [HostedKey]())
-        switch (key, entry.record.winner?.value) {
+        switch (key, record.winner?.value) {
         case (.tag(let repository, let tag), .tag(let digest)?):
             let target = HostedKey.manifest(repository: repository, digest)
             if isCounted {
-                tagsByManifest[target, default: []].insert(tag)
+                tagsByManifest.insert(tag, for: target)
                 tagsByRepository[repository, default: []].insert(tag)
             } else {
-                tagsByManifest[target]?.remove(tag)
+                tagsByManifest.remove(tag, for: target)
                 tagsByRepository[repository]?.remove(tag)
-                if tagsByManifest[target]?.isEmpty == true { tagsByManifest[target] = nil }
             }
         case (.manifest(let repository, let digest), .manifest(let manifest)?):
             blobs = [HostedBlob(digest, size: manifest.size)] + manifest.blobs
@@ -216,7 +204,7 @@ package struct HostedState: Sendable {
             if isCounted { for blob in blobs { uploads.remove(blob.digest, from: repository) } }
         case (.module, _):
             // The contents that lost a conflict were acknowledged too, so they are kept.
-            blobs = entry.record.versions.filter { $0.presence == .live }.flatMap {
+            blobs = record.versions.filter { $0.presence == .live }.flatMap {
                 $0.value.module?.files ?? []
             }
         default: break
@@ -224,26 +212,10 @@ package struct HostedState: Sendable {
         for blob in blobs {
             if isCounted { uses.add(blob, to: key.group) } else { uses.remove(blob.digest, from: key.group) }
         }
-        for child in children {
+        for child in children.map(KeyFingerprint.init) {
             let count = parentCounts[child, default: 0] + (isCounted ? 1 : -1)
             parentCounts[child] = count > 0 ? count : nil
         }
         return children
-    }
-
-    private mutating func interned(_ record: HostedRecord) -> HostedRecord {
-        var record = record
-        switch record.key {
-        case .tag(let name, let tag): record.key = .tag(repository: texts.insert(name).memberAfterInsert, tag)
-        case .manifest(let name, let digest):
-            record.key = .manifest(repository: texts.insert(name).memberAfterInsert, digest)
-            for position in record.versions.indices {
-                guard var manifest = record.versions[position].value.manifest else { continue }
-                manifest.mediaType = texts.insert(manifest.mediaType).memberAfterInsert
-                record.versions[position].value = .manifest(manifest)
-            }
-        case .blob, .module: break
-        }
-        return record
     }
 }

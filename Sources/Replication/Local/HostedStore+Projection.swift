@@ -38,13 +38,23 @@ extension HostedStore {
         }
         guard hasWork else { return }
         await writing.locked {
-            let keys = memory.withLock { memory -> [HostedKey] in
+            let keys = memory.withLock { memory -> [HostedKey]? in
                 defer { (memory.isAllStale, memory.staleKeys, memory.staleBlobs) = (false, [], []) }
                 let state = memory.state
-                if memory.isAllStale { return state.records.map(\.key) }
+                if memory.isAllStale { return nil }
                 return Array(memory.staleKeys.union(memory.staleBlobs.flatMap { state.keys(needing: $0) }))
             }
+            if let keys { await project(keys) } else { await projectAll() }
+        }
+    }
+
+    private func projectAll() async {
+        var position: UInt64 = 0
+        while case let keys = read({ $0.keys(changedAfter: position, limit: Self.batchSize) }),
+            let last = keys.last
+        {
             await project(keys)
+            position = read { $0.position(of: last) } ?? .max
         }
     }
 
@@ -69,7 +79,7 @@ extension HostedStore {
         memory.withLock { memory in
             for (digest, isStored) in difference.isStored {
                 memory.holdings.set(digest, isStored: isStored)
-                memory.uncounted.insert(digest)
+                memory.recount(digest)
             }
         }
         if !difference.removed.names.isEmpty { _ = try await store.remove(difference.removed) { _ in true } }

@@ -28,8 +28,13 @@ package final class HostedStore: Sendable {
         var staleKeys: Set<HostedKey> = []
         var staleBlobs: Set<Digest> = []
         var isAllStale = false
-        /// The blobs whose use or presence changed since replicas were last counted.
-        var uncounted: Set<Digest> = []
+        /// The blobs whose use or presence changed since replicas were last counted; nil if there are too many.
+        var uncounted: Set<Digest>? = []
+
+        mutating func recount(_ digest: Digest) {
+            uncounted?.insert(digest)
+            if uncounted?.count ?? 0 > 20_000 { uncounted = nil }
+        }
     }
 
     package let store: ChunkStore
@@ -265,7 +270,7 @@ package final class HostedStore: Sendable {
                 memory.holdings.set(digest, isStored: false)
                 guard memory.state.uses.size(of: digest) != nil else { return }
                 memory.staleBlobs.insert(digest)
-                memory.uncounted.insert(digest)
+                memory.recount(digest)
             // The index may have been rebuilt.
             case .alarm: memory.isAllStale = true
             default: break

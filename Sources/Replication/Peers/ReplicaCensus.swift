@@ -46,10 +46,8 @@ struct ReplicaCensus: Sendable {
             tables: memory.tables,
             reachable: Dictionary(peers.filter(\.isReachable).map { ($0.member.name, $0.scope) }) { $1 })
         var (counts, next) = ([Count](), [Digest: ContinuousClock.Instant]())
-        let digests =
-            isOutdated || view != current
-            ? Array(memory.state.uses.digests) : Array(memory.uncounted.union(suspects.keys))
-        for digest in digests {
+        let changed = isOutdated || view != current ? nil : memory.uncounted?.union(suspects.keys)
+        for digest in changed.map({ AnySequence($0) }) ?? AnySequence(memory.state.uses.digests) {
             for group in memory.state.uses.groups(of: digest) {
                 guard let count = Self.count(digest, of: group, memory, peers, now), count.needsAttention
                 else { continue }
