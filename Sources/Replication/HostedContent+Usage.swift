@@ -19,7 +19,7 @@ extension HostedContent {
     package var hasPeerClient: Bool { replicator.client != nil }
 
     package var registryPeers: [RegistryPeer] {
-        replicator.peers().map {
+        replicator.peers().filter { $0.member.isPrivate || $0.scope != nil }.map {
             RegistryPeer(
                 member: $0.member, registries: $0.scope?.scope.registries, isReachable: $0.isReachable)
         }

@@ -53,14 +53,16 @@ extension HostedContent {
     /// Records whether the node belongs to a cluster, even if it cannot take part in it now.
     package func setClusterMember(_ isMember: Bool) { isClusterMember.store(isMember, ordering: .relaxed) }
 
-    private var knowsPeers: Bool { !isClusterMember.load(ordering: .relaxed) || !replicator.peers().isEmpty }
+    private var knowsPeers: Bool {
+        !isClusterMember.load(ordering: .relaxed) || replicator.peers().contains(where: \.member.isPrivate)
+    }
 
     /// Whether this node has no records and has read no peer's log, as after the loss of its disk during an outage.
     private var isEmptyAndCutOff: Bool {
         guard !tables.scope.isEmpty, hosted.read({ $0.count == 0 && $0.cursors.isEmpty }) else {
             return false
         }
-        let peers = replicator.peers()
+        let peers = replicator.peers().filter(\.member.isPrivate)
         return !peers.isEmpty && !peers.contains { $0.isReachable || $0.isCounted }
     }
 

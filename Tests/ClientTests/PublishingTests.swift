@@ -96,10 +96,10 @@ struct PublishingTests {
         try #require(published.code == 0, "\(published.text)")
         let deadline = Date(timeIntervalSinceNow: 60)
         while true {
-            // It lists what it holds itself.
-            let list = try await blocking { try HTTPAnswer.get(second.url + "/corp.test/lib/@v/list") }
-            if list.text.contains("v1.0.0") { break }
-            try #require(Date() < deadline, "no copy comes: \(list.text)")
+            let status = try await blocking { try HTTPAnswer.get(second.url + "/api/v1/status") }
+            let text = status.text.filter { !$0.isWhitespace }
+            if text.contains(#""versions":1"#), text.contains(#""lacking_copies":0"#) { break }
+            try #require(Date() < deadline, "the version is not replicated: \(status.text)")
             _ = try await blocking { usleep(100_000) }
         }
         try await first.killAtOnce()

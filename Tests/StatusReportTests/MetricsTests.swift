@@ -14,10 +14,10 @@ struct MetricsTests {
         // The front's and those of content are one property each, and each family is another.
         let parts = [Mirror(reflecting: metrics.front), Mirror(reflecting: metrics.content)]
         let declared =
-            Mirror(reflecting: metrics).children.count - 9 + parts.reduce(0) { $0 + $1.children.count }
+            Mirror(reflecting: metrics).children.count - 11 + parts.reduce(0) { $0 + $1.children.count }
         let families = text.split(separator: "\n").count { $0.hasPrefix("# TYPE ") }
         // The upstreams have five, the registries one and two more that show only what a registry has told, the line one.
-        // Peers and gossip show nothing outside a cluster, warming nothing without a list.
+        // Peers and gossip show nothing outside a cluster, and warming, webhooks and hosting nothing unless configured.
         #expect(families == declared + 5 + 1 + 1)
         #expect(declared > 20)
     }

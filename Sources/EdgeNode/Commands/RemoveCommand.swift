@@ -100,7 +100,7 @@ package struct RemoveCommand: AsyncParsableCommand {
         if report.shared.count > 10 {
             Terminal.show("... and content shared with \(report.shared.count - 10) more")
         }
-        if !report.holders.isEmpty {
+        if !report.holders.isEmpty, report.permanent == nil {
             Terminal.show(
                 "also cached on these peers, which can still serve it: \(report.holders.joined(separator: ", "))"
             )

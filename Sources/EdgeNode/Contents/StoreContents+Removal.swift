@@ -42,8 +42,8 @@ extension StoreContents {
             action = .delete
         } else {
             report = try await removeStored(subject, mode, user: user)
-            // Peers that still advertise deleted content no longer serve it.
-            if let found = report, found.permanent == nil {
+            // Peers may still advertise content that was just deleted from them.
+            if let found = report, found.permanent == nil || mode == .dryRun {
                 report?.holders = await knowledge?.holders(of: subject) ?? []
             }
         }

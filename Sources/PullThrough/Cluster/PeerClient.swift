@@ -49,8 +49,8 @@ package protocol PeerClient: Sendable {
     /// Returns a body that a specific peer has in full, which gossip may not have announced yet.
     func body(_ ask: ContentRequest, at peer: PeerName) async -> (any PeerBody)?
 
-    /// The other members that may have private content, whether or not they are reachable.
-    var privateMembers: [PeerMember] { get }
+    /// The other members, whether or not they are reachable.
+    var members: [PeerMember] { get }
 
     /// Sends a message about hosted content to a peer. Returns nil if the peer sends nothing for `silence`.
     func callHosting(_ request: [UInt8], at peer: PeerName, silence: Duration) async -> PeerReply?
@@ -65,7 +65,7 @@ package protocol PeerClient: Sendable {
 extension PeerClient {
     package func cached(_ names: [ReferenceName], isVerifiable: Bool) async -> Set<ReferenceName> { [] }
     package var own: PeerName? { nil }
-    package var privateMembers: [PeerMember] { [] }
+    package var members: [PeerMember] { [] }
     package func body(_ ask: ContentRequest, at peer: PeerName) async -> (any PeerBody)? { nil }
     package func callHosting(_ request: [UInt8], at peer: PeerName, silence: Duration) async -> PeerReply? {
         nil
@@ -113,8 +113,11 @@ package struct PeerMember: Hashable, Sendable {
     package let isNear: Bool
     /// False if gossip considers the member down.
     package let isAlive: Bool
+    /// Whether the member may read private content.
+    package let isPrivate: Bool
 
-    package init(_ name: PeerName, label: String, isNear: Bool, isAlive: Bool) {
+    package init(_ name: PeerName, label: String, isNear: Bool, isAlive: Bool, isPrivate: Bool) {
+        self.isPrivate = isPrivate
         (self.name, self.label, self.isNear, self.isAlive) = (name, label, isNear, isAlive)
     }
 }

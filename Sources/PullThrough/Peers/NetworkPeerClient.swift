@@ -119,17 +119,15 @@ package final class NetworkPeerClient: PeerClient {
         return NetworkBody(transfer, delta: delta(request, transfer, at: node))
     }
 
-    package var privateMembers: [PeerMember] {
+    package var members: [PeerMember] {
         let own = network.gossip.credentials
         // A node leaves whenever it stops cleanly, and it still has its replicas then.
-        return network.gossip.members.filter {
-            $0.roles.contains(.private) && $0.node != own.id
-        }
-        .map { member in
+        return network.gossip.members.filter { $0.node != own.id }.map { member in
             let name = PeerName(member.node)
             return PeerMember(
                 name, label: member.name ?? String(name.text.prefix(12)), isNear: member.zone == own.zone,
-                isAlive: member.state != .dead && member.state != .left)
+                isAlive: member.state != .dead && member.state != .left,
+                isPrivate: member.roles.contains(.private))
         }
     }
 

@@ -90,7 +90,7 @@ struct ReplicaCensus: Sendable {
                 if hasIt, peer.wasSeenRecently(now: now) { count.recentlyReachable += 1 }
             } else if hasIt {
                 count.reachable += 1
-            } else {
+            } else if peer.member.isPrivate {
                 count.candidates.append(peer.member.name.text)
             }
         }

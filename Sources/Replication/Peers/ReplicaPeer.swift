@@ -36,9 +36,12 @@ struct ReplicaPeer: Sendable {
     init(_ member: PeerMember) { self.member = member }
 
     /// Whether the peer replicates the group, or may do so.
-    func mayShare(_ group: HostedGroup) -> Bool { scope?.contains(group) ?? true }
+    func mayShare(_ group: HostedGroup) -> Bool { scope?.contains(group) ?? member.isPrivate }
 
     func shares(_ group: HostedGroup) -> Bool { scope?.contains(group) ?? false }
+
+    /// Whether the peer can take replicas of the group. One without the private role only offers its own content.
+    func accepts(_ group: HostedGroup) -> Bool { member.isPrivate && shares(group) }
 
     var isReachable: Bool { link == .up || link == .legacy }
 

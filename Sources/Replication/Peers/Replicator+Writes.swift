@@ -56,7 +56,7 @@ extension Replicator {
     @discardableResult
     func findPeers(of group: HostedGroup) async -> Int {
         await waitUntilReady()
-        func count() -> Int { 1 + reachablePeers(of: group).count { $0.link == .up && $0.shares(group) } }
+        func count() -> Int { 1 + reachablePeers(of: group).count { $0.link == .up && $0.accepts(group) } }
         if count() < hosted.tables.replicas(of: group) ?? 1 {
             _ = await each(reachablePeers(of: group, includingSilent: true)) { await self.sync(with: $0) }
         }
@@ -75,10 +75,10 @@ extension Replicator {
     /// - Returns: the number of nodes that have the log's records on disk, including this one.
     @discardableResult
     func announce(_ group: HostedGroup) async -> Int {
-        let replies = await each(reachablePeers(of: group)) {
+        let replies = await each(reachablePeers(of: group).filter(\.member.isPrivate)) {
             await self.ask($0, toStore: [], of: group, readsLog: true, within: Self.silence * 2)
         }
-        for peer in peers() where peer.shares(group) && replies[peer.member.name] != .stored {
+        for peer in peers() where peer.accepts(group) && replies[peer.member.name] != .stored {
             update(peer.member.name) { $0.missedWrite = group }
         }
         return 1 + replies.values.count { $0 == .stored }
@@ -148,7 +148,7 @@ extension Replicator {
 
     /// Returns the nodes in the order in which they are asked. Nil is this node.
     private func candidates(for blobs: [HostedBlob], of group: HostedGroup) -> [PeerMember?] {
-        let peers = reachablePeers(of: group).filter { $0.shares(group) }
+        let peers = reachablePeers(of: group).filter { $0.accepts(group) }
         guard !peers.isEmpty else { return [nil] }
         func missing(_ isStored: (Digest) -> Bool) -> Int64 {
             blobs.reduce(0) { isStored($1.digest) ? $0 : $0 + $1.size }

@@ -55,7 +55,8 @@ package final class Replicator: Sendable {
 
     /// Returns the current members, with what is known about each.
     func peers() -> [ReplicaPeer] {
-        let members = client?.privateMembers ?? []
+        // Without the role, this node cannot read any log. Others still read its own.
+        let members = client?.mayHavePrivate == true ? client?.members ?? [] : []
         return table.withLock { table in
             var next: [PeerName: ReplicaPeer] = [:]
             for member in members {
@@ -153,7 +154,8 @@ package final class Replicator: Sendable {
         _ = try? await startup.run(true) { [self] in
             let deadline = ContinuousClock.now + Self.startupTimeout
             while .now < deadline, !hasStarted.load(ordering: .relaxed) {
-                let all = peers()
+                let all = peers().filter(\.member.isPrivate)
+                if client?.mayHavePrivate == false { break }
                 if !all.isEmpty, all.allSatisfy({ $0.link == .legacy || $0.link == .up && $0.isCounted }) {
                     break
                 }
@@ -191,9 +193,12 @@ package final class Replicator: Sendable {
                         && ($0.scope.modules.isEmpty || own.modules.isEmpty)
                 } ?? false
             let isMissed = peer.link != .up && peer.link != .legacy && peer.member.isAlive
+            // A peer without the private role cannot call to say that its tables have changed.
             // The load on a node does not grow with the size of its zone.
             let near = 1 + all.count { $0.member.isNear } / 8
-            let seconds = sharesNothing ? 300 : peer.member.isNear ? near : isMissed ? 5 : 30
+            let seconds =
+                sharesNothing
+                ? (peer.member.isPrivate ? 300 : 30) : peer.member.isNear ? near : isMissed ? 5 : 30
             update(peer.member.name) { $0.nextPoll = now + .seconds(seconds) }
             poll(peer.member.name)
         }

@@ -90,12 +90,13 @@ final class PeerMesh: Sendable {
     fileprivate func members(besides node: Int) -> [PeerMember] {
         let isCutOff = faults(of: node).isStopped
         return state.withLock { $0.hosting.keys.sorted() }.filter {
-            $0 != node && faults(of: $0).roles.contains(.private)
+            $0 != node
         }
         .map {
             PeerMember(
                 Self.name(of: $0), label: "node \($0)", isNear: true,
-                isAlive: !isCutOff && !faults(of: $0).isStopped)
+                isAlive: !isCutOff && !faults(of: $0).isStopped,
+                isPrivate: faults(of: $0).roles.contains(.private))
         }
     }
 
@@ -196,7 +197,7 @@ private struct Reach: PeerClient {
 
     var own: PeerName? { PeerMesh.name(of: node) }
 
-    var privateMembers: [PeerMember] { mesh.members(besides: node) }
+    var members: [PeerMember] { mesh.members(besides: node) }
 
     func callHosting(_ request: [UInt8], at peer: PeerName, silence: Duration) async -> PeerReply? {
         await mesh.callHosting(request, at: peer, from: node)
