@@ -23,10 +23,10 @@ package struct NodeContents: Sendable {
     init(log: [UInt8], named path: String, local: LocalState) throws {
         var records: [HostedRecord] = []
         let size = Int64(log.count)
-        let summary = try LogFrames.read(
-            size: size, named: path,
-            read: { Array(log[Int(min($0.lowerBound, size))..<Int(min($0.upperBound, size))]) }
-        ) { entry in
+        func read(_ range: Range<Int64>) -> [UInt8] {
+            Array(log[Int(min(range.lowerBound, size))..<Int(min(range.upperBound, size))])
+        }
+        let summary = try LogFrames.read(size: size, named: path, read: read) { entry in
             if case .record(let record, _) = entry { records.append(record) }
         }
         guard summary.end == size, summary.damagedBytes == 0, records.allSatisfy(\.key.isValid) else {
