@@ -89,7 +89,7 @@ package final class RetentionRunner: Sendable {
             wall: clock.milliseconds(), steady: content.store.environment.clock.milliseconds())
     }
 
-    /// Takes over a configuration and notes the end of the log. Call it before replication starts, so that every
+    /// Applies a configuration and notes the end of the log. Call it before replication starts, so that every
     /// later push has a known minimum time.
     func start() async {
         let policies = Dictionary(registries.map { ($0.host, $0.retention) }) { first, _ in first }

@@ -46,7 +46,7 @@ extension Simulation {
         nodes[node].record(upload: .upload(repository: name, pick(Catalog.layers), time: time))
         let key = HostedKey.manifest(repository: name, manifest.digest)
         let before = Set(Catalog.keys(of: key.group).filter { nodes[node].state.visibleValue(of: $0) != nil })
-        // A page can bring a tag before its manifest's record. Nobody deleted that tag, so it appears now.
+        // A page can bring a tag before its manifest's record. That tag was not deleted, so it appears now.
         let early = nodes[node].state.record(key) == nil ? nodes[node].state.tagKeys(of: key) : []
         let changes = nodes[node].state.pushing(
             manifest.record, as: manifest.digest, to: name, tags: tags, isImmutable: Catalog.isImmutable)
