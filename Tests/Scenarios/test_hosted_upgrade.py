@@ -93,6 +93,12 @@ class RollingUpgrade(ClusterScenario):
             self.forget(f"/v2/site/app/manifests/{name}", f"/v2/site/app/manifests/{doomed.digest}", path)
             for digest in doomed.blobs:
                 del self.served[f"/v2/site/app/blobs/{digest}"]
+        # On a node of f94722c8, a download that precedes the removal's arrival publishes the version again.
+        removed = {version.encode() for *_, version in made}
+        wait_until(
+            lambda: all(removed.isdisjoint(node.ask("GET", "/corp.test/lib/@v/list").body.split()) for node in nodes),
+            "no node lists a removed version",
+        )
         self.converge(nodes)
         for node in nodes:
             for _, kept, *_ in made:
