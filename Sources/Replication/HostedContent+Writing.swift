@@ -257,7 +257,7 @@ extension HostedContent {
     }
 
     private func notify(_ changes: [HostedChange], _ user: String?) async {
-        if !changes.isEmpty { await changeHandler.withLock { $0 }?(changes, user) }
+        if !changes.isEmpty { await handlers.withLock { $0.change }?(changes, user) }
     }
 
     private func replicate(_ key: HostedKey) async throws -> Acknowledgement {

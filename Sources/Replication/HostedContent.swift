@@ -14,13 +14,19 @@ package final class HostedContent: Sendable {
     /// Is told about the changes that were made at this node, once they are in its log.
     package typealias ChangeHandler = @Sendable (_ changes: [HostedChange], _ user: String?) async -> Void
 
+    /// A closure that is stored directly in a `Mutex` is wrapped in another thunk at every access, so each call would
+    /// take longer than the last.
+    struct Handlers {
+        var change: ChangeHandler?
+        var upload: UploadHandler?
+    }
+
     package let hosted: HostedStore
     package let replicator: Replicator
     let logger: Logger
-    let changeHandler = Mutex<ChangeHandler?>(nil)
+    let handlers = Mutex(Handlers())
     let isClusterMember = Atomic(false)
     private let legacy: LegacyReplicator
-    private let uploadHandler = Mutex<UploadHandler?>(nil)
 
     /// Reads the log, migrates what an earlier release stored, and protects all of it from eviction.
     package init(
@@ -43,9 +49,9 @@ package final class HostedContent: Sendable {
         try await hosted.configure(tables, isFirst: false)
     }
 
-    package func onChange(_ handler: @escaping ChangeHandler) { changeHandler.withLock { $0 = handler } }
+    package func onChange(_ handler: @escaping ChangeHandler) { handlers.withLock { $0.change = handler } }
 
-    package func onUpload(_ handler: @escaping UploadHandler) { uploadHandler.withLock { $0 = handler } }
+    package func onUpload(_ handler: @escaping UploadHandler) { handlers.withLock { $0.upload = handler } }
 
     /// Answers a peer with the private role.
     package func answer(_ bytes: [UInt8], from peer: PeerName) async -> PeerReply {
@@ -54,7 +60,7 @@ package final class HostedContent: Sendable {
         // `unsupported` would say that this node has no hosted log.
         guard let request else { return .failed("this release does not know the request") }
         guard case .upload(let upload) = request else { return await replicator.answer(request, from: peer) }
-        guard let handler = uploadHandler.withLock({ $0 }) else { return .notCached }
+        guard let handler = handlers.withLock({ $0.upload }) else { return .notCached }
         return .ok(await handler(upload))
     }
 
