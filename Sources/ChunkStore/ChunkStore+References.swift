@@ -166,7 +166,7 @@ extension ChunkStore {
     /// Sets the function that finds the content that pinned names protect in addition to their own blobs. By
     /// default there is none.
     public func setPinReach(_ reach: @escaping PinClosure) {
-        maintenance.pinResolver.pinReach.withLock { $0 = reach }
+        maintenance.pinResolver.pinReach.withLock { $0.closure = reach }
     }
 
     /// - Returns: false if the pin did not exist.

@@ -18,6 +18,10 @@ final class Evictor: SpaceReclaimer {
         /// The `IndexRepair.times` value of the index that the rows belong to.
         var index = 0
     }
+    /// A closure that is stored directly in a `Mutex` is wrapped in another thunk at every access.
+    private struct Cost {
+        var estimate: EvictionPolicy.RefetchCost = { Double($1) }
+    }
     enum Victim: Sendable {
         case blob(BlobRow)
         /// The parked partial of a digest.
@@ -39,7 +43,7 @@ final class Evictor: SpaceReclaimer {
     let state: Mutex<State>
     /// How many times space was freed after the disk rejected a write.
     let madeSpace = Mutex(0)
-    private let cost: Mutex<EvictionPolicy.RefetchCost>
+    private let cost = Mutex(Cost())
 
     init(
         environment: StoreEnvironment, index: StoreIndex, blobReader: BlobReader, blobWriter: BlobWriter,
@@ -59,12 +63,11 @@ final class Evictor: SpaceReclaimer {
         self.throttle = throttle
         self.faults = faults
         state = Mutex(State(policy: EvictionPolicy()))
-        cost = Mutex { Double($1) }
     }
 
     /// Sets the refetch cost function, in bytes. A blob with infinite cost is evicted only when nothing else
     /// is left.
-    func setCost(_ cost: @escaping EvictionPolicy.RefetchCost) { self.cost.withLock { $0 = cost } }
+    func setCost(_ cost: @escaping EvictionPolicy.RefetchCost) { self.cost.withLock { $0.estimate = cost } }
 
     func reclaimSpace(for bytes: Int64) async -> Bool {
         await throttle.hurrying {
@@ -145,7 +148,7 @@ final class Evictor: SpaceReclaimer {
     }
 
     func chooseVictim(pins: PinnedContent) async throws -> Victim? {
-        let cost = cost.withLock { $0 }
+        let cost = cost.withLock { $0.estimate }
         return try await index.readers.read { connection in
             while true {
                 var failure: (any Error)?
@@ -284,7 +287,7 @@ final class Evictor: SpaceReclaimer {
                 self.state.withLock { $0.policy.remove { $0 > 0 && !cached.contains($0) } }
             }
             if last == 0 { rows.sort { $0.used < $1.used } }
-            let cost = self.cost.withLock { $0 }
+            let cost = self.cost.withLock { $0.estimate }
             self.state.withLock { state in
                 state.policy.setCost(cost)
                 for row in rows {

@@ -24,7 +24,12 @@ struct PinnedContent: Sendable {
 final class PinResolver: Sendable {
     private let environment: StoreEnvironment
     private let index: StoreIndex
-    let pinReach = Mutex<PinClosure?>(nil)
+    let pinReach = Mutex(Reach())
+
+    /// A closure that is stored directly in a `Mutex` is wrapped in another thunk at every access.
+    struct Reach {
+        var closure: PinClosure?
+    }
 
     init(environment: StoreEnvironment, index: StoreIndex) {
         self.environment = environment
@@ -43,7 +48,7 @@ final class PinResolver: Sendable {
         // Configured `kept` patterns protect by name only and need no closure.
         let patterns = environment.configuration.kept.map { TextPattern($0) } + pins
         if let last, last.patterns == patterns { return last }
-        guard !pins.isEmpty, let reach = pinReach.withLock({ $0 }) else {
+        guard !pins.isEmpty, let reach = pinReach.withLock({ $0.closure }) else {
             return PinnedContent(patterns: patterns, reached: [], originals: environment.originals)
         }
         let pinned = try await index.readers.read { connection in

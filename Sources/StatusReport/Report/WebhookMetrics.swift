@@ -19,14 +19,21 @@ public final class WebhookMetricsFamily: Metric {
         }
     }
 
-    private let source = Mutex<@Sendable () -> [Counts]>({ [] })
+    /// A closure that is stored directly in a `Mutex` is wrapped in another thunk at every access.
+    private struct Source {
+        var counts: @Sendable () -> [Counts] = { [] }
+    }
+
+    private let source = Mutex(Source())
 
     public init() {}
 
-    package func set(_ source: @escaping @Sendable () -> [Counts]) { self.source.withLock { $0 = source } }
+    package func set(_ source: @escaping @Sendable () -> [Counts]) {
+        self.source.withLock { $0.counts = source }
+    }
 
     public func render(into text: inout String) {
-        let webhooks = source.withLock { $0 }()
+        let webhooks = source.withLock { $0.counts }()
         guard !webhooks.isEmpty else { return }
         func series(_ name: String, _ kind: String, _ help: String, _ value: KeyPath<Counts, Int>) {
             MetricText.head(name, help, kind: kind, into: &text)
