@@ -27,6 +27,7 @@ let externalModules = [
     "NIOHTTP1": "swift-nio",
     "NIOPosix": "swift-nio",
     "NIOSSL": "swift-nio-ssl",
+    "OrderedCollections": "swift-collections",
     "TOMLKit": "TOMLKit",
 ]
 
@@ -73,12 +74,14 @@ let package = Package(
     targets: [
         // Debian: libssl-dev libsodium-dev liblz4-dev libsqlite3-dev libisal-dev libpsl-dev (scripts/setup.sh installs them).
         .systemLibrary(name: "CSHA", pkgConfig: "libcrypto", providers: [.apt(["libssl-dev"])]),
+        .systemLibrary(name: "CCipher", pkgConfig: "libcrypto", providers: [.apt(["libssl-dev"])]),
         .systemLibrary(name: "CSodium", pkgConfig: "libsodium", providers: [.apt(["libsodium-dev"])]),
         .systemLibrary(name: "CLZ4", pkgConfig: "liblz4", providers: [.apt(["liblz4-dev"])]),
         .systemLibrary(name: "CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
         .systemLibrary(name: "CDeflate", pkgConfig: "libisal", providers: [.apt(["libisal-dev"])]),
         .systemLibrary(name: "CPSL", pkgConfig: "libpsl", providers: [.apt(["libpsl-dev"])]),
         .systemLibrary(name: "CLinux"),
+        .systemLibrary(name: "CHeap"),
         .target(name: "CVersion", cSettings: build.map { [.define("BUILD", to: $0)] }),
 
         // A target imports only those above it. docs/architecture.md describes each one.
@@ -99,8 +102,8 @@ let package = Package(
         library(
             "PeerExchange",
             [
-                "Support", "Bandwidth", "Deflate", "Gossip", "ChunkStore", "CSodium", "Logging", "NIOCore",
-                "NIOPosix",
+                "Support", "Bandwidth", "Deflate", "Gossip", "ChunkStore", "CCipher", "CSodium", "Logging",
+                "NIOCore", "NIOPosix",
             ]),
         library(
             "PullThrough",
@@ -147,7 +150,7 @@ let package = Package(
                 "Support", "HTTPFront", "Upstream", "ChunkStore", "PullThrough", "OCI", "Access", "Routing",
                 "OCIClient", "Logging",
             ]),
-        library("HostedLog", ["Support"], optimized),
+        library("HostedLog", ["Support", "OrderedCollections"], optimized),
         library("Retention", ["Support", "OCI", "Routing", "HostedLog"]),
         library(
             "Webhooks", ["Support", "Upstream", "StatusReport", "HostedLog", "DequeModule", "Logging"],
@@ -201,7 +204,7 @@ let package = Package(
                 "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange",
                 "PullThrough", "OCI", "GoModule", "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit",
                 "OCIClient", "HostedLog", "Retention", "Replication", "Hosting", "ProxyFront", "StatusUI",
-                "Bundles", "NodeConfig", "Webhooks", "Backup", "CVersion",
+                "Bundles", "NodeConfig", "Webhooks", "Backup", "CHeap", "CVersion",
                 "ArgumentParser", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix",
             ], compact),
 

@@ -20,6 +20,7 @@ let package = Package(
     ],
     targets: [
         .systemLibrary(name: "CSHA", pkgConfig: "libcrypto", providers: [.apt(["libssl-dev"])]),
+        .systemLibrary(name: "CCipher", pkgConfig: "libcrypto", providers: [.apt(["libssl-dev"])]),
         .systemLibrary(name: "CSodium", pkgConfig: "libsodium", providers: [.apt(["libsodium-dev"])]),
         .systemLibrary(name: "CDeflate", pkgConfig: "libisal", providers: [.apt(["libisal-dev"])]),
         .target(
@@ -56,7 +57,7 @@ let package = Package(
         .target(
             name: "PeerExchange",
             dependencies: [
-                "Support", "Deflate", "ChunkStore", "Gossip", "CSodium",
+                "Support", "Deflate", "ChunkStore", "Gossip", "CCipher", "CSodium",
                 .product(name: "NIOCore", package: "swift-nio"),
             ],
             sources: [
@@ -91,7 +92,10 @@ let package = Package(
         ),
         .executableTarget(name: "FuzzHTTP", dependencies: ["HTTPFront"], swiftSettings: settings),
         // The replication of hosted content: its messages, its log entries, and the state that they change.
-        .target(name: "HostedLog", dependencies: ["Support"], swiftSettings: settings),
+        .target(
+            name: "HostedLog",
+            dependencies: ["Support", .product(name: "OrderedCollections", package: "swift-collections")],
+            swiftSettings: settings),
         .executableTarget(
             name: "FuzzHosted", dependencies: ["Support", "HostedLog"], swiftSettings: settings),
     ]

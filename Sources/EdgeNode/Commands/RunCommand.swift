@@ -22,6 +22,7 @@ package struct RunCommand: AsyncParsableCommand {
     package init() {}
 
     package func run() async throws {
+        HeapTuning.apply()
         let environment = ProcessInfo.processInfo.environment
         let (configuration, file) = try options.load()
         let output = LogOutput(configuration.log, environment: environment)

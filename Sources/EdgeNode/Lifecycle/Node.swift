@@ -168,6 +168,7 @@ package final class Node: Sendable {
                 group.addTask { await reloader.follow() }
                 group.addTask { await parts.names.run() }
                 group.addTask { await warming.run() }
+                group.addTask { await HeapTuning.trimPeriodically() }
                 guard !isTold else { return }
                 group.addTask {
                     await runFile.write(to: folder.runFile, every: .seconds(1), logger: logger)

@@ -27,7 +27,7 @@ package struct BlobUses: Sendable {
         var first: Owner
     }
 
-    private var uses: [Key: Use] = [:]
+    private var uses = CompactMap<Key, Use>()
     private var furtherOwners: [Key: [Owner]] = [:]
     /// The digests that are longer than their key.
     private var longDigests: [Key: Digest] = [:]

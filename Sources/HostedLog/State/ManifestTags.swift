@@ -1,6 +1,6 @@
 /// The tags that point to each manifest. Most manifests have one, which needs no set.
 struct ManifestTags: Sendable {
-    private var single: [KeyFingerprint: String] = [:]
+    private var single = CompactMap<KeyFingerprint, String>()
     private var several: [KeyFingerprint: Set<String>] = [:]
 
     subscript(manifest: HostedKey) -> Set<String> {

@@ -33,7 +33,7 @@ struct RecordTable: Sendable {
     /// Includes the superseded slots, until `retain` is called.
     private(set) var slots: [Slot] = []
     private var pages: [[UInt8]] = []
-    private var indices: [KeyFingerprint: UInt32] = [:]
+    private var indices = CompactMap<KeyFingerprint, UInt32>()
 
     var count: Int { indices.count }
 
@@ -78,7 +78,7 @@ struct RecordTable: Sendable {
     mutating func retain(where isKept: (HostedRecord, Slot) -> Bool) {
         var kept = RecordTable()
         // Each part is freed as soon as it is copied, so that the table is never in memory twice.
-        indices = [:]
+        indices = CompactMap()
         for slot in slots {
             if slot.page > 0 { pages[Int(slot.page) - 1] = [] }
             guard let record = record(in: slot), isKept(record, slot) else { continue }

@@ -48,10 +48,11 @@ package struct SealingKey: Sendable {
         buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: count + Self.overhead) { target in
             plaintext.withUnsafeReadableBytes { source in
                 guard let to = target.bindMemory(to: UInt8.self).baseAddress else { return }
+                let from = source.bindMemory(to: UInt8.self).baseAddress ?? UnsafePointer(to)
+                let bulk = BulkCipher.forMessage(of: count)
+                if bulk?.seal(from, count: count, to: to, key: key, nonce: nonce) == true { return }
                 _ = crypto_aead_chacha20poly1305_ietf_encrypt(
-                    to, nil, source.bindMemory(to: UInt8.self).baseAddress ?? UnsafePointer(to),
-                    UInt64(count), nil,
-                    0, nil, nonce, key)
+                    to, nil, from, UInt64(count), nil, 0, nil, nonce, key)
             }
             return count + Self.overhead
         }
@@ -66,12 +67,13 @@ package struct SealingKey: Sendable {
         var isGood = false
         plaintext.writeWithUnsafeMutableBytes(minimumWritableBytes: max(1, count)) { target in
             sealed.withUnsafeReadableBytes { source in
-                guard let from = source.bindMemory(to: UInt8.self).baseAddress else { return }
+                guard let from = source.bindMemory(to: UInt8.self).baseAddress,
+                    let to = target.bindMemory(to: UInt8.self).baseAddress
+                else { return }
                 isGood =
-                    crypto_aead_chacha20poly1305_ietf_decrypt(
-                        target.bindMemory(to: UInt8.self).baseAddress, nil, nil, from, UInt64(source.count),
-                        nil, 0,
-                        nonce, key) == 0
+                    BulkCipher.forMessage(of: count)?.open(from, count: count, to: to, key: key, nonce: nonce)
+                    ?? (crypto_aead_chacha20poly1305_ietf_decrypt(
+                        to, nil, nil, from, UInt64(source.count), nil, 0, nonce, key) == 0)
             }
             return isGood ? count : 0
         }

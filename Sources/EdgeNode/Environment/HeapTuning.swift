@@ -1,0 +1,17 @@
+import CHeap
+
+/// Settings of glibc's allocator for a long-running node.
+enum HeapTuning {
+    /// By default, glibc returns the buffers of every 1 MiB piece to the kernel and faults them in again, which takes
+    /// an eighth of the CPU time of a transfer between peers. It also places growing tables on the heap, where the
+    /// memory that they outgrow stays resident.
+    static func apply() {
+        mallopt(M_MMAP_THRESHOLD, 3 << 20)
+        mallopt(M_TRIM_THRESHOLD, 32 << 20)
+    }
+
+    /// Periodically returns free memory to the kernel, until the task is canceled.
+    static func trimPeriodically() async {
+        while (try? await Task.sleep(for: .seconds(5))) != nil { malloc_trim(0) }
+    }
+}
