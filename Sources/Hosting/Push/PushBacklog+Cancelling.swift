@@ -35,6 +35,6 @@ extension PushBacklog {
         for push in pushes { unused.formUnion(try await store.listed(by: push.digest)) }
         for push in others { unused.subtract(try await store.listed(by: push.digest)) }
         try await store.releaseBlobs(Array(unused), in: repository)
-        await afterCancel.withLock { $0 }?(repository.registry)
+        await handlers.withLock { $0.afterCancel }?(repository.registry)
     }
 }

@@ -194,7 +194,7 @@ package final class PushQueue: QueuedPushes {
         let afterCancel: @Sendable (RegistryHost) async -> Void = { [weak self] in
             await self?.noteCancelled($0)
         }
-        backlog.afterCancel.withLock { $0 = afterCancel }
+        backlog.handlers.withLock { $0.afterCancel = afterCancel }
         let number = backlog.slots.withLock { $0.beginRun(at: clock.now) }
         await withDiscardingTaskGroup { group in
             var (isFirst, nextSweep) = (true, clock.now)
