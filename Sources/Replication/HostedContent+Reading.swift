@@ -93,13 +93,20 @@ extension HostedContent {
         .map { ($0, location.size) }
     }
 
-    /// Returns the versions of a module of which this node lacks a file.
-    package func incompleteVersions(of path: String) -> [HostedGroup] {
-        guard !tables.scope.modules.isEmpty else { return [] }
-        let counts = replicator.takeCensus().counts.filter {
-            !$0.isStoredHere && $0.group.module?.path.text == path
+    /// Makes the index list all referrers of a manifest that reachable nodes have. A record can arrive before its
+    /// manifest, which is otherwise left to repair.
+    package func fetchReferrers(of subject: Digest, in repository: Repository) async {
+        let group = HostedGroup(repository)
+        guard tables.isReplicated(group) else { return }
+        let absent = replicator.takeCensus().counts.filter { $0.group == group && !$0.isStoredHere }.map(
+            \.blob)
+        let missing = hosted.read { state in
+            absent.filter { state.manifest($0.digest, in: group.description)?.subject == subject }
         }
-        return Array(Set(counts.map(\.group)))
+        _ = await replicator.fetch(missing, of: group, preferring: nil)
+        await hosted.refresh(missing.map(\.digest))
+        // A manifest counts as stored while its references are still being written.
+        await hosted.writing.locked {}
     }
 
     /// Fetches the files of a module version, if it exists and this node lacks them.

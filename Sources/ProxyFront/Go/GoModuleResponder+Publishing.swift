@@ -118,11 +118,12 @@ extension GoModuleResponder {
         await content.replicator.waitUntilReady()
         guard let version = resource.version else {
             // `@latest` needs the files of the newest version. The list needs none.
-            if resource.kind == .latest,
-                let newest = CachedModule.newest(of: incompleteVersions(of: resource.module))
-            {
-                try? await content.fetchModule(
-                    HostedGroup(ModuleIdentity(path: resource.module, version: newest)))
+            guard resource.kind == .latest,
+                let newest = CachedModule.newest(of: publishedVersions(of: resource.module))
+            else { return nil }
+            let module = ModuleIdentity(path: resource.module, version: newest)
+            if (try? await coordinator.store.reference(ModuleFile(module, .info).name)) == nil {
+                try? await content.fetchModule(HostedGroup(module))
             }
             return nil
         }
@@ -138,8 +139,9 @@ extension GoModuleResponder {
         return nil
     }
 
-    private func incompleteVersions(of module: ModulePath) -> [ModuleVersion] {
-        publisher?.content.incompleteVersions(of: module.text).compactMap(\.module?.version) ?? []
+    /// Returns the versions in the hosted log. The index lists a version only after its files have arrived.
+    private func publishedVersions(of module: ModulePath) -> [ModuleVersion] {
+        publisher?.content.hosted.versions(ofModule: module.text).compactMap(\.module?.version) ?? []
     }
 
     /// Returns whether a file of a hosted module may be requested from peers. A peer that does not replicate it may
@@ -158,7 +160,7 @@ extension GoModuleResponder {
             var module = try? await CachedModule(
                 resource.module, in: coordinator, admits: { admission.includes($0.access) })
         else { return nil }
-        if admission.includesPrivate { module.add(incompleteVersions(of: resource.module)) }
+        if admission.includesPrivate { module.add(publishedVersions(of: resource.module)) }
         guard !module.zips.isEmpty else { return nil }
         let bytes: [UInt8]
         switch resource.kind {

@@ -113,6 +113,7 @@ extension HostedEndpoint {
         of digest: Digest, types: [String], _ admitted: AdmittedRequest
     ) async throws(RegistryError) -> Response {
         let fields = try RegistryRequest.all(of: admitted.request.query ?? "")
+        await content.fetchReferrers(of: digest, in: admitted.repository)
         let prefix = admitted.repository.subjectPrefix(digest)
         let after = fields.first { $0.0 == "last" }.map { prefix + $0.1 } ?? ""
         var (page, size, headers) = ([Descriptor](), 0, Headers())

@@ -15,6 +15,7 @@ package final class HostedStore: Sendable {
         var tables = HostedTables()
         var holdings = HoldingsJournal(epoch: .random(in: 1 ... .max))
         var tagLists = TagLists()
+        var versionLists = VersionLists()
         /// The blobs that are about to become hosted content, with the number of operations that need each.
         var reserved: [Digest: Int] = [:]
         /// The unlisted blobs that a client was told it need not upload, and until when they are not collected.
@@ -78,6 +79,11 @@ package final class HostedStore: Sendable {
     /// Returns the tags of a repository in the specification's order.
     package func sortedTags(of repository: String) -> [String] {
         memory.withLock { $0.tagLists.sorted(repository, in: $0.state) }
+    }
+
+    /// Returns the published versions of a module, whether or not this node stores their files.
+    package func versions(ofModule path: String) -> [HostedGroup] {
+        memory.withLock { $0.versionLists.versions(of: path, in: $0.state) }.map(HostedGroup.module)
     }
 
     /// Whether this node stores a hosted blob.
@@ -210,6 +216,7 @@ package final class HostedStore: Sendable {
                 keys += memory.state.apply(entry)
             }
             memory.tagLists.update(keys, from: memory.state)
+            memory.versionLists.update(keys, from: memory.state)
             return (keys, conflicts)
         }
         for (record, loser) in conflicts { report(loser, of: record) }

@@ -150,6 +150,8 @@ class Client:
                 self.fetch_parts(node, manifest, read, downloads)
         elif reply.status not in (404, 410):
             read.error = describe(reply)
+        else:
+            read.detail = describe(reply)
         read.end = now()
         return read
 

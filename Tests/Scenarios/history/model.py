@@ -164,7 +164,7 @@ class Model:
                 yield violation("lost" if is_audit else "read-your-writes", read.error)
             return
         if not self.allows(read.key, read.value, read, is_current):
-            yield violation(self.classify(read, is_current), f"found {read.value}")
+            yield violation(self.classify(read, is_current), f"found {read.value} {read.detail}".strip())
         elif is_current and read.value not in (None, LISTED):
             manifest = target_key(read.key, read.value) if is_tag(read.key) else read.key
             if not self.allows(manifest, read.value, read, True):

@@ -63,6 +63,8 @@ class Read:
     corrupt: list[str] = field(default_factory=list)
     # For a read that belongs to an audit, the time of its checkpoint.
     checkpoint: float | None = None
+    # The response that said that the name does not exist.
+    detail: str = ""
 
 
 @dataclass

@@ -124,6 +124,7 @@ class User:
                 read = Read(other.name, write.key, None, now(), 0)
                 keys = self.client.list(other, path)
                 read.value = LISTED if write.key in (keys or ()) else None
+                read.detail = "" if read.value else f"not in {path}"
                 read.end, read.error = now(), f"{path} failed" if keys is None else ""
             else:
                 # A download adds a replica. If every pull did so, a missing replica would go unnoticed.
