@@ -72,13 +72,14 @@ let package = Package(
         .package(url: "https://github.com/swift-server/async-http-client", from: "1.37.0"),
     ],
     targets: [
-        // Debian: libssl-dev libsodium-dev liblz4-dev libsqlite3-dev libisal-dev libpsl-dev (scripts/setup.sh installs them).
+        // scripts/setup.sh installs the Debian packages.
         .systemLibrary(name: "CSHA", pkgConfig: "libcrypto", providers: [.apt(["libssl-dev"])]),
         .systemLibrary(name: "CCipher", pkgConfig: "libcrypto", providers: [.apt(["libssl-dev"])]),
         .systemLibrary(name: "CSodium", pkgConfig: "libsodium", providers: [.apt(["libsodium-dev"])]),
         .systemLibrary(name: "CLZ4", pkgConfig: "liblz4", providers: [.apt(["liblz4-dev"])]),
         .systemLibrary(name: "CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
         .systemLibrary(name: "CDeflate", pkgConfig: "libisal", providers: [.apt(["libisal-dev"])]),
+        .systemLibrary(name: "CZstd", pkgConfig: "libzstd", providers: [.apt(["libzstd-dev"])]),
         .systemLibrary(name: "CPSL", pkgConfig: "libpsl", providers: [.apt(["libpsl-dev"])]),
         .systemLibrary(name: "CLinux"),
         .systemLibrary(name: "CHeap"),
@@ -88,6 +89,7 @@ let package = Package(
         library("Support", ["CSHA", "DequeModule", "Logging"], optimized),
         library("Bandwidth", ["Support"], optimized),
         library("Deflate", ["Support", "CDeflate"], optimized),
+        library("LayerDelta", ["Support", "Deflate", "CZstd"], optimized),
         library("HTTPFront", ["Support", "CLinux", "DequeModule", "NIOCore", "NIOPosix", "NIOSSL"]),
         library(
             "Upstream",
@@ -150,6 +152,12 @@ let package = Package(
                 "Support", "HTTPFront", "Upstream", "ChunkStore", "PullThrough", "OCI", "Access", "Routing",
                 "OCIClient", "Logging",
             ]),
+        library(
+            "DeltaTransfer",
+            [
+                "Support", "Deflate", "LayerDelta", "HTTPFront", "Upstream", "ChunkStore", "PeerExchange",
+                "PullThrough", "OCI", "OCIClient", "RegistryCore", "Logging", "NIOCore",
+            ], compact),
         library("HostedLog", ["Support", "OrderedCollections"], optimized),
         library("Retention", ["Support", "OCI", "Routing", "HostedLog"]),
         library(
@@ -167,7 +175,8 @@ let package = Package(
             [
                 "Support", "Bandwidth", "Deflate", "HTTPFront", "Upstream", "ChunkStore", "PeerExchange",
                 "PullThrough", "OCI", "GoModule", "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit",
-                "OCIClient", "RegistryCore", "HostedLog", "Retention", "Replication", "DequeModule",
+                "OCIClient", "RegistryCore", "DeltaTransfer", "HostedLog", "Retention", "Replication",
+                "DequeModule",
                 "Logging", "NIOCore",
             ]),
         library(
@@ -175,7 +184,7 @@ let package = Package(
             [
                 "Support", "HTTPFront", "Upstream", "ChunkStore", "PeerExchange", "PullThrough", "OCI",
                 "GoModule", "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit", "OCIClient",
-                "RegistryCore", "HostedLog", "Replication", "Hosting", "Logging",
+                "RegistryCore", "DeltaTransfer", "HostedLog", "Replication", "Hosting", "Logging",
             ]),
         library(
             "StatusUI", ["Support", "HTTPFront", "Upstream", "ChunkStore", "Access", "StatusReport"], compact),
@@ -183,7 +192,7 @@ let package = Package(
             "Bundles",
             [
                 "Support", "HTTPFront", "Gossip", "ChunkStore", "PullThrough", "OCI", "GoModule", "Routing",
-                "GoProxyCore", "HostedLog", "Replication", "Logging", "NIOCore",
+                "GoProxyCore", "HostedLog", "Replication", "DeltaTransfer", "Logging", "NIOCore",
             ], compact),
         library(
             "Backup",
@@ -203,7 +212,8 @@ let package = Package(
             [
                 "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange",
                 "PullThrough", "OCI", "GoModule", "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit",
-                "OCIClient", "HostedLog", "Retention", "Replication", "Hosting", "ProxyFront", "StatusUI",
+                "OCIClient", "DeltaTransfer", "HostedLog", "Retention", "Replication", "Hosting",
+                "ProxyFront", "StatusUI",
                 "Bundles", "NodeConfig", "Webhooks", "Backup", "CHeap", "CVersion",
                 "ArgumentParser", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix",
             ], compact),
@@ -234,6 +244,7 @@ let package = Package(
         tests("SupportTests", ["Support", "ServerTesting"]),
         tests("BandwidthTests", ["Support", "Bandwidth"]),
         tests("DeflateTests", ["Support", "Deflate", "StoreTestSupport"], optimized),
+        tests("LayerDeltaTests", ["Support", "Deflate", "LayerDelta", "StoreTestSupport"], optimized),
         tests(
             "HTTPFrontTests", ["Support", "HTTPFront", "ServerTesting", "NIOCore", "NIOEmbedded", "NIOPosix"]),
         tests(
@@ -293,6 +304,9 @@ let package = Package(
         tests(
             "RegistryCoreTests",
             ["Support", "ChunkStore", "OCI", "RegistryCore", "ProxyTestSupport", "Logging"]),
+        tests(
+            "DeltaTransferTests",
+            ["Support", "HTTPFront", "PullThrough", "OCI", "DeltaTransfer", "ServerTesting"]),
         tests("HostedLogTests", ["Support", "HostedLog", "ServerTesting"], optimized),
         tests(
             "HostingTests",

@@ -91,6 +91,11 @@ let package = Package(
             swiftSettings: settings
         ),
         .executableTarget(name: "FuzzHTTP", dependencies: ["HTTPFront"], swiftSettings: settings),
+        // Layer deltas, and the layers from which they are computed.
+        .systemLibrary(name: "CZstd", pkgConfig: "libzstd", providers: [.apt(["libzstd-dev"])]),
+        .target(name: "LayerDelta", dependencies: ["Support", "Deflate", "CZstd"], swiftSettings: settings),
+        .executableTarget(
+            name: "FuzzDelta", dependencies: ["Support", "Deflate", "LayerDelta"], swiftSettings: settings),
         // The replication of hosted content: its messages, its log entries, and the state that they change.
         .target(
             name: "HostedLog",

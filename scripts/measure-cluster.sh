@@ -23,14 +23,13 @@
 # outages    the same line, away for minutes, or again and again
 # upgrade    nodes of an earlier release (OLD_EDGENODE) that are upgraded one after the other; only when it is named
 # far        the same at 1 Mbit/s, with 600 ms for a round trip and a hundredth of the blob
-# updates    a layer's next build over a line of RATE (20e6) bits a second, for the pairs in the folder LAYERS
 #
 # It fails when a pull fails, a byte is wrong, a stranger gets something, or upstream sent too much; seconds and
 # processor time are only reported. EDGENODE names another binary.
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 source "$(dirname "${BASH_SOURCE[0]}")/testnet.sh"
 source "$(dirname "${BASH_SOURCE[0]}")/site.sh"
-for part in private liars skew later addresses sites upgrade updates; do source "$(dirname "${BASH_SOURCE[0]}")/cluster/$part.sh"; done
+for part in private liars skew later addresses sites upgrade; do source "$(dirname "${BASH_SOURCE[0]}")/cluster/$part.sh"; done
 
 size=200000000
 span=60
@@ -299,9 +298,8 @@ for scenario in "$@"; do
     sites) start_sites "${count:-3}" 20e6 5 && sites ;;
     upgrade) upgrade ;;
     outages) start_sites "${count:-3}" 20e6 5 && outages ;;
-    updates) start_sites 1 "${RATE:=20e6}" 5 && line_bits=$RATE && updates ;;
     far) size=$((size / 100)) && start_sites "${count:-3}" 1e6 300 && sites ;;
-    *) fail "Unknown scenario: $scenario" "The scenarios are: crowd late kill loss thin cuts churn strangers doctor idle private liars skew later addresses sites outages far upgrade updates" ;;
+    *) fail "Unknown scenario: $scenario" "The scenarios are: crowd late kill loss thin cuts churn strangers doctor idle private liars skew later addresses sites outages far upgrade" ;;
     esac
     net_down
     wait 2>/dev/null || true

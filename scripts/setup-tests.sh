@@ -111,7 +111,7 @@ build_toolchain() {
     echo "$wanted" >"$target/.stamp"
 }
 
-need_packages "the tests and the demo" curl golang-go openssl python3 zstd
+need_packages "the tests and the demo" curl golang-go openssl pigz python3 zstd
 # Without root, the tests that use these are skipped, unless they only need a package that is already installed.
 if [ "$(id -u)" = 0 ]; then
     need_packages "the tests and the demo" iproute2

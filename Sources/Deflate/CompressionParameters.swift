@@ -48,18 +48,6 @@ package struct CompressionParameters: Hashable, Sendable {
         return members.isEmpty ? encoder : MemberEncoder(encoder, members, header: header)
     }
 
-    /// The checkpoints that can be derived without `marks`. Empty if there are none.
-    var uncompressedCheckpoints: [DeflateCheckpoint] {
-        if members.isEmpty { return encoder.marks(uncompressedLength) }
-        var marks = [DeflateCheckpoint()]
-        for end in members.ends where end - marks[marks.count - 1].uncompressed >= Self.spacing {
-            var mark = DeflateCheckpoint()
-            mark.uncompressed = end
-            marks.append(mark)
-        }
-        return marks
-    }
-
     /// The uncompressed bytes between two checkpoints. This much must be recompressed before a range can be
     /// read.
     package static let spacing: Int64 = 512 << 10

@@ -52,4 +52,6 @@ struct DeflateToken {
     @inline(__always) var isMatch: Bool { value >> 31 == 1 }
     @inline(__always) var lengthLess3: Int { Int(value >> 16 & 0xff) }
     @inline(__always) var distanceLess1: UInt32 { value & 0xffff }
+    /// The number of uncompressed bytes that the token stands for.
+    @inline(__always) var length: Int { isMatch ? lengthLess3 + 3 : 1 }
 }

@@ -29,7 +29,6 @@ package final class GzipSource: BlobSource, Sendable {
         var offset: Int64
         var uncompressed: [UInt8] = []
         var uncompressedStart: Int64 = 0
-        var restarts = 0
         /// The blob offset at which the last compressed stream ends, once it is known.
         var end: Int64?
         /// The members seen so far, and the uncompressed offset at which the current one starts.
@@ -60,21 +59,16 @@ package final class GzipSource: BlobSource, Sendable {
             memberStart = location?.memberStart ?? 0
             self.uncompressed = []
             end = nil
-            restarts += 1
         }
     }
 
     private let blob: any BlobSource
     private let header: [UInt8]
-    private let restarts: Int
     private let state: Mutex<State>
 
-    /// - Parameters:
-    ///   - header: The header of the first member, at the start of the blob.
-    ///   - restarts: The maximum number of rewinds for backward reads.
-    package init(_ blob: any BlobSource, header: [UInt8], restarts: Int = .max) {
+    /// - Parameter header: The header of the first member, at the start of the blob.
+    package init(_ blob: any BlobSource, header: [UInt8]) {
         self.blob = blob
-        self.restarts = restarts
         self.header = header
         state = Mutex(State(offset: Int64(header.count)))
     }
@@ -106,10 +100,9 @@ package final class GzipSource: BlobSource, Sendable {
     package var members: GzipMembers { state.withLock { $0.members } }
 
     /// Returns the bytes of `range`, or fewer if the stream ends earlier.
-    func readUp(to range: Range<Int64>) throws -> [UInt8] {
+    package func readUp(to range: Range<Int64>) throws -> [UInt8] {
         try state.withLock { state in
             if range.lowerBound < state.uncompressedStart {
-                guard state.restarts < restarts else { throw ChunkingError.stopped }
                 state.goBack(to: range.lowerBound, start: Int64(header.count))
             }
             while state.end == nil,
@@ -146,15 +139,7 @@ package final class GzipSource: BlobSource, Sendable {
         let input = try blob.read(state.offset..<min(blob.size, state.offset + Self.step))
         state.offset += Int64(input.count)
         let before = state.uncompressed.count
-        var status = Inflater.Status.continues
-        input.withUnsafeBytes { raw in
-            state.inflater.feed(raw)
-            while case .continues = status {
-                let (output, next) = state.inflater.next()
-                state.uncompressed.append(contentsOf: output)
-                status = next
-            }
-        }
+        let status = input.withUnsafeBytes { state.inflater.append(from: $0, to: &state.uncompressed) }
         switch status {
         case .finished(let unused): try endMember(at: state.offset - Int64(unused), &state)
         case .invalid: throw ChunkingError.irreproducible(.damaged)

@@ -86,6 +86,16 @@ package struct Inflater: ~Copyable, @unchecked Sendable {
         return (bytes, produced > 0 || state.pointee.avail_in < before ? .continues : .invalid)
     }
 
+    /// Decompresses all of `input`, which may expand a thousandfold.
+    package mutating func append(from input: UnsafeRawBufferPointer, to bytes: inout [UInt8]) -> Status {
+        feed(input)
+        while true {
+            let (output, status) = next()
+            bytes.append(contentsOf: output)
+            guard case .continues = status else { return status }
+        }
+    }
+
     /// Decompresses a whole stream in one call.
     /// - Returns: The number of bytes produced, or nil if the stream is corrupt or does not fit in `output`.
     package static func unpack(_ input: UnsafeRawBufferPointer, into output: UnsafeMutableRawBufferPointer)

@@ -50,7 +50,7 @@ package enum RecompressionVerifier {
         of blob: some BlobSource, _ compression: CompressionParameters, _ uncompressed: some BlobSource,
         pace: (Int) -> Bool
     ) throws -> [CompressedCheckpoint] {
-        let recompressor = LayerRecompressor(compression, inOrder: true)
+        let recompressor = LayerRecompressor(compression)
         var marks: [CompressedCheckpoint] = []
         var offset = Int64(compression.header.count)
         while !recompressor.isDone {

@@ -21,9 +21,9 @@ enum SlidingBase {
 }
 
 /// Computes the length of the common prefix at two positions.
-enum MatchLength {
-    @inline(__always)
-    static func of(_ left: UnsafePointer<UInt8>, _ right: UnsafePointer<UInt8>, _ room: Int) -> Int {
+public enum MatchLength {
+    @inlinable @inline(__always)
+    public static func of(_ left: UnsafePointer<UInt8>, _ right: UnsafePointer<UInt8>, _ room: Int) -> Int {
         var count = 0
         let (left, right) = (UnsafeRawPointer(left), UnsafeRawPointer(right))
         while count + 8 <= room {

@@ -84,17 +84,6 @@ package enum StreamEncoder: Hashable, Sendable {
         return found ?? GoFastEncoder(isFirst: isFirst)
     }
 
-    /// Returns the checkpoints that every stream of this length has, regardless of its content.
-    package func marks(_ uncompressedLength: Int64) -> [DeflateCheckpoint] {
-        guard case .pgzip = self else { return [] }
-        return stride(from: 0, through: uncompressedLength, by: Int(ParallelEncoder.pieceLength)).map {
-            uncompressed in
-            var mark = DeflateCheckpoint()
-            mark.uncompressed = uncompressed
-            return mark
-        }
-    }
-
     /// Compresses `uncompressed` into a complete stream.
     package func stream(of uncompressed: [UInt8]) -> [UInt8] {
         uncompressed.withUnsafeBufferPointer { bytes in

@@ -12,13 +12,7 @@ struct ZlibBlockWriter {
     /// - Parameter uncompressed: The bytes that the tokens encode, or nil if they have left the encoder's
     ///   window.
     mutating func write(_ tokens: [DeflateToken], uncompressed: UnsafeBufferPointer<UInt8>?, isLast: Bool) {
-        counts.count(tokens)
-        literals.assign(counts.literals)
-        distances.assign(counts.distances)
-        header.clear()
-        header.describeAlone(literals.table.lengths[...literals.last])
-        header.describeAlone(distances.table.lengths[...distances.last])
-        lengths.assign(header.counts)
+        findCodes(for: tokens)
         let codes = literals.table.size(counts.literals) + distances.table.size(counts.distances)
         let dynamic = (header.size(lengths.table) + codes + counts.furtherBits + 7) >> 3
         let fixed = (counts.fixedSize + 7) >> 3
@@ -35,6 +29,26 @@ struct ZlibBlockWriter {
             sink.write(DeflateTables.endOfBlock, literals.table)
         }
         if isLast { sink.align() }
+    }
+
+    /// Returns the description of the codes in a dynamic block with these tokens, padded with zeros.
+    mutating func header(for tokens: [DeflateToken]) -> [UInt8] {
+        findCodes(for: tokens)
+        // The block's first three bits complete a byte, which is dropped.
+        var bits = BitWriter(bits: 5)
+        bits.write(header, lengths.table, listed: (literals.last + 1, distances.last + 1), isLast: false)
+        bits.align()
+        return Array(bits.take().dropFirst())
+    }
+
+    private mutating func findCodes(for tokens: [DeflateToken]) {
+        counts.count(tokens)
+        literals.assign(counts.literals)
+        distances.assign(counts.distances)
+        header.clear()
+        header.describeAlone(literals.table.lengths[...literals.last])
+        header.describeAlone(distances.table.lengths[...distances.last])
+        lengths.assign(header.counts)
     }
 }
 

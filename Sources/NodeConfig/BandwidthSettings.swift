@@ -4,6 +4,8 @@ import Support
 /// The `[bandwidth]` section: limits on downloads from upstreams, parents and other zones.
 package struct BandwidthSettings: Sendable, Equatable {
     package var rates = BandwidthSchedule()
+    package var usesDeltas = true
+    package var isMetered = false
 }
 
 extension BandwidthSettings: KeyedSection {
@@ -14,6 +16,8 @@ extension BandwidthSettings: KeyedSection {
         [
             SectionKey("rate", \.rates.usual, .rate, on: .reload),
             SectionKey("hours", \.rates.rules, .rateRules, on: .reload),
+            SectionKey("deltas", \.usesDeltas, .flag, on: .reload),
+            SectionKey("metered", \.isMetered, .flag, on: .reload),
         ]
     }
 

@@ -62,45 +62,4 @@ struct DeflateCheckpointTests {
             #expect(run?.isLast != false)
         }
     }
-
-    @Test(
-        "Runs are made side by side only where none of them is long, the last one included",
-        arguments: [(uncompressedLength: Int64(8 << 20), width: 4), (1 << 30, 1)])
-    func runs(uncompressedLength: Int64, width: Int) {
-        var compression = CompressionParameters(
-            encoder: .zlib(level: 6), header: [], trailer: [], uncompressedLength: uncompressedLength)
-        var mark = DeflateCheckpoint()
-        compression.marks = [CompressedCheckpoint(mark: mark, packed: 0)]
-        mark.uncompressed = 1 << 20
-        compression.marks.append(CompressedCheckpoint(mark: mark, packed: 1000))
-        #expect(LayerRecompressor(compression).width == width)
-    }
-}
-
-@Suite("Layers that are compressed in parts")
-struct SplitRunTests {
-    /// Parts of which those before the last are found in different ways: noise soon agrees, and a run of one byte never does.
-    private static let uncompressed: [UInt8] =
-        SampleBytes.make(seed: 12, count: 1_500_000) + [UInt8](repeating: 7, count: 1_700_003)
-        + randomBytes(600_000, seed: 13)
-
-    @Test(
-        "Parts that know nothing of each other make the stream that one encoder makes",
-        arguments: [4, 6, 9], [0, 1, 1 << 20, (1 << 20) + 1, 2 << 20, 3_800_003])
-    func equalsOne(level: Int, count: Int) throws {
-        let uncompressed = Array(Self.uncompressed.prefix(count))
-        let encoder = StreamEncoder.go(level: level)
-        let recompressor = LayerRecompressor(
-            CompressionParameters(encoder: encoder, header: [], trailer: [], uncompressedLength: Int64(count))
-        )
-        #expect(recompressor.width > 1)
-        var stream: [UInt8] = []
-        while !recompressor.isDone {
-            let needed = recompressor.needed
-            recompressor.add(Array(uncompressed[Int(needed.lowerBound)..<Int(needed.upperBound)]))
-            let run = try #require(recompressor.begin()())
-            stream += try #require(recompressor.bytes(of: run))
-        }
-        #expect(stream == encoder.stream(of: uncompressed))
-    }
 }

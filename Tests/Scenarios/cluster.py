@@ -33,5 +33,8 @@ class ClusterScenario(Scenario):
             node.command("join", "-", stdin=token)
         for node in nodes:
             node.start()
-        wait_until(lambda: all(alive_peers(node) == count - 1 for node in nodes), "the nodes see each other")
+        self.wait_for_peers(nodes)
         return nodes
+
+    def wait_for_peers(self, nodes):
+        wait_until(lambda: all(alive_peers(node) == len(nodes) - 1 for node in nodes), "the nodes see each other")

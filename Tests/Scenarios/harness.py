@@ -95,7 +95,7 @@ class Node:
 
         def port():
             assert self.process.poll() is None, self.log
-            return re.search(r"serving url=http://127.0.0.1:(\d+)\s", self.log)
+            return re.search(r"serving url=https?://127.0.0.1:(\d+)\s", self.log)
 
         self.port = int(wait_until(port, "the node serves")[1])
 

@@ -6,6 +6,9 @@ page.md is the page itself. Blocks like these in it become tables; a row without
     LABEL | QUANTITY | CASE [| COMPETITOR to compare with, when it is not the best]
     ```
 
+    ```list SECTION: COLUMN; COLUMN ...     like a table, without comparing the columns
+    ```
+
     ```summary
     LABEL | SECTION | QUANTITY | CASE [| COMPETITOR]
     ```
@@ -20,7 +23,7 @@ import re
 from .results import OURS
 from .rounds import median, spread
 
-BLOCK = re.compile(r"^```(table|summary|programs)\b *(.*)\n((?:.*\n)*?)```$", re.M)
+BLOCK = re.compile(r"^```(table|list|summary|programs)\b *(.*)\n((?:.*\n)*?)```$", re.M)
 # Printed names of competitors and units, where they differ from the keys in results.json.
 LABELS = {"each for itself": "direct", "the node without rules": "edgenode without rules", "the zip": "whole zip",
           "less": "lower", "more": "higher", "1/s": "per second"}
@@ -28,7 +31,7 @@ LABELS = {"each for itself": "direct", "the node without rules": "edgenode witho
 
 def write(everything, folder):
     """Writes the page into docs (`folder`)."""
-    makers = {"table": _table, "summary": _summary, "programs": _programs}
+    makers = {"table": _table, "list": lambda *words: _table(*words, compares=False), "summary": _summary, "programs": _programs}
 
     def made(block):
         rows = [[cell.strip() for cell in line.split(" | ")] for line in block[3].splitlines()]
@@ -40,14 +43,14 @@ def write(everything, folder):
         file.write(page)
 
 
-def _table(everything, words, rows):
+def _table(everything, words, rows, compares=True):
     section, _, chosen = words.partition(":")
     if section not in everything:
         return "Not measured yet."
     found = [(label, *_find(everything, section, quantity, case), *against) for label, quantity, case, *against in rows]
     columns = [name.strip() for name in chosen.split(";") if name.strip()]
     columns = columns or sorted(dict.fromkeys(name for row in found for name in row[3]), key=lambda name: name != OURS)
-    compared = len(columns) > 1
+    compared = compares and len(columns) > 1
     lines = []
     for label, unit, better, values, *against in found:
         if not values:

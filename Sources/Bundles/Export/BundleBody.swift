@@ -17,12 +17,15 @@ package final class BundleBody: BodyProducer {
 
     private let head: [UInt8]
     private let objects: [BundleObject]
+    private let deltas: [Digest: StoredObject]
     private let store: ChunkStore
     private let progress = Mutex(Progress())
     /// The bundle's length in bytes.
     package let byteCount: Int64
 
-    init(head: [UInt8], manifest: BundleManifest, store: ChunkStore) {
+    init(head: [UInt8], contents: Exporter.Contents, store: ChunkStore) {
+        let manifest = contents.manifest
+        deltas = contents.deltas
         self.head = head
         self.store = store
         objects = manifest.objects.filter { !$0.isAbsent }
@@ -42,6 +45,10 @@ package final class BundleBody: BodyProducer {
                 guard state.index < objects.count else { return nil }
                 let wanted = objects[state.index]
                 state.index += 1
+                if let delta = deltas[wanted.digest] {
+                    state.current = (delta, 0, DigestHasher(delta.digest.algorithm))
+                    continue
+                }
                 guard let object = try await store.object(wanted.digest, comparedUpTo: nil),
                     object.size == wanted.size
                 else {

@@ -1,4 +1,5 @@
 import ChunkStore
+import OCI
 import Support
 
 /// Collects the contents of a bundle, reference by reference.
@@ -19,6 +20,14 @@ struct ExportPlan: Sendable {
         var references: [Reference]
     }
 
+    /// A blob of an image, which may be written as a delta.
+    struct Layer {
+        let descriptor: Descriptor
+        let manifest: Manifest
+        let repository: Repository
+    }
+
+    var layers: [Digest: Layer] = [:]
     private var entries: [Digest: Entry] = [:]
     private var names: Set<ReferenceName> = []
     /// The problems that prevent the export.
@@ -40,7 +49,9 @@ struct ExportPlan: Sendable {
     var digests: Set<Digest> { Set(entries.keys) }
 
     /// - Parameter cached: the digests that the target already has.
-    func manifest(leavingOut cached: Set<Digest>) throws(BundleError) -> BundleManifest {
+    func manifest(leavingOut cached: Set<Digest>, deltas: [Digest: StoredObject]) throws(BundleError)
+        -> BundleManifest
+    {
         let ordered = entries.map { digest, entry in
             let references = entry.references.sorted {
                 $0.name.text.utf8.lexicographicallyPrecedes($1.name.text.utf8)
@@ -50,9 +61,10 @@ struct ExportPlan: Sendable {
             let isHead = references.contains {
                 $0.name.text.hasPrefix("sumdb/") && $0.name.text.hasSuffix("/served")
             }
-            let object = BundleObject(
+            var object = BundleObject(
                 digest: digest, size: entry.size, isAbsent: cached.contains(digest) && !isHead,
                 references: references)
+            object.deltaSize = deltas[digest]?.size
             return (location: entry.location, first: references[0].name.text, object: object)
         }.sorted { left, right in
             left.location == right.location

@@ -13,6 +13,8 @@ package struct ExportRequest: Codable, Sendable, Equatable {
     package var isIncomplete: Bool
     /// The absolute path of the target's inventory file, as seen by the process that has the store open.
     package var inventory: String?
+    /// Whether layers may be written as deltas against those in the inventory.
+    package var usesDeltas: Bool?
 
     package init(
         images: [String] = [], modules: [String] = [], modFiles: [String] = [], platforms: [String] = [],
@@ -35,6 +37,9 @@ package struct ExportSummary: Codable, Sendable, Equatable {
     /// The number and size of the objects that are omitted because the inventory lists them.
     package var leftOut = 0
     package var leftOutBytes: Int64 = 0
+    /// The number of layers that are written as deltas, and the bytes that this saves.
+    package var deltas: Int?
+    package var deltaSavings: Int64?
     /// The reasons why no bundle can be created, one line for each missing or private item.
     package var refused: [String] = []
     package var notes: [String] = []

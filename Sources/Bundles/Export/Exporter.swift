@@ -1,4 +1,5 @@
 import ChunkStore
+import DeltaTransfer
 import GoModule
 import GoProxyCore
 import Gossip
@@ -15,9 +16,20 @@ package struct Exporter: Sendable {
     package let sums: SumDBs
     /// The node's registries, whose aliases and rewrite rules apply.
     package let registries: RegistryDirectory
+    let deltas: DeltaService
     package let audit: any AuditLog
 
-    package init(store: ChunkStore, sums: SumDBs, registries: RegistryDirectory, audit: any AuditLog) {
+    /// The manifest of a bundle, with the deltas that it lists.
+    package struct Contents: Sendable {
+        let manifest: BundleManifest
+        var deltas: [Digest: StoredObject] = [:]
+    }
+
+    package init(
+        store: ChunkStore, sums: SumDBs, registries: RegistryDirectory, deltas: DeltaService,
+        audit: any AuditLog
+    ) {
+        self.deltas = deltas
         self.store = store
         self.sums = sums
         self.registries = registries
@@ -28,7 +40,7 @@ package struct Exporter: Sendable {
     /// - Parameter hosted: fetches the hosted content that only peers store.
     /// - Throws: `CommandFailure` for an invalid name, or the store's errors.
     package func plan(_ request: ExportRequest, hosted: HostedContent? = nil) async throws -> (
-        summary: ExportSummary, manifest: BundleManifest
+        summary: ExportSummary, contents: Contents
     ) {
         var plan = ExportPlan()
         var modules: [ModuleIdentity] = []
@@ -93,36 +105,66 @@ package struct Exporter: Sendable {
 
     private func finish(
         _ plan: ExportPlan, _ request: ExportRequest
-    ) async throws -> (ExportSummary, BundleManifest) {
+    ) async throws -> (ExportSummary, Contents) {
         var summary = ExportSummary()
         summary.refused = plan.refused
         summary.notes = plan.notes
         if summary.refused.isEmpty, plan.digests.isEmpty {
             summary.refused = ["none of the requested content is cached"]
         }
-        guard summary.refused.isEmpty else { return (summary, try BundleManifest([])) }
-        let wanted = plan.digests
+        guard summary.refused.isEmpty else { return (summary, Contents(manifest: try BundleManifest([]))) }
+        var wanted = plan.digests
+        for repository in Set(plan.layers.values.map(\.repository)) where request.usesDeltas == true {
+            wanted.formUnion(await deltas.possibleBases(in: repository))
+        }
         var cached: Set<Digest> = []
         if let path = request.inventory {
             do {
-                cached = try await FileBytes.onThread { try Self.listed(in: path, of: wanted) }
+                cached = try await FileBytes.onThread { [wanted] in try Self.listed(in: path, of: wanted) }
             } catch let error as SourceError {
                 throw CommandFailure(.noInput, "--inventory \(error)")
             } catch let error as InventoryError {
                 throw CommandFailure(.badData, "\(path): \(error)")
             }
         }
-        let manifest = try plan.manifest(leavingOut: cached)
+        var prepared: [Digest: StoredObject] = [:]
+        if request.usesDeltas == true {
+            prepared = try await prepareDeltas(plan, request, cached: cached, &summary)
+        }
+        let manifest = try plan.manifest(leavingOut: cached, deltas: prepared)
         for object in manifest.objects {
             if object.isAbsent {
                 summary.leftOut += 1
                 summary.leftOutBytes += object.size
             } else {
                 summary.objects += 1
-                summary.bytes += object.size
+                summary.bytes += object.storedSize
             }
         }
-        return (summary, manifest)
+        return (summary, Contents(manifest: manifest, deltas: prepared))
+    }
+
+    private func prepareDeltas(
+        _ plan: ExportPlan, _ request: ExportRequest, cached: Set<Digest>, _ summary: inout ExportSummary
+    ) async throws -> [Digest: StoredObject] {
+        var (prepared, savings) = ([Digest: StoredObject](), Int64(0))
+        for (digest, layer) in plan.layers where !cached.contains(digest) {
+            try Task.checkCancellation()
+            switch await deltas.prepare(
+                layer.descriptor, of: layer.manifest, in: layer.repository,
+                includesPrivate: request.includesPrivate, destination: cached)
+            {
+            case .success(let delta)?:
+                prepared[digest] = delta.object
+                savings += layer.descriptor.size - delta.object.size
+            case .failure(let reason)? where reason != .small:
+                summary.notes.append(
+                    "\(layer.repository)@\(digest) is exported without a delta: \(reason.label)")
+            default: break
+            }
+        }
+        (summary.deltas, summary.deltaSavings) = (prepared.count, savings)
+        return prepared
     }
 
     private static func module(_ text: String) throws(CommandFailure) -> ModuleIdentity {
@@ -185,10 +227,12 @@ package struct Exporter: Sendable {
         }
     }
 
-    /// Returns the signed bundle for a manifest.
-    package func bundle(_ manifest: BundleManifest, key: NodeKey) throws -> BundleBody {
-        let bytes = try manifest.encoded()
-        let head = try BundleHead(key: key.id.description, manifest: bytes) { key.sign($0) }
-        return BundleBody(head: head.bytes + bytes, manifest: manifest, store: store)
+    /// Returns the signed bundle.
+    package func bundle(_ contents: Contents, key: NodeKey) throws -> BundleBody {
+        let bytes = try contents.manifest.encoded()
+        let head = try BundleHead(
+            version: contents.deltas.isEmpty ? 1 : 2, key: key.id.description, manifest: bytes
+        ) { key.sign($0) }
+        return BundleBody(head: head.bytes + bytes, contents: contents, store: store)
     }
 }

@@ -105,6 +105,8 @@ struct ImageExport: Sendable {
                 }
             } else {
                 plan.add(link, location: ExportPlan.ExportStage.blob)
+                plan.layers[child.digest] = .init(
+                    descriptor: child, manifest: manifest, repository: image.repository)
             }
         }
         location = max(location, try await addAttestations(of: chosen, in: manifest, depth: depth, to: &plan))

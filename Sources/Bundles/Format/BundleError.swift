@@ -18,7 +18,7 @@ public enum BundleError: Error, Equatable, CustomStringConvertible {
         switch self {
         case .notABundle: "not a bundle: the file does not begin with \"\(BundleHead.magic)\""
         case .otherVersion(let text):
-            "the bundle has format \(text.debugDescription), but this version reads \(BundleHead.version): "
+            "the bundle has format \(text.debugDescription), but this version reads up to \(BundleHead.versions.upperBound): "
                 + "use the edgenode version that wrote it, or a newer one"
         case .malformedHead(let what): "the bundle header is corrupt: \(what)"
         case .badSignature(let key):

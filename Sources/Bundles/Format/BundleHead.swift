@@ -4,7 +4,8 @@ import Support
 /// (docs/offline.md). This type is pure; the caller creates and verifies signatures.
 public struct BundleHead: Sendable, Equatable {
     static let magic = "edgenode bundle "
-    package static let version = "1"
+    /// The format versions that can be read. Version 2 adds layer deltas, and is written only if there are any.
+    static let versions = 1...2
     /// The maximum size of a header in bytes.
     public static let maximumByteCount = 1024
     /// The maximum size of a manifest in bytes.
@@ -15,6 +16,7 @@ public struct BundleHead: Sendable, Equatable {
     /// it.
     private static let domain = "edgenode bundle signature 1\n"
 
+    public let version: Int
     /// The signer's public key, in its text form.
     public let key: String
     /// The size of the manifest in bytes.
@@ -27,12 +29,13 @@ public struct BundleHead: Sendable, Equatable {
     /// Creates the header for a manifest.
     /// - Parameter sign: returns the Ed25519 signature of `key` over the given bytes.
     public init(
-        key: String, manifest: [UInt8], sign: ([UInt8]) throws -> [UInt8]
+        version: Int = 1, key: String, manifest: [UInt8], sign: ([UInt8]) throws -> [UInt8]
     ) throws {
+        self.version = version
         self.key = key
         manifestSize = Int64(manifest.count)
         manifestDigest = Digest(of: manifest)
-        signature = try sign(Self.signed(key, manifestSize, manifestDigest))
+        signature = try sign(Self.signed(version, key, manifestSize, manifestDigest))
         guard Self.isKey(key), signature.count == Self.signatureByteCount else {
             throw BundleError.malformedHead("invalid key or signature format")
         }
@@ -50,7 +53,7 @@ public struct BundleHead: Sendable, Equatable {
     public init(parsing bytes: some Collection<UInt8>) throws(BundleError) {
         guard Self.isBundle(bytes) else { throw .notABundle }
         var rest = Array(bytes.prefix(Self.maximumByteCount))[...]
-        var lines: [String] = []
+        var (lines, version) = ([String](), 0)
         for name in ["version", "key", "manifest", "signature"] {
             guard let end = rest.firstIndex(of: UInt8(ascii: "\n")) else {
                 throw .cutShort("the header ends before the \(name)")
@@ -61,9 +64,11 @@ public struct BundleHead: Sendable, Equatable {
             lines.append(String(decoding: rest[..<end], as: UTF8.self))
             rest = rest[(end + 1)...]
             // A later version may have other lines.
-            if lines.count == 1, lines[0] != Self.magic + Self.version {
+            guard lines.count == 1 else { continue }
+            guard let known = Self.versions.first(where: { lines[0] == Self.magic + String($0) }) else {
                 throw .otherVersion(String(lines[0].dropFirst(Self.magic.count).prefix(40)))
             }
+            version = known
         }
         guard let key = lines[1].value(of: "key"), Self.isKey(key) else {
             throw .malformedHead("invalid key")
@@ -76,25 +81,27 @@ public struct BundleHead: Sendable, Equatable {
         guard let signature = lines[3].value(of: "signature").flatMap({ Hex.decode($0) }),
             signature.count == Self.signatureByteCount
         else { throw .malformedHead("invalid signature") }
-        self.key = key
+        (self.version, self.key) = (version, key)
         manifestSize = size
         manifestDigest = digest
         self.signature = signature
     }
 
     /// The bytes that the signature covers.
-    public var signedBytes: [UInt8] { Self.signed(key, manifestSize, manifestDigest) }
+    public var signedBytes: [UInt8] { Self.signed(version, key, manifestSize, manifestDigest) }
 
     /// The encoded header.
     public var bytes: [UInt8] {
-        Array((Self.lines(key, manifestSize, manifestDigest) + "signature \(Hex.encode(signature))\n").utf8)
+        Array(
+            (Self.lines(version, key, manifestSize, manifestDigest) + "signature \(Hex.encode(signature))\n")
+                .utf8)
     }
 
-    private static func signed(_ key: String, _ size: Int64, _ digest: Digest) -> [UInt8] {
-        Array((domain + lines(key, size, digest)).utf8)
+    private static func signed(_ version: Int, _ key: String, _ size: Int64, _ digest: Digest) -> [UInt8] {
+        Array((domain + lines(version, key, size, digest)).utf8)
     }
 
-    private static func lines(_ key: String, _ size: Int64, _ digest: Digest) -> String {
+    private static func lines(_ version: Int, _ key: String, _ size: Int64, _ digest: Digest) -> String {
         "\(magic)\(version)\nkey \(key)\nmanifest \(size) \(digest)\n"
     }
 

@@ -23,7 +23,8 @@ extension BundleManifest {
         for object in objects {
             try append(
                 ObjectLine(
-                    object: "\(object.digest)", size: object.size, absent: object.isAbsent ? true : nil))
+                    object: "\(object.digest)", size: object.size, absent: object.isAbsent ? true : nil,
+                    delta: object.deltaSize))
             for reference in object.references { try append(ReferenceLine(reference)) }
         }
         return bytes
@@ -81,11 +82,14 @@ private struct ObjectLine: Codable {
     var object: String
     var size: Int64
     var absent: Bool?
+    var delta: Int64?
 
     func parsed() throws -> BundleObject {
         guard absent != false else { throw BadLine("absent must be true or omitted") }
-        return BundleObject(
+        var parsed = BundleObject(
             digest: try Digest(parsing: object), size: size, isAbsent: absent == true, references: [])
+        parsed.deltaSize = delta
+        return parsed
     }
 }
 
@@ -156,7 +160,7 @@ private struct AnyLine: Decodable {
         init?(intValue: Int) { nil }
     }
 
-    private static let objectKeys: Set = ["object", "size", "absent"]
+    private static let objectKeys: Set = ["object", "size", "absent", "delta"]
     private static let referenceKeys: Set = [
         "reference", "origin", "learned", "checked", "verification", "access", "type", "validator", "h1",
     ]

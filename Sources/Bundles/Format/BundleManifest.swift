@@ -8,6 +8,8 @@ public struct BundleObject: Sendable, Equatable {
     public var size: Int64
     /// Whether the object is omitted because the target's inventory lists it.
     public var isAbsent: Bool
+    /// The size of the layer delta that the file has in place of the object.
+    public var deltaSize: Int64?
     /// One or more references, each with the object's digest and size.
     public var references: [Reference]
 
@@ -17,6 +19,9 @@ public struct BundleObject: Sendable, Equatable {
         self.isAbsent = isAbsent
         self.references = references
     }
+
+    /// The number of bytes that the object takes up in the file.
+    public var storedSize: Int64 { isAbsent ? 0 : deltaSize ?? size }
 }
 
 /// The list of a bundle's objects, in file order (docs/offline.md).
@@ -46,6 +51,9 @@ public struct BundleManifest: Sendable, Equatable {
             guard (0...Self.maximumObject).contains(object.size) else {
                 throw .tooLarge("\(object.digest) has \(object.size) bytes")
             }
+            if let delta = object.deltaSize, object.isAbsent || !(1..<max(1, object.size)).contains(delta) {
+                throw .malformedManifest(line: 0, "\(object.digest) has an invalid delta size")
+            }
             total += object.size
             guard total <= Self.maximumTotal else { throw .tooLarge("more than \(Self.maximumTotal) bytes") }
             guard digests.insert(object.digest).inserted else {
@@ -67,7 +75,7 @@ public struct BundleManifest: Sendable, Equatable {
     }
 
     /// The total size of the objects that are present in the bundle.
-    public var contentSize: Int64 { objects.reduce(0) { $0 + ($1.isAbsent ? 0 : $1.size) } }
+    public var contentSize: Int64 { objects.reduce(0) { $0 + $1.storedSize } }
 
     /// The offset of each object, relative to the start of the first.
     public var offsets: [Int64] {
@@ -76,7 +84,7 @@ public struct BundleManifest: Sendable, Equatable {
         var next: Int64 = 0
         for object in objects {
             offsets.append(next)
-            if !object.isAbsent { next += object.size }
+            next += object.storedSize
         }
         return offsets
     }

@@ -43,9 +43,14 @@ struct BundleFile: Sendable {
 
     /// Returns the bytes of an object, or nil if the object was omitted or the file is truncated before its
     /// end.
-    func slice(_ index: Int) -> FileSlice? {
+    func slice(_ index: Int) -> FileSlice? { manifest.objects[index].deltaSize == nil ? stored(index) : nil }
+
+    /// Returns the delta that stands for an object, unless the file is truncated before its end.
+    func delta(_ index: Int) -> FileSlice? { manifest.objects[index].deltaSize == nil ? nil : stored(index) }
+
+    private func stored(_ index: Int) -> FileSlice? {
         let object = manifest.objects[index]
-        let end = offsets[index] + object.size
+        let end = offsets[index] + object.storedSize
         guard !object.isAbsent, end <= byteCount else { return nil }
         return FileSlice(file: file, range: offsets[index]..<end)
     }

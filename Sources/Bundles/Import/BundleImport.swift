@@ -1,4 +1,5 @@
 import ChunkStore
+import DeltaTransfer
 import GoModule
 import GoProxyCore
 import PullThrough
@@ -29,9 +30,11 @@ struct BundleImport: Sendable {
             let pictures = objects[index].references.filter { StoredImageName($0.name) != nil }
             if !pictures.isEmpty {
                 try await collecting {
-                    let slice = try await available(index, for: pictures[0].name)
+                    let rebuilt = try await rebuild(index, for: pictures[0].name)
+                    let slice = rebuilt == nil ? try await available(index, for: pictures[0].name) : nil
                     let outcome = try await images.take(
-                        objects[index].digest, size: objects[index].size, from: slice, references: pictures)
+                        objects[index].digest, size: objects[index].size, from: slice, rebuilt: rebuilt,
+                        references: pictures)
                     outcome == .cached ? tally.cached() : tally.stored(objects[index].size)
                 }
             }
@@ -67,6 +70,24 @@ struct BundleImport: Sendable {
         } catch let error as StoreError {
             guard case .digestMismatch = error else { throw error }
             tally.refuse("the bundle is corrupt: \(error)")
+        }
+    }
+
+    /// Returns the layer if the bundle has a delta for it and the store lacks it.
+    private func rebuild(_ index: Int, for name: ReferenceName) async throws -> Ingest? {
+        let object = bundle.manifest.objects[index]
+        guard let delta = bundle.delta(index), try await importer.store.holding(object.digest) == nil else {
+            return nil
+        }
+        do {
+            return try await importer.deltas.rebuild(
+                object.digest, size: object.size, from: delta, progress: tally.read)
+        } catch {
+            try Task.checkCancellation()
+            if WholeLayerReason(error) == .noSpace { throw StoreError.noSpace }
+            throw ImageImportError(
+                "\(name): the layer cannot be rebuilt from its delta: \(error); export again with a current "
+                    + "inventory, or without --deltas")
         }
     }
 

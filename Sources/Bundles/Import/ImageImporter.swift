@@ -26,22 +26,30 @@ struct ImageImporter: Sendable {
     /// Imports one blob, or only sets its names if it is already cached.
     /// - Parameters:
     ///   - slice: the blob's bytes, or nil if the store already has it.
+    ///   - rebuilt: in place of `slice`, a sealed layer that was rebuilt from a delta.
     ///   - references: the blob's references, all of which must have image names.
     /// - Throws: `ImageImportError` if a name does not match the content, `StoreError.digestMismatch`, or the
     ///   store's other errors.
     func take(
-        _ digest: Digest, size: Int64, from slice: FileSlice?, references: [Reference]
+        _ digest: Digest, size: Int64, from slice: FileSlice?, rebuilt: Ingest? = nil, references: [Reference]
     ) async throws -> Outcome {
-        try await check(references, of: digest, from: slice)
         var (wanted, pushed) = ([Reference](), [Reference]())
-        for reference in references {
-            if hosted?.claims(reference) == true {
-                pushed.append(reference)
-            } else if let merged = try await merged(reference) {
-                wanted.append(merged)
+        do {
+            try await check(references, of: digest, from: slice)
+            for reference in references {
+                if hosted?.claims(reference) == true {
+                    pushed.append(reference)
+                } else if let merged = try await merged(reference) {
+                    wanted.append(merged)
+                }
             }
+        } catch {
+            await rebuilt?.abandon()
+            throw error
         }
-        if let slice {
+        if let rebuilt {
+            _ = try await rebuilt.publish(wanted)
+        } else if let slice {
             let ingest = try await BlobImporter(store).copy(slice, expecting: digest, progress: tally.read)
             _ = try await ingest.publish(wanted)
         } else {
@@ -53,7 +61,7 @@ struct ImageImporter: Sendable {
         }
         for reference in pushed { hosted?.add(reference) }
         noteUnknown(references)
-        return slice == nil ? .cached : .stored
+        return slice == nil && rebuilt == nil ? .cached : .stored
     }
 
     /// Adds a note for each repository that is imported but cannot be pulled, because its registry is

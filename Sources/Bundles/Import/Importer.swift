@@ -1,4 +1,5 @@
 import ChunkStore
+import DeltaTransfer
 import Glibc
 import GoProxyCore
 import Gossip
@@ -17,18 +18,20 @@ package struct Importer: Sendable {
     package let registries: RegistryDirectory
     /// The keys whose bundles are trusted, including the node's own key.
     let trusted: [NodeID]
+    let deltas: DeltaService
     package let clock: StoreClock
     package let audit: any AuditLog
 
     package init(
         store: ChunkStore, modules: ModuleImporter, sums: SumDBs, registries: RegistryDirectory,
-        trusted: [NodeID], clock: StoreClock = .system, audit: any AuditLog
+        trusted: [NodeID], deltas: DeltaService, clock: StoreClock = .system, audit: any AuditLog
     ) {
         self.store = store
         self.modules = modules
         self.sums = sums
         self.registries = registries
         self.trusted = trusted
+        self.deltas = deltas
         self.clock = clock
         self.audit = audit
     }

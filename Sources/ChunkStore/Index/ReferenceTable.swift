@@ -103,6 +103,19 @@ extension SQLiteConnection {
     }
 
     /// Returns at most `limit` references whose name sorts after `name`, in the form that the catalog stores.
+    func newestReferences(prefix: String, ofTypeOtherThan type: String, limit: Int) throws(StoreError)
+        -> [Reference]
+    {
+        try all(
+            """
+            \(Self.selectReferences) WHERE refs.name IN (
+                SELECT name FROM (SELECT name, learned, type FROM refs WHERE name > ? AND name < ? LIMIT 200000)
+                WHERE type != ? ORDER BY learned DESC LIMIT ?)
+            ORDER BY refs.learned DESC, refs.name
+            """, .text(prefix), .rawText(Array(prefix.utf8) + [0xff]), .text(type), .integer(limit),
+            read: readReference)
+    }
+
     func storedReferences(after name: String, limit: Int) throws(StoreError) -> [StoredReference] {
         try all(
             """

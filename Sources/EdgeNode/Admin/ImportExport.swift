@@ -1,8 +1,10 @@
 import Bundles
 import ChunkStore
+import DeltaTransfer
 import GoProxyCore
 import Gossip
 import Logging
+import NIOCore
 import NodeConfig
 import PullThrough
 import StatusReport
@@ -21,11 +23,11 @@ package struct ImportExport: Sendable {
     ///   - unverified: a running node's content that still awaits verification against its checksum database.
     init(
         _ configuration: NodeConfiguration, store: ChunkStore, sums: SumDBs, unverified: UnverifiedContent?,
-        key: NodeKey, audit: any AuditLog, logger: Logger
+        deltas: DeltaService, key: NodeKey, audit: any AuditLog, logger: Logger
     ) throws(CommandFailure) {
         self.key = key
         let registries = try configuration.registryDirectory()
-        exporter = Exporter(store: store, sums: sums, registries: registries, audit: audit)
+        exporter = Exporter(store: store, sums: sums, registries: registries, deltas: deltas, audit: audit)
         importer = Importer(
             store: store,
             modules: ModuleImporter(
@@ -33,7 +35,7 @@ package struct ImportExport: Sendable {
                 unverified: unverified,
                 audit: audit, logger: logger),
             sums: sums, registries: registries, trusted: [key.id] + configuration.import.trustedKeys,
-            audit: audit)
+            deltas: deltas, audit: audit)
     }
 
     /// Creates an instance for a store that no node has open. It contacts no upstream.
@@ -49,8 +51,13 @@ package struct ImportExport: Sendable {
             pool: UpstreamPool(transport: NoTransport(), metrics: metrics.upstreams, logger: logger),
             audit: audit,
             logger: logger)
+        let deltas = DeltaService(
+            directory: DataDirectory(configuration.node.dataDirectory).deltas,
+            settings: configuration.deltaSettings,
+            cores: System.coreCount, store: store, peers: nil, metrics: metrics.deltas, logger: logger)
         return try ImportExport(
-            configuration, store: store, sums: sums, unverified: nil, key: key, audit: audit, logger: logger)
+            configuration, store: store, sums: sums, unverified: nil, deltas: deltas, key: key, audit: audit,
+            logger: logger)
     }
 }
 

@@ -132,11 +132,11 @@ package struct LocalAdministration: StoreAdministration {
 
     package func export(_ request: ExportRequest) async throws -> (byteCount: Int64, body: any BodyProducer) {
         let transfers = try await transfers()
-        let (summary, manifest) = try await transfers.exporter.plan(request, hosted: hosting.content)
+        let (summary, contents) = try await transfers.exporter.plan(request, hosted: hosting.content)
         guard summary.refused.isEmpty else {
             throw CommandFailure(.incomplete, summary.refused.joined(separator: "\n"))
         }
-        let body = try transfers.exporter.bundle(manifest, key: transfers.key)
+        let body = try transfers.exporter.bundle(contents, key: transfers.key)
         return (body.byteCount, body)
     }
 

@@ -45,6 +45,8 @@ package struct ExportCommand: AsyncParsableCommand {
             valueName: "file"),
         completion: .file())
     package var inventory: String?
+    @Flag(help: "Write layers as deltas against the earlier builds that --inventory lists.")
+    package var deltas = false
     @Flag(help: "Include private content. It stays private after import.")
     package var includePrivate = false
     @Flag(help: "Export the cached parts even if other parts are missing.")
@@ -56,12 +58,16 @@ package struct ExportCommand: AsyncParsableCommand {
         guard !subjects.isEmpty || !goSum.isEmpty else {
             throw ValidationError("specify at least one image or module")
         }
+        guard !deltas || inventory != nil else {
+            throw ValidationError("--deltas needs --inventory; run `edgenode inventory` on the target node")
+        }
     }
 
     package func run() async throws {
         var request = ExportRequest(
             platforms: platform, includesPrivate: includePrivate, isIncomplete: incomplete,
             inventory: inventory.map { Self.absolute($0) })
+        request.usesDeltas = deltas
         let configuration = try options.load().configuration
         let parser = try PinPattern(configuration)
         for subject in subjects { try Self.add(subject, to: &request, parser) }
@@ -90,6 +96,9 @@ package struct ExportCommand: AsyncParsableCommand {
                 text +=
                     "; omitted \(pluralize(summary.leftOut, "object")) that the target already has, "
                     + "\(ByteSize.rounded(summary.leftOutBytes))"
+            }
+            if let count = summary.deltas, let savings = summary.deltaSavings {
+                text += "; \(pluralize(count, "layer delta")) saved \(ByteSize.rounded(savings))"
             }
             Terminal.printError(text)
         }

@@ -32,6 +32,16 @@ enum StatusTable {
             let limit = report.traffic.lineLimit.map { "; current limit \(ByteRate.text(Int64($0)))" } ?? ""
             rows.append(("WAN traffic", line + limit))
         }
+        if let layers = report.traffic.layers, layers.deltas > 0 {
+            let (sent, size) = (
+                ByteSize.rounded(Int64(layers.deltaBytes)), ByteSize.rounded(Int64(layers.layerBytes))
+            )
+            rows.append(("layer deltas", "\(pluralize(layers.deltas, "layer")), \(sent) instead of \(size)"))
+        }
+        if let whole = report.traffic.layers?.whole, !whole.isEmpty {
+            let reasons = whole.sorted { ($1.value, $0.key) < ($0.value, $1.key) }
+            rows.append(("whole layers", reasons.map { "\($0.key): \($0.value)" }.joined(separator: ", ")))
+        }
         if let bytes = report.traffic.neighbourBytes, bytes > 0 {
             rows.append(("from this zone", ByteSize.rounded(Int64(bytes))))
         }

@@ -16,6 +16,8 @@ package struct DataDirectory: Sendable {
     package var key: String { path + "/node.key" }
     /// Clones of git repositories, which can be fetched again.
     var repositories: String { path + "/git" }
+    /// Layer deltas, which can be computed or fetched again.
+    var deltas: String { path + "/deltas" }
     /// The times and results of scheduled warming runs.
     var warmings: String { path + "/warm.json" }
     /// The traffic history of the last 30 days.

@@ -2,11 +2,13 @@ import Access
 import Backup
 import Bandwidth
 import ChunkStore
+import DeltaTransfer
 import Glibc
 import Gossip
 import HTTPFront
 import Hosting
 import Logging
+import NIOCore
 import NodeConfig
 import ProxyFront
 import PullThrough
@@ -75,14 +77,18 @@ final class NodeComponents: Sendable {
         }
         let metrics = Metrics(bandwidth: bandwidth)
         let audit: any AuditLog = auditFile ?? NoAuditLog()
+        let peers = cluster.map { NetworkPeerClient($0.network, store: store, names: .all) }
+        let deltas = DeltaService(
+            directory: folder.deltas, settings: configuration.deltaSettings, cores: System.coreCount,
+            store: store,
+            peers: peers, metrics: metrics.deltas, logger: output.logger("deltas"))
         let coordinator = FetchCoordinator(
-            store: store, metrics: metrics.content, audit: audit,
-            peers: cluster.map { NetworkPeerClient($0.network, store: store, names: .all) },
+            store: store, metrics: metrics.content, audit: audit, peers: peers, deltas: deltas,
             logger: output.logger("delivery"))
         let hosting: HostingService
         do {
             hosting = try await HostingService(
-                configuration.hostedTables, coordinator: coordinator, audit: audit,
+                configuration.hostedTables, coordinator: coordinator, deltas: deltas, audit: audit,
                 logger: output.logger("hosting"))
         } catch {
             await store.close()
@@ -98,7 +104,7 @@ final class NodeComponents: Sendable {
         let persistent = PersistentComponents(
             coordinator: coordinator, metrics: metrics, audit: audit, cluster: cluster, bandwidth: bandwidth,
             key: key,
-            commandSecret: commandSecret, logins: logins, output: output, hosting: hosting,
+            commandSecret: commandSecret, logins: logins, output: output, hosting: hosting, deltas: deltas,
             history: (try? await DataDirectory.threads.get().run { TrafficHistory(path: folder.history) })
                 ?? TrafficHistory(path: nil),
             cached: ContentOverviewCache(store), names: names, webhooks: webhooks)
@@ -164,6 +170,7 @@ final class NodeComponents: Sendable {
         let content = StoreContent(
             persistent.coordinator, names: .all, tunnelServer: configuration.cluster.isParent ? front : nil,
             hosting: { [content = persistent.hosting.content] in await content.answer($0, from: $1) },
+            deltas: { [deltas = persistent.deltas] in await deltas.answer($0, from: $1, content: $2) },
             logger: logger
         )
         try await cluster.serve(content, inventory: cluster.inventory(of: persistent.store, logger: logger))
@@ -226,6 +233,7 @@ final class NodeComponents: Sendable {
             persistent.cluster?.gossip.take(configuration.cluster.members)
         }
         persistent.bandwidth.take(configuration.bandwidth.rates)
+        persistent.deltas.configure(configuration.deltaSettings)
         previous.take(last.clients)
         await health.configure(configuration)
     }

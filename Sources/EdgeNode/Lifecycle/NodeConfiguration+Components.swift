@@ -1,5 +1,6 @@
 import Bandwidth
 import ChunkStore
+import DeltaTransfer
 import GoGit
 import GoProxyCore
 import HTTPFront
@@ -12,6 +13,10 @@ import Upstream
 // Derives each component's settings from the node configuration.
 
 extension NodeConfiguration {
+    var deltaSettings: DeltaSettings {
+        DeltaSettings(isEnabled: bandwidth.usesDeltas, isMetered: bandwidth.isMetered)
+    }
+
     /// The age limit for entries of `PersistentNegativeCache`. Names that builds need are used again;
     /// misspelled ones are not. Each entry takes 350 bytes, which do not count toward the capacity.
     private static let refusalsUnused = ChunkStore.AgeLimit(

@@ -1,6 +1,7 @@
 import Access
 import Bandwidth
 import ChunkStore
+import DeltaTransfer
 import GoGit
 import GoProxyCore
 import Gossip
@@ -33,6 +34,7 @@ struct PersistentComponents: Sendable {
     /// Recent failures to serve clients.
     let failures = ServingFailures()
     let hosting: HostingService
+    let deltas: DeltaService
     let history: TrafficHistory
     let cached: ContentOverviewCache
     let names: NameLearner
@@ -164,11 +166,12 @@ struct ServingComponents: Sendable {
     func maintain() async {
         async let images: Void = registry.maintain()
         async let hosting: Void = persistent.hosting.maintain()
+        async let deltas: Void = persistent.deltas.maintain()
         async let webhooks: Void = persistent.webhooks.run(
             configuration.webhooks, secrets: secrets.webhooks, client: clients.client)
         await modules.maintain()
         await webhooks
-        _ = await (images, hosting)
+        _ = await (images, hosting, deltas)
     }
 
     /// Returns the routes that every HTTP server serves.
@@ -217,7 +220,8 @@ struct ServingComponents: Sendable {
     /// Returns the store administration that the node's own commands use.
     func administration(_ key: NodeKey) throws(CommandFailure) -> LocalAdministration {
         let transfers = try ImportExport(
-            configuration, store: persistent.store, sums: sums, unverified: modules.unverified, key: key,
+            configuration, store: persistent.store, sums: sums, unverified: modules.unverified,
+            deltas: persistent.deltas, key: key,
             audit: persistent.audit, logger: persistent.output.logger("import"))
         return LocalAdministration(persistent.hosting) { transfers }
     }

@@ -20,12 +20,7 @@ extension HostedEndpoint {
         }
         try await checkQuota(admitted, adding: 0)
         let algorithm = beginning.digest?.algorithm ?? beginning.algorithm
-        guard let session = uploads.begin(for: admitted.repository, algorithm) else {
-            throw RegistryError(
-                .tooManyRequests, .tooManyRequests,
-                "\(UploadSessions.atMost) uploads are already in progress on this node; try again later",
-                headers: ["Retry-After": "10"])
-        }
+        guard let session = uploads.begin(for: admitted.repository, algorithm) else { throw .tooManyUploads }
         let upload = local(session, admitted)
         guard let digest = beginning.digest,
             admitted.request.upload != nil || digest == Digest(digest.algorithm, of: [])
@@ -121,7 +116,7 @@ extension HostedEndpoint {
         }
     }
 
-    private func local(_ session: UploadSession, _ admitted: AdmittedChange) -> LocalUpload {
+    func local(_ session: UploadSession, _ admitted: AdmittedChange) -> LocalUpload {
         LocalUpload(session: session, registry: admitted.registry, service: service) {
             try await self.linking($0, size: $1, admitted, $2)
         }
@@ -224,6 +219,13 @@ extension HostedEndpoint {
         headers.add("Range", "0-\(max(0, upload.count - 1))")
         headers.add("Docker-Upload-UUID", "\(upload.id)")
     }
+}
+
+extension RegistryError {
+    static let tooManyUploads = RegistryError(
+        .tooManyRequests, .tooManyRequests,
+        "\(UploadSessions.atMost) uploads are already in progress on this node; try again later",
+        headers: ["Retry-After": "10"])
 }
 
 extension Request {

@@ -64,6 +64,8 @@ package final class HostedEndpoint: Sendable {
                 return try await delete(.tag(repository: name, tag.text), admitted)
             case .deleteManifest(.digest(let digest)):
                 return try await delete(.manifest(repository: name, digest), admitted)
+            case .applyDelta(let digest, let upload):
+                return try await apply(delta: upload, as: digest, admitted)
             case .deleteBlob(let digest): return try await delete(.blob(repository: name, digest), admitted)
             }
         } catch {

@@ -1,4 +1,5 @@
 import Access
+import DeltaTransfer
 import HTTPFront
 import OCI
 import RegistryCore
@@ -23,6 +24,8 @@ package struct HostedRequest: Sendable {
         case putManifest(ManifestReference, tags: [Tag])
         case deleteManifest(ManifestReference)
         case deleteBlob(Digest)
+        /// `POST _deltas/<digest>?upload=`
+        case applyDelta(Digest, upload: Digest)
     }
 
     package struct Beginning: Sendable {
@@ -46,6 +49,14 @@ package struct HostedRequest: Sendable {
         func value(_ name: String) -> String? { query.first { $0.0 == name && !$0.1.isEmpty }?.1 }
         func digest(_ name: String) throws(RegistryError) -> Digest? {
             try value(name).map { text throws(RegistryError) in try RegistryRequest.digest(text[...]) }
+        }
+        if DeltaRoute.blobTarget(of: request.target) != nil {
+            let route = try DeltaRoute(request)
+            guard request.method == .post, let upload = route.upload else { throw Self.unsupported }
+            (action, path, namespace) = (
+                .applyDelta(route.target, upload: upload), route.path, route.namespace
+            )
+            return
         }
         guard let (path, id) = Self.upload(request.target) else {
             let asked = try RegistryRequest(target: request.target, query: request.query)
@@ -143,7 +154,7 @@ package struct AdmittedChange: Sendable {
         let action: AccessAction =
             switch asked.action {
             case .deleteManifest, .deleteBlob: .delete
-            case .begin, .status, .append, .finish, .cancel, .putManifest: .push
+            case .begin, .status, .append, .finish, .cancel, .putManifest, .applyDelta: .push
             }
         if registry.isExternal, action == .delete {
             return RegistryError(

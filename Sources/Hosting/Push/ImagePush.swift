@@ -1,4 +1,5 @@
 import ChunkStore
+import DeltaTransfer
 import HTTPFront
 import OCI
 import OCIClient
@@ -22,10 +23,11 @@ struct ImagePush: Sendable {
     let source: any RegistrySource
     let coordinator: FetchCoordinator
     let uploads: UploadStates
+    let deltas: DeltaService?
     let identity: UpstreamIdentity
 
     private var repository: Repository { push.repository }
-    private var writer: RepositoryWriter {
+    var writer: RepositoryWriter {
         RepositoryWriter(repository: repository, connection: connection, identity: identity)
     }
 
@@ -49,7 +51,7 @@ struct ImagePush: Sendable {
                     .notFound, .manifestUnknown,
                     "failed to read the manifest from this node's store: \(error)"))
         }
-        try await withBlobs(manifest.pushedBlobs)
+        try await withBlobs(of: manifest)
         let metadata = try await send(
             "manifests/\(push.reference)",
             UpstreamWriteRequest(.put, contentType: push.type, body: .bytes(bytes)))
@@ -94,13 +96,13 @@ struct ImagePush: Sendable {
             "manifests/\(tag)", UpstreamWriteRequest(.put, contentType: MediaType.index, body: .bytes(index)))
     }
 
-    private func withBlobs(_ parts: [Descriptor]) async throws(Failure) {
+    private func withBlobs(of manifest: Manifest) async throws(Failure) {
         let failure = await withTaskGroup(of: Failure?.self) { group -> Failure? in
-            var rest = parts[...]
+            var rest = manifest.pushedBlobs[...]
             func begin() {
                 guard let part = rest.popFirst() else { return }
                 group.addTask {
-                    do throws(Failure) { try await bring(part) } catch { return error }
+                    do throws(Failure) { try await bring(part, of: manifest) } catch { return error }
                     return nil
                 }
             }
@@ -120,8 +122,8 @@ struct ImagePush: Sendable {
 
     // MARK: blobs
 
-    private func bring(_ part: Descriptor) async throws(Failure) {
-        if try await has(part) { return }
+    private func bring(_ part: Descriptor, of manifest: Manifest) async throws(Failure) {
+        if try await has(part.digest, size: part.size) { return }
         let object: StoredObject?
         do { object = try await open(part.digest) } catch {
             throw .refused(
@@ -136,14 +138,18 @@ struct ImagePush: Sendable {
                     "neither \(repository.registry) nor this node has \(part.digest), which the manifest references; push it first",
                     detail: ["digest": "\(part.digest)"]))
         }
+        try await push(part, of: manifest) { () throws(Failure) in try await upload(object) }
+    }
+
+    func upload(_ object: StoredObject) async throws(Failure) {
         var upload = UpstreamUpload(object, to: writer, store: coordinator.store, states: uploads)
         try await upload.run()
     }
 
-    private func has(_ part: Descriptor) async throws(Failure) -> Bool {
+    func has(_ digest: Digest, size: Int64) async throws(Failure) -> Bool {
         do throws(UpstreamFailure) {
-            return try await source.headBlob(part.digest, of: repository, as: identity)
-                .isOf(part.digest, size: part.size)
+            return try await source.headBlob(digest, of: repository, as: identity)
+                .isOf(digest, size: size)
         } catch {
             // Push permission does not imply pull permission. If there was a response, let the upload decide.
             guard error.isPushOutage else { return false }

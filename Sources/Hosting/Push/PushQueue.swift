@@ -1,4 +1,5 @@
 import ChunkStore
+import DeltaTransfer
 import Logging
 import OCI
 import OCIClient
@@ -49,6 +50,7 @@ package final class PushQueue: QueuedPushes {
     private let audit: any AuditLog
     private let logger: Logger
     private let backlog: PushBacklog
+    private let deltas: DeltaService?
     /// For timeouts and backoff. Stored timestamps come from `coordinator.clock`.
     private let clock: any MonotonicClock
 
@@ -57,9 +59,10 @@ package final class PushQueue: QueuedPushes {
     package init(
         source: any RegistrySource, connection: @escaping @Sendable (RegistryHost) -> RegistryConnection?,
         coordinator: FetchCoordinator, logins: PushCredentialStore, backlog: PushBacklog = PushBacklog(),
-        audit: any AuditLog,
+        deltas: DeltaService? = nil, audit: any AuditLog,
         clock: any MonotonicClock = ContinuousClock(), logger: Logger
     ) {
+        self.deltas = deltas
         (self.source, self.connection, self.coordinator, self.logins) = (
             source, connection, coordinator, logins
         )
@@ -252,7 +255,7 @@ package final class PushQueue: QueuedPushes {
             }
             let push = ImagePush(
                 push: slot.push, connection: connection, source: source, coordinator: coordinator,
-                uploads: backlog.uploads, identity: identity)
+                uploads: backlog.uploads, deltas: deltas, identity: identity)
             do throws(ImagePush.Failure) {
                 try await push.run()
                 await delivered(slot)

@@ -1,8 +1,10 @@
 import ChunkStore
+import DeltaTransfer
 import HostedLog
 import Logging
 import OCI
 import PullThrough
+import RegistryCore
 import Replication
 import Support
 import Synchronization
@@ -14,6 +16,9 @@ package final class HostingService: Sendable {
 
     package let content: HostedContent
     package let uploads: UploadSessions
+    package let deltas: DeltaService?
+    /// The pushed deltas that are being applied. Each yields its failure.
+    let pushedDeltas = SingleFlight<String, RegistryError?>()
     let relay: UploadRelayClient
     let clock: StoreClock
     let logger: Logger
@@ -22,8 +27,10 @@ package final class HostingService: Sendable {
     private let refused = Mutex<Set<Repository>>([])
 
     package init(
-        _ tables: HostedTables, coordinator: FetchCoordinator, audit: any AuditLog, logger: Logger
+        _ tables: HostedTables, coordinator: FetchCoordinator, deltas: DeltaService? = nil,
+        audit: any AuditLog, logger: Logger
     ) async throws {
+        self.deltas = deltas
         content = try await HostedContent(tables, coordinator: coordinator, audit: audit, logger: logger)
         uploads = UploadSessions(in: coordinator.store)
         retention = RetentionRunner(
@@ -73,6 +80,7 @@ package final class HostingService: Sendable {
             defer { refused = [] }
             return refused
         }
+        await deltas?.clear()
         await uploads.cancel { failed.contains($0) }
         let (names, active) = (Set(failed.map(\.description)), Set(uploads.repositories.map(\.description)))
         let end = clock.milliseconds() - Self.collectionGrace.components.seconds * 1000

@@ -5,7 +5,7 @@ import Upstream
 
 /// Downloads a blob from one registry endpoint or its redirect target. Blobs are addressed by digest, so any
 /// other source can resume the download, and no validators are needed.
-struct RegistryBlobSource: BodySource {
+package struct RegistryBlobSource: BodySource {
     /// The maximum blob size, in bytes.
     static let limit: Int64 = 1 << 40
 
@@ -15,9 +15,27 @@ struct RegistryBlobSource: BodySource {
     let repository: RepositoryName
     let identity: UpstreamIdentity
 
-    var name: String { endpoint.upstream.name }
+    package var name: String { endpoint.upstream.name }
+    /// Whether the endpoint is known to be an edgenode.
+    package var isNode: Bool { endpoint.upstream.isParent || connection.nodes.withLock { $0.contains(name) } }
 
-    func open(
+    /// Returns the endpoint's name for a repository of this registry.
+    package func path(of repository: RepositoryName) -> String {
+        connection.parentName(of: repository) ?? repository.text
+    }
+
+    /// Requests another resource of the blob's repository, with the same endpoint and identity.
+    package func get(_ resource: String, query: String, from offset: Int64, limit: Int64)
+        async throws(UpstreamFailure) -> UpstreamResponse
+    {
+        let request = UpstreamRegistryRequest(
+            kind: .blob, repository: repository, resource: resource, query: query, limit: limit,
+            span: offset > 0 ? UpstreamRequest.Span(start: offset) : nil)
+        let reply = try await connection.reply(to: request, as: identity, at: [endpoint])
+        return Self.marked(reply.answer, isPrivate: reply.access == .private)
+    }
+
+    package func open(
         from offset: Int64, to end: Int64?, validator: String?
     ) async throws(UpstreamFailure) -> UpstreamResponse {
         try connection.admit(identity)

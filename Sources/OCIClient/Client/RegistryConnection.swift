@@ -5,6 +5,7 @@ import OCI
 import Routing
 import StatusReport
 import Support
+import Synchronization
 import Upstream
 
 /// The node's state for one upstream registry: endpoints, credentials, rate limits, repository visibility and
@@ -40,6 +41,8 @@ package final class RegistryConnection: Sendable {
     package let upstream: RegistryUpstream
     package let endpoints: [Endpoint]
     package let limits = RateLimitTracker()
+    /// The names of the endpoints whose responses show that they are nodes.
+    let nodes = Mutex<Set<String>>([])
     let targets = RedirectTargets()
     package let pool: UpstreamPool
     package let logins: RepositoryCredentials
@@ -192,6 +195,9 @@ package final class RegistryConnection: Sendable {
                 if refusal.status >= 500 { throw error }
             }
             throw self.rejectionReason(to: refusal.namespace, at: endpoint) ?? error
+        }
+        if answer.metadata.isPublic != nil, answer.metadata.landing == nil {
+            nodes.withLock { _ = $0.insert(endpoint.upstream.name) }
         }
         var rejectionReason = self.rejectionReason(to: answer.metadata.namespace, at: endpoint)
         if answer.metadata.isPage {

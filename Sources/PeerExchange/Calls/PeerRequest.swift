@@ -1,5 +1,4 @@
 package import ChunkStore
-package import Deflate
 internal import Gossip
 package import Support
 
@@ -22,18 +21,12 @@ package enum PeerRequest: Hashable, Sendable {
     case recipe(ContentRequest, Digest, upTo: UInt8 = Recipe.layerVersion)
     /// Requests up to `chunkLimit` chunks of a blob.
     case chunks(ContentRequest, Digest, [ChunkID])
-    /// Like `chunks`, but compressed together, because a layer's chunks are uncompressed.
-    case packedChunks(ContentRequest, Digest, [ChunkID])
     /// Tunnels an HTTP request to the peer's server. Only for members that advertise themselves as parents.
     case tunnel(TunneledRequest)
-    /// Like `packedChunks`, but each chunk is a delta against another layer that both sides have, with its
-    /// inner streams decompressed.
-    case deltas(
-        ContentRequest, Digest, deltaBase: ContentRequest, opening: [ExpandedRange] = [], [DeltaChunkRequest])
-    /// Like `recipe`, starting at a byte offset, for a recipe that is too long for one reply.
-    case longRecipe(ContentRequest, Digest, from: Int, upTo: UInt8 = Recipe.layerVersion)
     /// A message about hosted content, for members with the private role. Its bytes are opaque to this layer.
     case hosting([UInt8])
+    /// A message about layer deltas. Its bytes are opaque to this layer.
+    case layerDelta([UInt8])
 
     package static let chunkLimit = 1024
     /// The maximum size of a request in bytes.
@@ -71,32 +64,16 @@ package enum PeerRequest: Hashable, Sendable {
             if version > Recipe.layerVersion { writer.write(version) }
         case .chunks(let contentRequest, let digest, let ids):
             writer.write(UInt8(8))
-            Self.write(contentRequest, digest, ids, to: &writer)
-        case .packedChunks(let contentRequest, let digest, let ids):
-            writer.write(UInt8(9))
-            Self.write(contentRequest, digest, ids, to: &writer)
+            contentRequest.write(to: &writer)
+            digest.write(to: &writer)
+            writer.writeNumber(ids.count)
+            for id in ids { writer.write(id.bytes) }
         case .tunnel(let request):
             writer.write(UInt8(10))
             request.write(to: &writer)
-        case .deltas(let contentRequest, let digest, let deltaBase, let streams, let chunks):
-            writer.write(UInt8(streams.isEmpty ? 11 : 13))
-            contentRequest.write(to: &writer)
-            digest.write(to: &writer)
-            deltaBase.write(to: &writer)
-            if !streams.isEmpty { streams.write(to: &writer) }
-            writer.writeNumber(chunks.count)
-            for chunk in chunks {
-                writer.write(chunk.id.bytes)
-                writer.writeNumber(UInt64(chunk.deltaBase.range.lowerBound))
-                writer.writeNumber(chunk.deltaBase.range.count)
-                writer.writeNumber(chunk.deltaBase.location)
-            }
-        case .longRecipe(let contentRequest, let digest, let start, let version):
-            writer.write(UInt8(12))
-            contentRequest.write(to: &writer)
-            digest.write(to: &writer)
-            writer.writeNumber(start)
-            if version > Recipe.layerVersion { writer.write(version) }
+        case .layerDelta(let bytes):
+            writer.write(UInt8(15))
+            writer.write(bytes)
         case .hosting(let bytes):
             writer.write(UInt8(14))
             writer.write(bytes)
@@ -104,16 +81,7 @@ package enum PeerRequest: Hashable, Sendable {
         return writer.bytes
     }
 
-    private static func write(
-        _ request: ContentRequest, _ digest: Digest, _ ids: [ChunkID], to writer: inout WireWriter
-    ) {
-        request.write(to: &writer)
-        digest.write(to: &writer)
-        writer.writeNumber(ids.count)
-        for id in ids { writer.write(id.bytes) }
-    }
-
-    /// - Returns: nil for an unknown request type, which may belong to a later version.
+    /// - Returns: nil for an unknown request type, which may belong to an earlier or a later version.
     package static func decode(_ bytes: [UInt8]) throws(WireError) -> PeerRequest? {
         var reader = WireReader(bytes)
         switch try reader.read(UInt8.self) {
@@ -140,39 +108,17 @@ package enum PeerRequest: Hashable, Sendable {
             return .recipe(
                 try ContentRequest(from: &reader), try Digest(from: &reader), upTo: try version(from: &reader)
             )
-        case let type where type == 8 || type == 9:
+        case 8:
             let (request, digest) = (try ContentRequest(from: &reader), try Digest(from: &reader))
             var ids: [ChunkID] = []
             for _ in 0..<(try reader.readCount(limit: chunkLimit)) {
                 guard let id = ChunkID(try reader.readBytes(ChunkID.byteCount)) else { throw .truncated }
                 ids.append(id)
             }
-            return type == 8 ? .chunks(request, digest, ids) : .packedChunks(request, digest, ids)
+            return .chunks(request, digest, ids)
         case 10: return .tunnel(try TunneledRequest(from: &reader))
-        case let type where type == 11 || type == 13:
-            let (request, digest) = (try ContentRequest(from: &reader), try Digest(from: &reader))
-            let deltaBase = try ContentRequest(from: &reader)
-            let streams = type == 11 ? [] : try [ExpandedRange](from: &reader)
-            var chunks: [DeltaChunkRequest] = []
-            for _ in 0..<(try reader.readCount(limit: chunkLimit)) {
-                guard let id = ChunkID(try reader.readBytes(ChunkID.byteCount)) else { throw .truncated }
-                let start = Int64(try reader.readNumber(limit: 1 << 50))
-                let count = try reader.readCount(limit: DeltaChunkRequest.byteLimit)
-                let location = try reader.readCount(limit: count)
-                chunks.append(
-                    DeltaChunkRequest(
-                        id: id,
-                        deltaBase: DeltaBaseRange(range: start..<start + Int64(count), location: location)))
-            }
-            guard DeltaChunkRequest.canBeRead(chunks) else {
-                throw .malformed("the delta transfer request refers to too much data of the base version")
-            }
-            return .deltas(request, digest, deltaBase: deltaBase, opening: streams, chunks)
-        case 12:
-            return .longRecipe(
-                try ContentRequest(from: &reader), try Digest(from: &reader),
-                from: try reader.readCount(limit: LongRecipe.byteLimit), upTo: try version(from: &reader))
         case 14: return .hosting(Array(reader.rest))
+        case 15: return .layerDelta(Array(reader.rest))
         default: return nil
         }
     }
@@ -180,53 +126,6 @@ package enum PeerRequest: Hashable, Sendable {
     /// Reads the optional recipe version, which earlier releases omit.
     private static func version(from reader: inout WireReader) throws(WireError) -> UInt8 {
         reader.rest.isEmpty ? Recipe.layerVersion : try reader.read(UInt8.self)
-    }
-}
-
-/// A requested chunk, and the range of similar bytes in a base layer that both sides have.
-package struct DeltaChunkRequest: Hashable, Sendable {
-    /// The maximum number of bytes read from the base layer for one call.
-    static let byteLimit = 16 << 20
-
-    package let id: ChunkID
-    package let deltaBase: DeltaBaseRange
-
-    package init(id: ChunkID, deltaBase: DeltaBaseRange) { (self.id, self.deltaBase) = (id, deltaBase) }
-
-    /// Returns whether all the chunks may be requested in one call.
-    package static func canBeRead(_ chunks: [DeltaChunkRequest]) -> Bool {
-        chunks.map(\.deltaBase.range).joinedCount <= Int64(byteLimit)
-    }
-}
-
-extension [ExpandedRange] {
-    /// Encodes each range as its distance from the end of the previous one, its compressed length and its
-    /// uncompressed length.
-    fileprivate func write(to writer: inout WireWriter) {
-        writer.writeNumber(count)
-        var end: Int64 = 0
-        for location in self {
-            writer.writeNumber(UInt64(location.packed.lowerBound - end))
-            writer.writeNumber(location.packed.count)
-            writer.writeNumber(location.open.count)
-            end = location.packed.upperBound
-        }
-    }
-
-    fileprivate init(from reader: inout WireReader) throws(WireError) {
-        self = []
-        var (packed, open) = (Int64(0), Int64(0))
-        for _ in 0..<(try reader.readCount(limit: InnerStream.most)) {
-            let distance = Int64(try reader.readNumber(limit: 1 << 50))
-            let location = ExpandedRange(
-                packed: packed + distance..<packed + distance + Int64(try reader.readNumber(limit: 1 << 50)),
-                open: open + distance..<open + distance + Int64(try reader.readNumber(limit: 1 << 50)))
-            append(location)
-            (packed, open) = (location.packed.upperBound, location.open.upperBound)
-        }
-        guard arePossible(in: packed) else {
-            throw .malformed("invalid byte ranges for the compressed files inside a layer")
-        }
     }
 }
 

@@ -1,5 +1,4 @@
 package import ChunkStore
-package import Deflate
 package import Support
 
 /// The content that this node can serve to peers, whether cached or still being downloaded.
@@ -27,12 +26,8 @@ package protocol LocalContent: Sendable {
     /// Answers a message about hosted content from a peer with the private role.
     func hosting(_ request: [UInt8], for peer: PeerIdentity) async -> PeerReply
 
-    /// Reads ranges of a base layer that the peer also has, with inner streams decompressed. Returns nil if
-    /// the layer is not cached or the peer may not access it.
-    func uncompressedBytes(
-        _ ranges: [Range<Int64>], of layer: ContentRequest, opening streams: [ExpandedRange],
-        for peer: PeerIdentity
-    ) async -> [ArraySlice<UInt8>]?
+    /// Answers a message about layer deltas.
+    func layerDelta(_ request: [UInt8], for peer: PeerIdentity) async -> PeerReply
 }
 
 extension LocalContent {
@@ -40,10 +35,7 @@ extension LocalContent {
 
     package func hosting(_ request: [UInt8], for peer: PeerIdentity) async -> PeerReply { .unsupported }
 
-    package func uncompressedBytes(
-        _ ranges: [Range<Int64>], of layer: ContentRequest, opening streams: [ExpandedRange],
-        for peer: PeerIdentity
-    ) async -> [ArraySlice<UInt8>]? { nil }
+    package func layerDelta(_ request: [UInt8], for peer: PeerIdentity) async -> PeerReply { .unsupported }
 }
 
 package enum FindResult: Sendable {

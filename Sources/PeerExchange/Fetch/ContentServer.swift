@@ -1,5 +1,4 @@
 internal import ChunkStore
-internal import Deflate
 package import Gossip
 package import Logging
 internal import Support
@@ -15,7 +14,6 @@ package final class ContentServer: Sendable {
     private let revocations: RevocationAge?
     private let running = Mutex(0)
     private let desk = TunneledRequestQueue()
-    private let latest = LatestRecipe()
     private let logger: Logger
 
     package init(
@@ -47,24 +45,18 @@ package final class ContentServer: Sendable {
                 return try await streaming { try await bytes(contentRequest, transfer, range, for: peer) }
             case .recipe(let contentRequest, let digest, let version):
                 return try await streaming { await recipe(contentRequest, digest, upTo: version, for: peer) }
-            case .longRecipe(let contentRequest, let digest, let start, let version):
-                return try await streaming {
-                    await longRecipe(contentRequest, digest, from: start, upTo: version, for: peer)
-                }
             case .chunks(let contentRequest, let digest, let ids):
                 return try await streaming { await chunks(contentRequest, digest, ids, for: peer) }
-            case .packedChunks(let contentRequest, let digest, let ids):
-                return try await streaming { await packedChunks(contentRequest, digest, ids, for: peer) }
             case .tunnel(let request):
                 return await desk.reply(to: request, for: peer.id) { [content, pace] in
                     guard let reply = await content.tunnel(request, for: peer) else { return .unsupported }
                     await pace.take(reply.body.count)
                     return .ok(reply.encoded)
                 }
-            case .deltas(let contentRequest, let digest, let deltaBase, let streams, let chunks):
-                return try await streaming {
-                    await deltas(contentRequest, digest, deltaBase, opening: streams, chunks, for: peer)
-                }
+            case .layerDelta(let bytes):
+                let reply = await content.layerDelta(bytes, for: peer)
+                if case .ok(let bytes) = reply { await pace.take(bytes.count) }
+                return reply
             case .hosting(let bytes):
                 guard peer.mayHavePrivate else {
                     return .denied("hosted content requires the role `private`")
@@ -124,7 +116,7 @@ package final class ContentServer: Sendable {
     }
 
     /// - Parameter version: the newest recipe version that the peer reads. Without a readable recipe, it
-    ///   fetches the layer as it is.
+    ///   fetches the blob as it is.
     private func recipe(
         _ request: ContentRequest, _ digest: Digest, upTo version: UInt8, for peer: PeerIdentity
     ) async -> PeerReply {
@@ -137,50 +129,12 @@ package final class ContentServer: Sendable {
         return .ok(encoded)
     }
 
-    private func longRecipe(
-        _ request: ContentRequest, _ digest: Digest, from start: Int, upTo version: UInt8,
-        for peer: PeerIdentity
-    ) async -> PeerReply {
-        guard let recipe = await content.recipe(of: digest, ask: request, for: peer),
-            recipe.version <= version,
-            let part = LongRecipe.part(of: latest.bytes(of: digest) { recipe.encoded() }, from: start)
-        else { return .notCached }
-        await pace.take(part.count)
-        return .ok(part)
-    }
-
     private func chunks(
         _ request: ContentRequest, _ digest: Digest, _ ids: [ChunkID], for peer: PeerIdentity
     ) async -> PeerReply {
         let encoded = ChunkList.encode(await content.chunks(ids, of: digest, ask: request, for: peer))
         await pace.take(encoded.count)
         return .ok(encoded)
-    }
-
-    private func packedChunks(
-        _ request: ContentRequest, _ digest: Digest, _ ids: [ChunkID], for peer: PeerIdentity
-    ) async -> PeerReply {
-        let list = ChunkList.encode(await content.chunks(ids, of: digest, ask: request, for: peer))
-        let packed = await ChunkList.pack(list)
-        await pace.take(packed.count)
-        return .ok(packed)
-    }
-
-    private func deltas(
-        _ request: ContentRequest, _ digest: Digest, _ deltaBase: ContentRequest,
-        opening streams: [ExpandedRange],
-        _ wanted: [DeltaChunkRequest], for peer: PeerIdentity
-    ) async -> PeerReply {
-        let ranges = wanted.map(\.deltaBase.range)
-        guard
-            let previous = await content.uncompressedBytes(ranges, of: deltaBase, opening: streams, for: peer)
-        else {
-            return .notCached
-        }
-        let chunks = await content.chunks(wanted.map(\.id), of: digest, ask: request, for: peer)
-        let packed = await ChunkList.pack(chunks, wanted.map(\.deltaBase), previous)
-        await pace.take(packed.count)
-        return .ok(packed)
     }
 
     private func bytes(

@@ -273,11 +273,6 @@ package final class PeerNetwork: Sendable {
         }
     }
 
-    /// Logs why a blob is fetched without a delta, to explain the WAN traffic.
-    package func noteWhole(_ request: ContentRequest, from node: NodeID, because reason: any Error) {
-        logger.debug("fetching \(request) from \(node) in full instead of as a delta: \(reason)")
-    }
-
     /// Reports that a peer sent bad data, and makes it the last choice for ten minutes.
     package func sentBadData(_ node: NodeID, what: String) {
         counters.count(node) {

@@ -187,7 +187,7 @@ extension PeerRequest {
     fileprivate var bringsContent: Bool {
         switch self {
         case .find(_, _, _, _, let wantsBytes): wantsBytes
-        case .bytes, .recipe, .longRecipe, .chunks, .packedChunks, .deltas, .tunnel: true
+        case .bytes, .recipe, .chunks, .layerDelta, .tunnel: true
         case .exchange, .statement, .ping, .trial, .hosting: false
         }
     }

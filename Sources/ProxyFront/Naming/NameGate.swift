@@ -1,4 +1,5 @@
 import ChunkStore
+import DeltaTransfer
 import GoModule
 import GoProxyCore
 import HTTPFront
@@ -130,7 +131,8 @@ package struct NameGate: Responder {
         let path: String
         var endpoint: RegistryRequest.Endpoint?
         if request.method == .get || request.method == .head {
-            guard let asked = try? RegistryRequest(target: request.target, query: request.query),
+            let target = DeltaRoute.blobTarget(of: request.target) ?? request.target
+            guard let asked = try? RegistryRequest(target: target, query: request.query),
                 asked.namespace == nil
             else { return nil }
             // The name was already checked when the manifest was requested.

@@ -1,5 +1,6 @@
 import Access
 import ChunkStore
+import DeltaTransfer
 import HTTPFront
 import Hosting
 import Logging
@@ -25,6 +26,7 @@ public final class RegistryResponder: Responder {
     private let blobs: BlobEndpoint
     private let lists: ListEndpoint
     private let catalog: CatalogEndpoint
+    private let deltas: DeltaEndpoint?
     /// Handles the registries that accept pushes. Nil if there are none.
     private let hosted: HostedEndpoint?
     /// The pushes queued for upstream registries, including those accepted under an earlier configuration.
@@ -54,6 +56,7 @@ public final class RegistryResponder: Responder {
         queue = PushQueue(
             source: source, connection: { connections?.connection(to: $0) }, coordinator: coordinator,
             logins: PushCredentialStore(path: settings.pushCredentials), backlog: hosting.uploads.backlog,
+            deltas: hosting.deltas,
             audit: audit,
             logger: logger)
         logins = LoginCheck(
@@ -82,6 +85,9 @@ public final class RegistryResponder: Responder {
         catalog = CatalogEndpoint(
             directory: directory, store: coordinator.store, hosted: hosting.content.hosted, access: access,
             logger: logger)
+        deltas = hosting.deltas.map {
+            DeltaEndpoint(sender: $0.sender, store: coordinator.store, directory: directory)
+        }
         hosted =
             directory.upstreams.contains { $0.taking != nil }
             ? HostedEndpoint(
@@ -127,6 +133,9 @@ public final class RegistryResponder: Responder {
         do throws(RegistryError) {
             asked = try RegistryRequest(target: request.target, query: request.query)
         } catch {
+            if let deltas, DeltaRoute.blobTarget(of: request.target) != nil {
+                return answer(request, by: deltas)
+            }
             if error.code == .blobUploadUnknown, let hosted { return answer(request, by: hosted) }
             return .now(finished(error, namespace: nil))
         }
@@ -224,6 +233,28 @@ public final class RegistryResponder: Responder {
         }.asked(by: admitted.request, at: source.localHop) { reason in
             self.finished(
                 RegistryError(Status(508), .unavailable, reason), namespace: admitted.target.namespace)
+        }
+    }
+
+    private func answer(_ request: Request, by deltas: DeltaEndpoint) -> Answer {
+        let (route, repository): (DeltaRoute, Repository)
+        do throws(RegistryError) {
+            route = try DeltaRoute(request)
+            do {
+                repository = try directory.resolve(path: route.path, namespace: route.namespace).repository
+            } catch {
+                throw RegistryError(error)
+            }
+        } catch {
+            return .now(finished(error, namespace: nil))
+        }
+        return admitted(request, to: .repository(repository), route.namespace) { _ in
+            .later {
+                let response = await deltas.answer(route, in: repository, request) {
+                    await self.respond(to: $0).response()
+                }
+                return self.finished(response, namespace: route.namespace ?? repository.registry.text)
+            }
         }
     }
 

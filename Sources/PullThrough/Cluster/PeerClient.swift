@@ -55,6 +55,10 @@ package protocol PeerClient: Sendable {
     /// Sends a message about hosted content to a peer. Returns nil if the peer sends nothing for `silence`.
     func callHosting(_ request: [UInt8], at peer: PeerName, silence: Duration) async -> PeerReply?
 
+    /// Sends a message about layer deltas to a peer.
+    /// - Throws: if the peer sends nothing for `silence`.
+    func callDelta(_ request: [UInt8], at peer: PeerName, silence: Duration) async throws -> PeerReply
+
     /// The partial pieces left by interrupted transfers from peers.
     var begunPieces: PartialPieceStore? { get }
 
@@ -69,6 +73,10 @@ extension PeerClient {
     package func body(_ ask: ContentRequest, at peer: PeerName) async -> (any PeerBody)? { nil }
     package func callHosting(_ request: [UInt8], at peer: PeerName, silence: Duration) async -> PeerReply? {
         nil
+    }
+    package func callDelta(_ request: [UInt8], at peer: PeerName, silence: Duration) async throws -> PeerReply
+    {
+        .unsupported
     }
     package var mayHavePrivate: Bool { true }
     package var begunPieces: PartialPieceStore? { nil }
@@ -157,6 +165,8 @@ package protocol PeerBody: Sendable {
     var metadata: ContentMetadata { get }
     /// The peer that signed the piece list.
     var peer: PeerName { get }
+    /// The peer that has the body, if it is in another zone.
+    var remoteHolder: PeerName? { get }
 
     /// Writes the missing bytes into `ingest`, in any order, verifying each piece against the signed list.
     ///
@@ -164,6 +174,10 @@ package protocol PeerBody: Sendable {
     /// if the task is canceled; the bytes received so far are kept.
     /// - Parameter reading: returns the lowest offset at which a reader is waiting.
     func run(into ingest: Ingest, reading: @escaping @Sendable () -> Int64) async throws
+}
+
+extension PeerBody {
+    package var remoteHolder: PeerName? { nil }
 }
 
 /// The result of resolving a mutable name through peers.

@@ -8,7 +8,7 @@ import Support
 ///
 /// Nothing is taken on trust: every chunk, local or remote, must match its hash, and every assembled piece is
 /// verified against the signed piece list before it is written, like a piece that is downloaded whole.
-struct VersionDelta: BodyDelta {
+struct VersionDelta: Sendable {
     /// Smaller blobs are not worth an extra request.
     private static let smallest: Int64 = 64 << 10
     /// Larger blobs are not chunked for use as a delta base.
@@ -57,6 +57,7 @@ struct VersionDelta: BodyDelta {
         let range: Range<Int64>
     }
 
+    /// Writes the blob into `ingest`. After a failure, the bytes written so far remain.
     func fill(_ ingest: Ingest) async throws {
         let relatives = try await relatives(store)
         guard !relatives.isEmpty, let recipe = await network.recipe(of: digest, size: size, ask, at: node),

@@ -51,6 +51,10 @@ package final class Download: Sendable {
 
     let order: FetchRequest
     let coordinator: FetchCoordinator
+    /// Set for a blob of a repository.
+    let layer: (any LayerTransfer)?
+    /// The request before `layer` replaced its sources.
+    let originalOrder: FetchRequest
     /// Fulfilled when the response to a reader can begin.
     let head = OneShot<Result<OpenResult, FetchFailure>>()
     /// Fulfilled with the body's size when the last bytes may be sent, or with the failure.
@@ -81,10 +85,13 @@ package final class Download: Sendable {
         _ order: FetchRequest, coordinator: FetchCoordinator, firstByte: Int64 = 0, count: Int64? = nil,
         asksNodes: Bool = true, predecessors: [Download] = []
     ) {
+        originalOrder = order
         var order = order
         if let expected = order.expected {
             order.sources = coordinator.wrongAnswers.ordered(order.sources, for: expected)
         }
+        layer = coordinator.deltas?.transfer(for: order)
+        order.sources = layer?.sources ?? order.sources
         self.order = order
         flow = Flow(size: order.size)
         self.coordinator = coordinator
@@ -123,6 +130,7 @@ package final class Download: Sendable {
         } catch {
             await fail(FetchFailure(error))
         }
+        await layer?.end()
     }
 
     /// Returns the partial download of a digest-named body that an earlier transfer left before a restart or

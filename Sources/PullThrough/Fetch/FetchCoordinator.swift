@@ -17,6 +17,7 @@ public final class FetchCoordinator: Sendable {
     package let logger: Logger
     /// The client for peers; nil on a standalone node.
     package let peers: (any PeerClient)?
+    let deltas: (any LayerDeltas)?
     let wrongAnswers = BadSourceCache()
     let suspectParts = SuspectParts()
     let repeatedPulls = RepeatedPulls()
@@ -37,9 +38,10 @@ public final class FetchCoordinator: Sendable {
     /// - Parameter peers: the client for peers, which are tried before upstream.
     package init(
         store: ChunkStore, policy: TransferPolicy = TransferPolicy(), clock: StoreClock = .system,
-        metrics: ContentMetrics, audit: any AuditLog = NoAuditLog(), peers: (any PeerClient)?, logger: Logger
+        metrics: ContentMetrics, audit: any AuditLog = NoAuditLog(), peers: (any PeerClient)?,
+        deltas: (any LayerDeltas)? = nil, logger: Logger
     ) {
-        self.peers = peers
+        (self.peers, self.deltas) = (peers, deltas)
         self.store = store
         self.policy = policy
         self.clock = clock
@@ -130,7 +132,7 @@ public final class FetchCoordinator: Sendable {
                 // After bad data, fetch the body again from the start, so that the next request finds it.
                 guard restarts > 0, download.isWorthRestarting else { return nil }
                 let again = Download(
-                    download.order, coordinator: self, asksNodes: download.successorAsksNodes)
+                    download.originalOrder, coordinator: self, asksNodes: download.successorAsksNodes)
                 downloads[download.order.key] = again
                 return again
             }

@@ -128,6 +128,12 @@ struct Transfer {
         let before = ingest.presentCount
         let download = download
         let running = Task {
+            if let holder = nodes.remoteHolder, let size = nodes.metadata.size {
+                try ingest.setSize(size)
+                try await download.layer?.fill(
+                    ingest, size: size, isPublic: !download.isPrivate, from: holder)
+                if ingest.presentCount == size { return }
+            }
             try await ArrivingBytes.$current.withValue(download.arriving) {
                 try await nodes.run(into: ingest, reading: { download.lowestPosition })
             }
@@ -406,5 +412,5 @@ struct Transfer {
 
 extension Ingest {
     /// The end of the contiguous prefix that starts at offset 0.
-    var contiguousEnd: Int64 { present.first.map { $0.lowerBound == 0 ? $0.upperBound : 0 } ?? 0 }
+    package var contiguousEnd: Int64 { present.first.map { $0.lowerBound == 0 ? $0.upperBound : 0 } ?? 0 }
 }

@@ -30,7 +30,7 @@ package final class NetworkPeerClient: PeerClient {
         switch await network.decide(request, having: present, localZoneFailed: localZoneFailed) {
         case .peers(let transfer, let node, let lease):
             .peers(
-                NetworkBody(transfer, delta: delta(request, transfer, at: node)), lease: lease)
+                body(request, transfer, at: node), lease: lease)
         case .upstream(let lease, let isBusy): .upstream(lease: lease, isBusy: isBusy)
         }
     }
@@ -50,7 +50,7 @@ package final class NetworkPeerClient: PeerClient {
             // The blob's chunks are unknown until the parent has cached it.
             switch await network.offer(request, by: node) {
             case .cached(let transfer):
-                return NetworkBody(transfer, delta: delta(request, transfer, at: node))
+                return body(request, transfer, at: node)
             case .denied: return nil
             case .notYet: try? await Task.sleep(for: .milliseconds(100))
             }
@@ -58,12 +58,10 @@ package final class NetworkPeerClient: PeerClient {
         return nil
     }
 
-    /// Returns a delta transfer for the body, if one applies.
-    private func delta(_ request: ContentRequest, _ transfer: PeerTransfer, at node: NodeID) -> (
-        any BodyDelta
-    )? {
-        if let delta = VersionDelta(request, transfer, at: node, network, store, names) { return delta }
-        return LayerDelta(request, transfer, at: node, network, store, names)
+    private func body(_ request: ContentRequest, _ transfer: PeerTransfer, at node: NodeID) -> NetworkBody {
+        NetworkBody(
+            transfer: transfer, delta: VersionDelta(request, transfer, at: node, network, store, names),
+            remoteHolder: network.isInOtherZone(node) ? PeerName(node) : nil)
     }
 
     package func resolveName(_ name: ReferenceName) async -> PeerNameResult {
@@ -116,7 +114,7 @@ package final class NetworkPeerClient: PeerClient {
         guard let node = peer.node, case .cached(let transfer) = await network.offer(request, by: node) else {
             return nil
         }
-        return NetworkBody(transfer, delta: delta(request, transfer, at: node))
+        return body(request, transfer, at: node)
     }
 
     package var members: [PeerMember] {
@@ -136,6 +134,12 @@ package final class NetworkPeerClient: PeerClient {
         return await network.callHosting(request, at: node, silence: silence)
     }
 
+    package func callDelta(_ request: [UInt8], at peer: PeerName, silence: Duration) async throws -> PeerReply
+    {
+        guard let node = peer.node else { throw PeerFailure.unknown }
+        return try await network.callDelta(request, at: node, silence: silence)
+    }
+
     package func sentBadData(_ peer: PeerName, what: String) async {
         guard let node = peer.node else { return }
         network.sentBadData(node, what: what)
@@ -152,11 +156,8 @@ extension PeerName {
 /// A body that is fetched from peers.
 private struct NetworkBody: PeerBody {
     let transfer: PeerTransfer
-    let delta: (any BodyDelta)?
-
-    init(_ transfer: PeerTransfer, delta: (any BodyDelta)?) {
-        (self.transfer, self.delta) = (transfer, delta)
-    }
+    let delta: VersionDelta?
+    let remoteHolder: PeerName?
 
     var metadata: ContentMetadata { transfer.metadata }
     var peer: PeerName { PeerName(transfer.signer) }

@@ -1,5 +1,4 @@
 import ChunkStore
-import Deflate
 import Logging
 import PeerExchange
 import Support
@@ -12,27 +11,27 @@ import Synchronization
 package final class StoreContent: LocalContent {
     /// Answers a peer's message about hosted content.
     package typealias HostingHandler = @Sendable (_ request: [UInt8], _ peer: PeerName) async -> PeerReply
+    /// Answers a peer's message about layer deltas.
+    package typealias DeltaHandler =
+        @Sendable (_ request: [UInt8], PeerIdentity, any LocalContent) async -> PeerReply
 
     private static let privacy =
         "the content is private, and the requesting node's certificate lacks the private role"
 
     /// Larger blobs are not chunked for peers, because chunking would exceed their timeout.
     private static let largestCut: Int64 = 512 << 20
-    private static let mostGrowth: Int64 = 64
 
     private let store: ChunkStore
     private let coordinator: FetchCoordinator
     private let names: SharedNames
     private let tunnelServer: TunnelServer?
     private let hostingHandler: HostingHandler?
+    private let deltaHandler: DeltaHandler?
     private let logger: Logger
     private let made: SynthesizedResponses
     /// The IDs of downloads without a digest that were served to peers. The peers' transfers continue under
     /// the same key once the bytes are cached.
     private let given = Mutex(ExpiringCache<ReferenceName, [UInt8]>(limit: 256))
-    /// The layers that peers recently used as delta bases. Each entry knows the offsets at which
-    /// decompression can start.
-    private let previousOnes = IdleExpiringCache<BaseLayer>(limit: 8)
     /// The recipes that peers requested recently. They are cached because chunking a blob reads all of it.
     private let recipes = IdleExpiringCache<SharedRecipe>(limit: 32)
     /// The recipes being computed. Many peers request the same new version at once.
@@ -41,21 +40,14 @@ package final class StoreContent: LocalContent {
     private struct SharedRecipe: Sendable {
         let recipe: Recipe
         let locations: [ChunkID: Range<Int64>]
-        /// Set for a compressed layer, whose `locations` refer to its uncompressed bytes.
-        let layer: UncompressedLayer?
-    }
-
-    private struct BaseLayer: Sendable {
-        let uncompressed: UncompressedLayer
-        let opened: [ExpandedRange]
     }
 
     /// - Parameter tunnelServer: serves the peers that use this node as their parent; nil if it is not a parent.
     package init(
         _ coordinator: FetchCoordinator, names: SharedNames, tunnelServer: TunnelServer? = nil,
-        hosting: HostingHandler? = nil, logger: Logger
+        hosting: HostingHandler? = nil, deltas: DeltaHandler? = nil, logger: Logger
     ) {
-        hostingHandler = hosting
+        (hostingHandler, deltaHandler) = (hosting, deltas)
         self.tunnelServer = tunnelServer
         store = coordinator.store
         made = SynthesizedResponses(coordinator.store, names)
@@ -207,13 +199,6 @@ package final class StoreContent: LocalContent {
             left -= Int64(location?.count ?? 0)
             locations.append(location)
         }
-        if let layer = shared.layer {
-            guard let read = try? await layer.read(locations.compactMap { $0 }) else {
-                return ids.map { _ in nil }
-            }
-            var bytes = read.makeIterator()
-            return locations.map { $0 == nil ? nil : bytes.next().map { Array($0) } }
-        }
         var chunks: [[UInt8]?] = []
         for location in locations {
             if let location { chunks.append(try? await body.read(location)) } else { chunks.append(nil) }
@@ -221,31 +206,17 @@ package final class StoreContent: LocalContent {
         return chunks
     }
 
-    package func uncompressedBytes(
-        _ ranges: [Range<Int64>], of layer: ContentRequest, opening streams: [ExpandedRange],
-        for peer: PeerIdentity
-    ) async -> [ArraySlice<UInt8>]? {
-        guard case .cached(let body)? = try? await cached(layer, for: peer),
-            let digest = body.metadata.digest,
-            let size = body.metadata.size, size <= Self.largestCut,
-            // A layer that expands further is not a plausible delta base, and is not decompressed up to an
-            // arbitrary offset from a peer.
-            ranges.allSatisfy({ $0.upperBound <= size * Self.mostGrowth })
-        else { return nil }
-        if let known = previousOnes[digest], known.opened == streams {
-            return try? await known.uncompressed.read(ranges)
-        }
-        guard let uncompressed = try? await store.uncompressedLayer(digest, opening: streams) else {
-            return nil
-        }
-        previousOnes.keep(BaseLayer(uncompressed: uncompressed, opened: streams), for: digest)
-        return try? await uncompressed.read(ranges)
+    package func layerDelta(_ request: [UInt8], for peer: PeerIdentity) async -> PeerReply {
+        await deltaHandler?(request, peer, self) ?? .unsupported
     }
 
     /// Returns the recipe of a blob, if `request` gives the peer access to it.
     private func shared(_ digest: Digest, _ request: ContentRequest, _ peer: PeerIdentity) async
         -> SharedRecipe?
     {
+        // Only content with versions is transferred in chunks. Earlier releases ask for the recipes of layers too.
+        let name = if case .reference(let name) = request.subject { name } else { request.under }
+        guard name.flatMap(names.relatives) != nil else { return nil }
         do {
             guard case .cached(let body) = try await cached(request, for: peer),
                 body.metadata.digest == digest,
@@ -264,10 +235,7 @@ package final class StoreContent: LocalContent {
     private func cut(_ digest: Digest) async -> SharedRecipe? {
         do {
             guard let recipe = try await store.travellingRecipe(of: digest) else { return nil }
-            let shared = SharedRecipe(
-                recipe: recipe, locations: try recipe.locations(),
-                layer: try await recipe.compression == nil
-                    ? nil : store.uncompressedLayer(digest, opening: recipe.opened))
+            let shared = SharedRecipe(recipe: recipe, locations: try recipe.locations())
             recipes.keep(shared, for: digest)
             return shared
         } catch {

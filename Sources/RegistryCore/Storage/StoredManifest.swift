@@ -11,6 +11,11 @@ extension ChunkStore {
     package func parsedManifest(_ digest: Digest) async throws -> Manifest? {
         try await object(digest)?.parsedManifest()
     }
+
+    /// Like `parsedManifest`, but only for a small manifest, and without counting an access.
+    package func peekManifest(_ digest: Digest) async throws -> Manifest? {
+        try await peek(digest).map { try Manifest(parsing: $0) }
+    }
 }
 
 extension StoredObject {

@@ -19,6 +19,7 @@ public final class Metrics: MetricGroup {
     public let front = HTTPServerMetrics()
 
     public let content = ContentMetrics()
+    public let deltas = DeltaMetrics()
 
     // Upstreams
     public let upstreams = UpstreamMetricsFamily()

@@ -19,6 +19,17 @@ public struct Traffic: Sendable, Codable, Equatable {
     public var lineBytes: Int?
     /// The current bandwidth limit in bytes per second, or nil if there is none.
     public var lineLimit: Int?
+    /// How layers crossed the WAN. Older nodes do not report this.
+    public var layers: Layers?
+
+    public struct Layers: Sendable, Codable, Equatable {
+        /// The number of layers that crossed as deltas, their size, and the size of their deltas.
+        public var deltas: Int
+        public var layerBytes: Int
+        public var deltaBytes: Int
+        /// The number of layers that crossed whole, by the metric's reason.
+        public var whole: [String: Int]
+    }
 
     public struct Received: Sendable, Codable, Equatable {
         /// The metric's label: `neighbour`, `other_zone`, `parent` or `upstream`.
@@ -46,6 +57,12 @@ public struct Traffic: Sendable, Codable, Equatable {
         bytesSaved = max(0, metrics.front.bytes.total - line)
         lineBytes = line
         received = TrafficSource.allCases.map { Received(from: $0.label, bytes: metrics.received.value($0)) }
+        let deltas = metrics.deltas
+        let whole = WholeLayerReason.allCases.map { ($0.label, deltas.whole.value($0)) }.filter { $0.1 > 0 }
+        layers = Layers(
+            deltas: deltas.received.value, layerBytes: deltas.layerBytes.value,
+            deltaBytes: deltas.deltaBytes.value,
+            whole: Dictionary(uniqueKeysWithValues: whole))
         lineLimit = metrics.bandwidth.rate == 0 ? nil : Int(metrics.bandwidth.rate)
     }
 }

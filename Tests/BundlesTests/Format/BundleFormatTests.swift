@@ -85,7 +85,7 @@ struct BundleFormatTests {
     }
 
     static let heads: [(String, String)] = [
-        ("", "not a bundle"), ("edgenode bundle 2\n", "format"), ("edgenode bundle 1 \n", "format"),
+        ("", "not a bundle"), ("edgenode bundle 3\n", "format"), ("edgenode bundle 1 \n", "format"),
         ("edgenode bundle 1\n", "truncated"), ("edgenode bundle 1\nkey \n", "truncated"),
         ("edgenode bundle 1\nkey a b\nmanifest\nsignature\n", "key"),
         ("edgenode bundle 1\nkey k\nmanifest 01 sha256:\(String(repeating: "0", count: 64))\n", "truncated"),

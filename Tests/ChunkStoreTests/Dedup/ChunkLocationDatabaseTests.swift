@@ -21,7 +21,7 @@ struct ChunkLocationDatabaseTests {
         let digest = try await store.publish(layers[1])
         let recipe = try #require(try await store.travellingRecipe(of: digest))
         #expect(try await store.evict(digest))
-        return try await store.baseLayerFiles(of: recipe, missing: try await store.localChunks([]))?.layer
+        return try await store.closestLayer(to: recipe)
     }
 
     @Test(

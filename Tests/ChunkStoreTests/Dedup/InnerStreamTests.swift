@@ -1,9 +1,9 @@
-import ChunkStore
 import Deflate
 import Foundation
 import Support
 import Testing
 
+@testable import ChunkStore
 @testable import StoreTestSupport
 
 @Suite("Layers of programs with compressed debug data")
@@ -62,23 +62,6 @@ struct InnerStreamTests {
         let digest = try await store.publish(layer)
         _ = try await store.deduplicate(digest)
         try await store.expectRanges(of: digest, in: layer, upTo: 100_000)
-        await store.close()
-    }
-
-    @Test("Another node that wants streams opened where the layer has no bytes gets nothing")
-    func beyondTheEnd() async throws {
-        let directory = TestDirectory()
-        let store = try await directory.open(files: NoSyncFileSystem()) { $0.smallObjectLimit = 1024 }
-        let digest = try await store.publish(Self.layer(TestProgram.builds(1)[0]))
-        let end = try #require(try await store.travellingRecipe(of: digest)?.compression?.uncompressedLength)
-        let location = ExpandedRange(packed: end + 512..<end + 1512, open: end + 512..<end + 9512)
-        for isDeduplicated in [false, true] {
-            if isDeduplicated { _ = try await store.deduplicate(digest) }
-            #expect(try await store.location(digest) == (isDeduplicated ? .recipe : .file))
-            let layer = try await store.uncompressedLayer(digest, opening: [location])
-            let bytes = try? await layer?.read([end + 512..<end + 600])
-            #expect(bytes == nil)
-        }
         await store.close()
     }
 
@@ -177,12 +160,11 @@ struct InnerStreamTests {
         let encoded = recipe.encoded()
         #expect(encoded[4] == 3)
         #expect(try Recipe(decoding: encoded) == recipe)
-        let uncompressed = try #require(try await store.uncompressedLayer(digest))
-        let open = try #require(try await store.uncompressedLayer(digest, opening: recipe.opened))
+        let object = try #require(try await store.object(digest))
+        let blob = try #require(store.sources(of: object)?.blob)
+        let (uncompressed, open) = (try blob.unpacked(), try blob.unpacked(opening: recipe.opened))
         for stream in recipe.opened {
-            let (packed, inner) = (
-                try await uncompressed.read([stream.packed])[0], try await open.read([stream.open])[0]
-            )
+            let (packed, inner) = (try uncompressed.read(stream.packed), try open.read(stream.open))
             #expect(TestProgram.zlib(Array(inner), .go(level: 1)) == Array(packed))
         }
         await store.close()
@@ -222,8 +204,7 @@ struct InnerStreamTests {
         }
         let recipe = try #require(try await store.travellingRecipe(of: digests[2]))
         #expect(try await store.evict(digests[2]))
-        let nothing = try await store.localChunks([])
-        #expect(try await store.baseLayerFiles(of: recipe, missing: nothing)?.layer == digests[0])
+        #expect(try await store.closestLayer(to: recipe) == digests[0])
         await store.close()
     }
 

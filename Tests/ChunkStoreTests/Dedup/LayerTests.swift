@@ -53,19 +53,19 @@ struct LayerTests {
         await store.close()
     }
 
-    @Test("A layer's plain bytes are given, and none behind its end", arguments: [false, true])
+    @Test(
+        "A delta can read a layer, and the uncompressed bytes of a deduplicated one",
+        arguments: [false, true])
     func uncompressedBytes(isDeduplicated: Bool) async throws {
         let directory = TestDirectory()
         let store = try await directory.open { $0.smallObjectLimit = 1024 }
         let tar = TestLayer.tar([Self.file])
         let digest = try await store.publish(TestLayer.gzip(tar))
         if isDeduplicated { _ = try await store.deduplicate(digest) }
-        let layer = try #require(try await store.uncompressedLayer(digest))
-        let size = Int64(tar.count)
-        #expect(try await layer.read([0..<size]).map { Array($0) } == [tar])
-        for range in [size - 1..<size + 1, size..<size + 1, size * 2..<size * 3] {
-            await #expect(throws: (any Error).self, "\(range)") { try await layer.read([range]) }
-        }
+        let object = try #require(try await store.object(digest))
+        let (blob, uncompressed) = try #require(store.sources(of: object))
+        #expect(Digest(of: try blob.read(0..<blob.size)) == digest)
+        #expect(try uncompressed.map { try $0.read(0..<$0.size) } == (isDeduplicated ? tar : nil))
         await store.close()
     }
 
@@ -171,11 +171,7 @@ struct LayerTests {
         // The files of the next build are still found in them.
         let recipe = try #require(try await store.travellingRecipe(of: new))
         #expect(try await store.evict(new))
-        let nothing = try await store.localChunks([])
-        let previous = try #require(try await store.baseLayerFiles(of: recipe, missing: nothing))
-        #expect(previous.layer == old[1])
-        #expect(previous.covered * 2 > recipe.compression?.uncompressedLength ?? .max)
-        #expect(try await store.uncompressedLayer(previous.layer) != nil)
+        #expect(try await store.closestLayer(to: recipe) == old[1])
         await store.close()
     }
 
@@ -213,8 +209,7 @@ struct LayerTests {
     }
 }
 
-/// The table of docs/benchmarks.md, "Updated layers", of the gzip layers in EDGENODE_LAYERS: builds of one image, in the order of
-/// their names.
+/// The disk space for the gzip layers in EDGENODE_LAYERS: builds of one image, in the order of their names.
 @Suite("LayerMeasurement")
 struct LayerMeasurement {
     private static let folder = ProcessInfo.processInfo.environment["EDGENODE_LAYERS"]
@@ -224,31 +219,17 @@ struct LayerMeasurement {
         let folder = try #require(Self.folder)
         let directory = TestDirectory()
         let store = try await directory.open()
-        print(
-            "| layer | compressed, KB | sent to who has those before, KB | all so far on disk, of their layers |"
-        )
-        print("|---|---|---|---|")
-        var (whole, cached) = (Int64(0), Set<ChunkID>())
+        print("| layer | compressed, KB | all so far on disk, of their layers |")
+        print("|---|---|---|")
+        var whole: Int64 = 0
         for name in try FileManager.default.contentsOfDirectory(atPath: folder).sorted() {
             let layer = [UInt8](try Data(contentsOf: URL(fileURLWithPath: folder + "/" + name)))
             let digest = try await store.publish(layer)
-            let recipe = try #require(try await store.travellingRecipe(of: digest), "\(name)")
-            let uncompressed = try #require(try await store.uncompressedLayer(digest, opening: recipe.opened))
-            var (sent, batch) = (recipe.encoded().count, [UInt8]())
-            for (id, range) in try recipe.locations().sorted(by: { $0.value.lowerBound < $1.value.lowerBound }
-            )
-            where cached.insert(id).inserted {
-                for part in try await uncompressed.read([range]) { batch += part }
-                if batch.count < 900 << 10 { continue }
-                sent += DeflateBlock().pack(batch)?.count ?? batch.count
-                batch = []
-            }
-            sent += DeflateBlock().pack(batch)?.count ?? batch.count
             _ = try await store.deduplicate(digest)
             #expect(try await store.bytes(digest) == layer)
             whole += Int64(layer.count)
             let share = Double(store.usedBytes) / Double(whole)
-            print("| \(name) | \(layer.count / 1000) | \(sent / 1000) | \((share * 100).rounded() / 100) |")
+            print("| \(name) | \(layer.count / 1000) | \((share * 100).rounded() / 100) |")
         }
         await store.close()
     }

@@ -57,7 +57,7 @@ struct MemberLayerTests {
         #expect(try source.read(0..<Int64(uncompressed.count)) == uncompressed)
     }
 
-    @Test("Another node makes them on several cores, with nothing but their recipe")
+    @Test("They are rebuilt with nothing but their recipe")
     func travelling() async throws {
         let directory = TestDirectory()
         let store = try await directory.open { $0.smallObjectLimit = 1024 }
@@ -67,13 +67,11 @@ struct MemberLayerTests {
         let compression = try #require(try Recipe(decoding: recipe.encoded()).compression)
         await store.close()
         let recompressor = LayerRecompressor(compression)
-        #expect(recompressor.width > 1)
         var bytes = compression.header
         while !recompressor.isDone {
             let needed = recompressor.needed
             recompressor.add(Array(uncompressed[Int(needed.lowerBound)..<Int(needed.upperBound)]))
-            let run = try #require(recompressor.begin()())
-            bytes += try #require(recompressor.bytes(of: run))
+            bytes += try #require(recompressor.next())
         }
         #expect(bytes + compression.trailer == layer)
     }

@@ -73,7 +73,8 @@ struct PackagingTests {
         let control = try await TestProcess.run("/usr/bin/dpkg-deb", ["--info", package]).output
         #expect(control.contains("Version: \(Version.text)\n"))
         for library in [
-            "libsodium23", "liblz4-1", "libsqlite3-0", "libisal2", "libpsl5", "libc6", "ca-certificates",
+            "libsodium23", "liblz4-1", "libsqlite3-0", "libisal2", "libzstd1", "libpsl5", "libc6",
+            "ca-certificates",
         ] {
             #expect(control.contains(library), "\(library) is no dependency")
         }

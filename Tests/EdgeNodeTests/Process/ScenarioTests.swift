@@ -23,6 +23,12 @@ struct AccessMatrixTests {
     func matrix() async throws { try await runScenarios("test_access_matrix") }
 }
 
+@Suite("Layer deltas")
+struct LayerDeltaScenarioTests {
+    @Test(arguments: ["ParentByURL", "Faults", "Access", "Cluster", "Bundles", "ReleasedBundle", "Pushes"])
+    func scenarios(_ name: String) async throws { try await runScenarios("test_layer_deltas.\(name)") }
+}
+
 @Suite("Hosted content across releases")
 struct HostedUpgradeTests {
     @Test("a store with the first format of the hosted log opens")

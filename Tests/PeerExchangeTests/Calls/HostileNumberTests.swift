@@ -96,65 +96,20 @@ struct HostileNumberTests {
     }
 
     @Test(
-        "what a member wants compared with a layer is little, and within any",
-        arguments: [
-            ([0..<16 << 20], 5, true), ([0..<9 << 20, 1 << 20..<16 << 20], 5, true),
-            ([(1 << 50) - 1..<1 << 50], 1, true),
-            ([0..<(16 << 20) + 1], 5, false), ([0..<9 << 20, 10 << 20..<18 << 20], 5, false),
-            ([9 << 20..<18 << 20, 0..<9 << 20], 5, false), ([(1 << 50) + 1..<(1 << 50) + 9], 5, false),
-            ([0..<4], 5, false),
-            ([Int64.max - 9..<Int64.max], 5, false),
-        ] as [([Range<Int64>], Int, Bool)])
-    func deltas(ranges: [Range<Int64>], location: Int, isTaken: Bool) {
-        let chunks = ranges.map {
-            DeltaChunkRequest(id: ChunkID(of: [1]), deltaBase: DeltaBaseRange(range: $0, location: location))
-        }
-        let ask = ContentRequest(.blob(digest))
-        let request = PeerRequest.deltas(ask, digest, deltaBase: ask, chunks)
-        #expect((try? PeerRequest.decode(request.encoded)) == (isTaken ? request : nil))
-    }
-
-    @Test(
-        "the streams that a member has opened in a layer are in order, few, and none is empty",
-        arguments: [
-            ([(100, 50, 90)], true), ([(100, 50, 90), (0, 7, 1)], true),
-            ([(1 << 50, 1 << 50, 1 << 50)], true),
-            ([(100, 6, 90)], false), ([(100, 50, 0)], false), ([((1 << 50) + 1, 50, 90)], false),
-            ([(0, Int64.max, 90)], false), ([(0, 50, Int64.max)], false),
-            (Array(repeating: (9, 9, 9), count: 1024), true),
-            (Array(repeating: (9, 9, 9), count: 1025), false),
-        ] as [([(Int64, Int64, Int64)], Bool)])
-    func streams(lengths: [(distance: Int64, packed: Int64, open: Int64)], isTaken: Bool) throws {
-        let ask = ContentRequest(.blob(digest))
-        var writer = WireWriter()
-        writer.write(UInt8(13))
-        ask.write(to: &writer)
-        digest.write(to: &writer)
-        ask.write(to: &writer)
-        writer.writeNumber(lengths.count)
-        for length in lengths {
-            for number in [length.distance, length.packed, length.open] {
-                writer.writeNumber(UInt64(number))
-            }
-        }
-        writer.writeNumber(0)
-        guard isTaken else {
-            #expect(throws: WireError.self) { try PeerRequest.decode(writer.bytes) }
-            return
-        }
-        let request = try #require(try PeerRequest.decode(writer.bytes))
-        #expect(request.encoded == writer.bytes)
+        "the calls with which earlier releases fetch layers in chunks are unsupported",
+        arguments: [9, 11, 12, 13] as [UInt8])
+    func retiredCalls(type: UInt8) throws {
+        #expect(
+            try PeerRequest.decode(
+                [type] + PeerRequest.recipe(ContentRequest(.blob(digest)), digest).encoded.dropFirst()) == nil
+        )
     }
 
     @Test("who does not say so reads no recipe with inner streams")
     func versions() throws {
         let ask = ContentRequest(.blob(digest))
-        for (request, earlier) in [
-            (PeerRequest.recipe(ask, digest, upTo: 3), PeerRequest.recipe(ask, digest)),
-            (.longRecipe(ask, digest, from: 7, upTo: 3), .longRecipe(ask, digest, from: 7)),
-        ] {
-            #expect(try PeerRequest.decode(request.encoded) == request)
-            #expect(try PeerRequest.decode(request.encoded.dropLast()) == earlier)
-        }
+        let request = PeerRequest.recipe(ask, digest, upTo: 3)
+        #expect(try PeerRequest.decode(request.encoded) == request)
+        #expect(try PeerRequest.decode(request.encoded.dropLast()) == .recipe(ask, digest))
     }
 }

@@ -112,17 +112,6 @@ final class ChunkIndexer: Sendable {
         try await thread.run { try self.withDatabase { try $0.locations(of: chunk) } }
     }
 
-    /// Returns the locations of these chunks within whole blobs. Blocks; callable on any thread.
-    func placesHere(of chunks: [ChunkID]) -> [ChunkID: [(digest: Digest, offset: Int64, length: Int64)]] {
-        hints(or: [:]) { derived in
-            var locations: [ChunkID: [(digest: Digest, offset: Int64, length: Int64)]] = [:]
-            for chunk in chunks where locations[chunk] == nil {
-                locations[chunk] = try derived.locations(of: chunk)
-            }
-            return locations
-        }
-    }
-
     /// Records that a blob was deduplicated.
     func recordDeduplicated(_ digest: Digest) async throws {
         try await thread.run { try self.withDatabase { try $0.recordDeduplicated(digest) } }

@@ -1,0 +1,1 @@
+../../../Tests/LayerDeltaTests/DeltaCheck.swift

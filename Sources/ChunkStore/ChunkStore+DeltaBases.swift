@@ -1,0 +1,50 @@
+import Deflate
+import Support
+
+/// Queries for computing and applying layer deltas.
+extension ChunkStore {
+    /// Returns blocking access to an object's bytes. For a deduplicated gzip layer, it also returns the uncompressed
+    /// bytes, which are much faster to read.
+    package func sources(of object: StoredObject) -> (blob: any BlobSource, uncompressed: (any BlobSource)?)?
+    {
+        switch object.body {
+        case .bytes(let bytes): (MemoryBlobSource(bytes), nil)
+        case .file(let file):
+            (
+                FileBlobSource(
+                    digest: object.digest, size: object.size, file: file, files: environment.files), nil
+            )
+        case .recipe(let reader):
+            (reader as? PackRecipeReader).map { (RecipeSource(reader: $0), $0.uncompressed) }
+        }
+    }
+
+    /// Returns the bytes of a small object without counting an access, which would keep it from being evicted.
+    package func peek(_ digest: Digest) async throws -> [UInt8]? {
+        await blobWriter.commitPendingWrites()
+        let found = try await index.readers.read { try self.blobReader.load(digest, with: $0) }
+        guard case .cached(let cached) = found, case .bytes(let bytes) = cached.object.body else {
+            return nil
+        }
+        return bytes
+    }
+
+    /// Returns the most recently learned references under a prefix, newest first. It considers at most 200,000 names,
+    /// and does not count as an access.
+    package func newestReferences(prefix: String, ofTypeOtherThan type: String, limit: Int) async throws
+        -> [Reference]
+    {
+        await blobWriter.commitPendingWrites()
+        return try await index.readers.read {
+            try $0.newestReferences(prefix: prefix, ofTypeOtherThan: type, limit: limit)
+        }
+    }
+}
+
+private struct RecipeSource: BlobSource {
+    let reader: PackRecipeReader
+
+    var size: Int64 { reader.size }
+
+    func read(_ range: Range<Int64>) throws -> [UInt8] { range.isEmpty ? [] : try reader.readHere(range) }
+}

@@ -1,0 +1,124 @@
+import ChunkStore
+import LayerDelta
+import OCI
+import OCIClient
+import PullThrough
+import Support
+import Upstream
+
+/// A complete delta, which is sent in place of its layer.
+package struct PreparedDelta: Sendable {
+    package let object: StoredObject
+    fileprivate let target: TargetLayer
+}
+
+extension DeltaService {
+    /// Computes the delta for a layer that is pushed to another node.
+    /// - Parameters:
+    ///   - source: the layer at the registry.
+    ///   - isUpstream: returns whether the registry has a blob in the layer's repository.
+    /// - Returns: the reason if the layer should be pushed whole; nil for a blob that is not a layer.
+    package func prepare(
+        _ layer: Descriptor, of manifest: Manifest, in repository: Repository, at source: (any BodySource)?,
+        isUpstream: (Digest) async -> Bool
+    ) async -> Result<PreparedDelta, WholeLayerReason>? {
+        guard layer.isArchive else { return nil }
+        let target = TargetLayer(
+            name: LayerName(repository, layer.digest), size: layer.size, siblings: manifest.layers)
+        let settings = context.settings.withLock { $0 }
+        guard target.size >= TargetLayer.smallest else { return .failure(.small) }
+        guard let source = source as? RegistryBlobSource else { return .failure(.sourceHasNoDeltas) }
+        guard settings.isEnabled else { return .failure(.disabled) }
+        var request = DeltaRequest(target: target.name, bases: [], effort: settings.effort)
+        let bases = await context.finder.bases(for: target, includesPrivate: true, searchesWidely: false)
+        // The response about the first base also shows whether the registry is a node.
+        for (index, base) in bases.enumerated() where index == 0 || source.isNode {
+            if await isUpstream(base.name.digest) { request.bases.append(base.name) }
+        }
+        guard !request.bases.isEmpty || settings.isMetered || target.isUncompressed else {
+            return .failure(.noBase)
+        }
+        guard source.isNode else { return .failure(.sourceHasNoDeltas) }
+        do {
+            let channel = RegistryDeltaChannel(source: source)
+            try await channel.send(.padding(0), request) { _ in }
+            if !settings.isMetered,
+                try await context.isFast(
+                    channel, request, mayProbe: target.size >= TargetLayer.smallestProbed)
+            {
+                return .failure(.fastLink)
+            }
+        } catch {
+            return .failure(.sourceHasNoDeltas)
+        }
+        do { return .success(try await compute(request, target)) } catch {
+            return .failure(WholeLayerReason(error))
+        }
+    }
+
+    func compute(_ request: DeltaRequest, _ target: TargetLayer) async throws -> PreparedDelta {
+        guard case .ready(let delta) = await sender.resolve(request, target: .stored, { _, _ in .stored })
+        else {
+            throw WholeLayerReason.disabled
+        }
+        let file = try await sender.file(of: delta)
+        if let failure = try await file.state.wait(until: { $0.isComplete || $0.failure != nil }).failure {
+            throw failure
+        }
+        var frames = FrameReader { range, _ in try await file.read(range) }
+        guard target.isSaved(byDeltaOf: file.size) else {
+            throw try await frames.header(of: target.name.digest).isOpaque
+                ? WholeLayerReason.unknownEncoder : .unrelated
+        }
+        var hasher = DigestHasher(.sha256)
+        for start in stride(from: 0, to: file.size, by: 1 << 20) {
+            hasher.update(try await file.read(start..<min(file.size, start + 1 << 20)))
+        }
+        return PreparedDelta(
+            object: StoredObject(digest: hasher.finalize(), size: file.size, body: .file(file.file)),
+            target: target)
+    }
+
+    /// Records how a layer was pushed.
+    package func count(_ outcome: Result<PreparedDelta, WholeLayerReason>, _ layer: LayerName) {
+        switch outcome {
+        case .success(let delta): context.count(delta: delta.object.size, of: delta.target, isOpaque: false)
+        case .failure(let reason): context.count(reason, layer)
+        }
+    }
+
+    /// Rebuilds a layer from a pushed delta. The last bytes are passed on only if the layer has its digest.
+    /// - Parameters:
+    ///   - mayRead: returns whether the pusher may use a blob as a base.
+    ///   - expect: gets the size of the layer before any of its bytes.
+    package func apply(
+        _ delta: StoredObject, for target: Digest, mayRead: (Digest) async throws -> Bool,
+        expect: (Int64) async throws -> Void, write: ([UInt8]) async throws -> Void
+    ) async throws {
+        let frames = FrameReader { range, _ in
+            guard range.upperBound <= delta.size else { throw WireError.truncated }
+            return range.isEmpty ? [] : try await delta.read(range)
+        }
+        try await apply(frames, for: target, mayRead: mayRead, expect: expect, write: write)
+    }
+
+    func apply(
+        _ frames: FrameReader, for target: Digest, mayRead: (Digest) async throws -> Bool,
+        expect: (Int64) async throws -> Void, write: ([UInt8]) async throws -> Void
+    ) async throws {
+        var frames = frames
+        let header = try await frames.header(of: target)
+        var bases: [BaseLayer] = []
+        for digest in header.bases where try await mayRead(digest) {
+            if let base = try await context.open(digest) { bases.append(base) }
+        }
+        try await expect(header.size)
+        try await context.decoders.withPermit {
+            var decoder = try DeltaDecoder(header, bases: bases, try await context.resources())
+            defer { decoder.cancel() }
+            while let bytes = try await decoder.next(from: { try await frames.next(waits: $0) }) {
+                try await write(bytes)
+            }
+        }
+    }
+}

@@ -1,0 +1,50 @@
+import ChunkStore
+import LayerDelta
+import Logging
+import OCI
+import PeerExchange
+import PullThrough
+import Support
+
+/// A node's layer deltas: it computes, caches, sends, receives and applies them (docs/layer-deltas.md).
+package final class DeltaService: LayerDeltas {
+    package let sender: DeltaSender
+    let context: DeltaContext
+
+    /// - Parameter directory: the cache, which is created when it is first needed.
+    package init(
+        directory: String, settings: DeltaSettings, cores: Int, store: ChunkStore, peers: (any PeerClient)?,
+        metrics: DeltaMetrics, logger: Logger
+    ) {
+        context = DeltaContext(
+            directory: directory, settings: settings, cores: cores, store: store, peers: peers,
+            metrics: metrics,
+            logger: logger)
+        sender = DeltaSender(context)
+    }
+
+    package func configure(_ settings: DeltaSettings) { context.settings.withLock { $0 = settings } }
+
+    /// Removes expired deltas until the task is canceled.
+    package func maintain() async {
+        repeat { await context.cache.trim() } while (try? await Task.sleep(for: .seconds(600))) != nil
+    }
+
+    /// Removes all deltas that are not in use.
+    package func clear() async { await context.cache.trim(all: true) }
+
+    package func transfer(for request: FetchRequest) -> (any LayerTransfer)? {
+        guard let digest = request.expected, let repository = RepositoryKey(request.name.text)?.value else {
+            return nil
+        }
+        return LayerFetch(LayerName(repository, digest), request, context)
+    }
+
+    /// Answers a cluster member.
+    package func answer(_ request: [UInt8], from peer: PeerIdentity, content: any LocalContent) async
+        -> PeerReply
+    {
+        await PeerDeltaServer(sender: sender, finder: context.finder, content: content, peer: peer).answer(
+            request)
+    }
+}

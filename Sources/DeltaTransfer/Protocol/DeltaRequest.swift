@@ -1,0 +1,97 @@
+import LayerDelta
+import OCI
+import PullThrough
+import Support
+
+/// A layer, and a repository through which the requester may read it.
+package struct LayerName: Hashable, Sendable {
+    package let repository: Repository
+    package let digest: Digest
+
+    package init(_ repository: Repository, _ digest: Digest) {
+        (self.repository, self.digest) = (repository, digest)
+    }
+
+    var reference: ReferenceName { repository.referenceName(of: digest) }
+}
+
+/// Identifies a delta.
+package struct DeltaRequest: Hashable, Sendable {
+    package let target: LayerName
+    /// The best base comes first. Without any, the delta is the layer in a denser compression.
+    package var bases: [LayerName]
+    package let effort: DeltaEncoder.Effort
+
+    package init(target: LayerName, bases: [LayerName], effort: DeltaEncoder.Effort) {
+        (self.target, self.bases, self.effort) = (target, bases, effort)
+    }
+
+    /// The name of the delta in the cache. It begins with `keyPrefix` of the target.
+    var key: String {
+        var writer = WireWriter()
+        writer.write([DeltaHeader.version, effort.rawValue])
+        for layer in [target] + bases { layer.digest.write(to: &writer) }
+        return Self.keyPrefix(target.digest) + Digest(of: writer.bytes).hex.prefix(40)
+    }
+
+    static func keyPrefix(_ target: Digest) -> String { target.hex.prefix(16) + "-" }
+}
+
+/// What a receiver wants from the sender of a delta.
+package enum DeltaAction: Hashable, Sendable {
+    /// A `DeltaStatus`, once the delta is longer than this or after a short wait.
+    case status(after: Int64)
+    case bytes(Range<Int64>)
+    /// Bytes of the layer itself.
+    case layerBytes(Range<Int64>)
+    /// This many bytes, with which the receiver measures the link.
+    case padding(Int)
+
+    package static let paddingLimit = 1 << 20
+}
+
+/// The state of a delta at its sender.
+package enum DeltaStatus: Hashable, Sendable {
+    /// The sender is fetching the layer or a base.
+    case fetching
+    /// - Parameter bases: those of the requested bases that the delta is computed for.
+    case available(size: Int64, isComplete: Bool, bases: [Digest])
+    case refused(WholeLayerReason)
+
+    /// A refusal is encoded as its index in this list.
+    private static let refusals: [WholeLayerReason] = [
+        .failed, .baseUnavailable, .noSpace, .busy, .sourceHasNoDeltas,
+    ]
+
+    package var encoded: [UInt8] {
+        var writer = WireWriter()
+        switch self {
+        case .fetching: writer.write(UInt8(1))
+        case .available(let size, let isComplete, let bases):
+            writer.write([2, isComplete ? 1 : 0])
+            writer.writeNumber(UInt64(size))
+            writer.writeNumber(bases.count)
+            for base in bases { base.write(to: &writer) }
+        case .refused(let reason): writer.write([3, UInt8(Self.refusals.firstIndex(of: reason) ?? 0)])
+        }
+        return writer.bytes
+    }
+
+    package init(parsing bytes: [UInt8]) throws(WireError) {
+        var reader = WireReader(bytes)
+        switch try reader.read(UInt8.self) {
+        case 1: self = .fetching
+        case 2:
+            let (isComplete, size) = (
+                try reader.read(UInt8.self) == 1, Int64(try reader.readNumber(limit: 1 << 50))
+            )
+            var bases: [Digest] = []
+            for _ in 0..<(try reader.readCount(limit: DeltaHeader.baseLimit)) {
+                bases.append(try Digest(from: &reader))
+            }
+            self = .available(size: size, isComplete: isComplete, bases: bases)
+        case 3: self = .refused(Self.refusals.dropFirst(Int(try reader.read(UInt8.self))).first ?? .failed)
+        default: throw .malformed("unknown delta status")
+        }
+    }
+}

@@ -1,0 +1,130 @@
+import LayerDelta
+import OCI
+import Support
+
+/// The layers of an image that a node has cached.
+package struct CachedImage: Hashable, Sendable {
+    package struct Layer: Hashable, Sendable {
+        let digest: Digest
+        let size: Int64
+        /// Whether the node has the layer and may use it as a base.
+        let isStored: Bool
+    }
+
+    static let layerLimit = 128
+    /// The most images that are considered as bases.
+    static let limit = 32
+
+    let repository: Repository
+    /// When the node learned of the manifest, in seconds since 1970.
+    let time: Int64
+    let isPublic: Bool
+    let layers: [Layer]
+}
+
+/// A request about deltas between cluster members (docs/wire-formats.md).
+package enum PeerDeltaMessage: Hashable, Sendable {
+    case delta(DeltaRequest, DeltaAction)
+    /// Asks for the newest `CachedImage`s of a repository.
+    case images(Repository)
+
+    /// The most bytes of a delta or a layer in one reply.
+    static let readLimit: Int64 = 256 << 10
+
+    package var encoded: [UInt8] {
+        var writer = WireWriter()
+        switch self {
+        case .images(let repository):
+            writer.write(UInt8(0))
+            writer.writeText(repository.description)
+        case .delta(let request, let action):
+            let (type, first, second): (UInt8, Int64, Int) =
+                switch action {
+                case .status(let after): (1, after, 0)
+                case .bytes(let range): (2, range.lowerBound, range.count)
+                case .layerBytes(let range): (3, range.lowerBound, range.count)
+                case .padding(let count): (4, 0, count)
+                }
+            writer.write([type, request.effort.rawValue])
+            writer.writeNumber(UInt64(first))
+            writer.writeNumber(second)
+            writer.writeNumber(request.bases.count)
+            for layer in [request.target] + request.bases {
+                writer.writeText(layer.repository.description)
+                layer.digest.write(to: &writer)
+            }
+        }
+        return writer.bytes
+    }
+
+    package init(parsing bytes: [UInt8]) throws(WireError) {
+        var reader = WireReader(bytes)
+        let type = try reader.read(UInt8.self)
+        if type == 0 {
+            self = .images(try Repository(from: &reader))
+            return
+        }
+        guard let effort = DeltaEncoder.Effort(rawValue: try reader.read()) else {
+            throw .malformed("unknown effort")
+        }
+        let first = Int64(try reader.readNumber(limit: 1 << 50))
+        let second = try reader.readCount(limit: type == 4 ? DeltaAction.paddingLimit : Int(Self.readLimit))
+        var layers: [LayerName] = []
+        for _ in 0...(try reader.readCount(limit: DeltaHeader.baseLimit)) {
+            layers.append(LayerName(try Repository(from: &reader), try Digest(from: &reader)))
+        }
+        let request = DeltaRequest(target: layers[0], bases: Array(layers[1...]), effort: effort)
+        switch type {
+        case 1: self = .delta(request, .status(after: first))
+        case 2: self = .delta(request, .bytes(first..<first + Int64(second)))
+        case 3: self = .delta(request, .layerBytes(first..<first + Int64(second)))
+        case 4: self = .delta(request, .padding(second))
+        default: throw .malformed("unknown delta request")
+        }
+    }
+}
+
+extension [CachedImage] {
+    package var encoded: [UInt8] {
+        var writer = WireWriter()
+        for image in self {
+            writer.writeNumber(UInt64(Swift.max(0, image.time)))
+            writer.write(UInt8(image.isPublic ? 1 : 0))
+            writer.writeNumber(image.layers.count)
+            for layer in image.layers {
+                layer.digest.write(to: &writer)
+                writer.writeNumber(UInt64(layer.size))
+                writer.write(UInt8(layer.isStored ? 1 : 0))
+            }
+        }
+        return writer.bytes
+    }
+
+    package init(parsing bytes: [UInt8], of repository: Repository) throws(WireError) {
+        var reader = WireReader(bytes)
+        self = []
+        while !reader.isAtEnd, count < CachedImage.limit {
+            let (time, isPublic) = (
+                Int64(try reader.readNumber(limit: 1 << 50)), try reader.read(UInt8.self) == 1
+            )
+            var layers: [CachedImage.Layer] = []
+            for _ in 0..<(try reader.readCount(limit: CachedImage.layerLimit)) {
+                layers.append(
+                    CachedImage.Layer(
+                        digest: try Digest(from: &reader), size: Int64(try reader.readNumber(limit: 1 << 50)),
+                        isStored: try reader.read(UInt8.self) == 1))
+            }
+            append(CachedImage(repository: repository, time: time, isPublic: isPublic, layers: layers))
+        }
+    }
+}
+
+extension Repository {
+    fileprivate init(from reader: inout WireReader) throws(WireError) {
+        let text = try reader.readText(limit: RepositoryName.maximumByteCount)
+        guard let repository = RepositoryKey("\(Repository.prefix)\(text)@")?.value,
+            repository.description == text
+        else { throw .malformed("invalid repository name") }
+        self = repository
+    }
+}

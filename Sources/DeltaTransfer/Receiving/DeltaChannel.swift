@@ -1,0 +1,152 @@
+import NIOCore
+import OCI
+import OCIClient
+import PeerExchange
+import PullThrough
+import Support
+import Upstream
+
+/// The way to a node that sends deltas.
+protocol DeltaChannel: Sendable {
+    var name: String { get }
+
+    /// Passes the bytes of the reply to `receive` as they arrive.
+    /// - Returns: whether the sender reported the layer as private.
+    /// - Throws: `UpstreamFailure`, or the error of `receive`.
+    @discardableResult
+    func send(_ action: DeltaAction, _ request: DeltaRequest, receive: ([UInt8]) async throws -> Void)
+        async throws -> Bool
+}
+
+extension DeltaChannel {
+    /// Returns a short reply.
+    func call(_ action: DeltaAction, _ request: DeltaRequest) async throws -> (
+        bytes: [UInt8], isPrivate: Bool
+    ) {
+        var bytes: [UInt8] = []
+        let isPrivate = try await send(action, request) { bytes += $0 }
+        return (bytes, isPrivate)
+    }
+
+    /// Returns whether the link carries more than 100 Mbit/s without the delay of a WAN. Then the whole layer arrives
+    /// sooner than a delta can be computed and applied.
+    func isFast(_ request: DeltaRequest) async throws -> Bool {
+        // The second probe is larger than the burst that a rate limiter lets through.
+        for (count, limit) in [
+            (96 << 10, Duration.milliseconds(20)), (DeltaAction.paddingLimit, .milliseconds(80)),
+        ] {
+            let start = ContinuousClock.now
+            try await send(.padding(count), request) { _ in }
+            if .now - start > limit { return false }
+        }
+        return true
+    }
+}
+
+/// Reaches a parent, or an upstream registry that is a node.
+struct RegistryDeltaChannel: DeltaChannel {
+    let source: RegistryBlobSource
+
+    var name: String { source.name }
+
+    @discardableResult
+    func send(_ action: DeltaAction, _ request: DeltaRequest, receive: ([UInt8]) async throws -> Void)
+        async throws -> Bool
+    {
+        let response: UpstreamResponse
+        let query = DeltaRoute.query(request, action) { source.path(of: $0.repository.name) }
+        let resource = "\(DeltaRoute.segment)/\(request.target.digest)"
+        var (start, limit) = (Int64(0), Int64(DeltaAction.paddingLimit))
+        switch action {
+        case .layerBytes(let range):
+            (start, limit) = (range.lowerBound, Int64(range.count))
+            response = try await source.open(from: start, to: range.upperBound, validator: nil)
+        case .bytes(let range):
+            (start, limit) = (range.lowerBound, Int64(range.count))
+            response = try await source.get(resource, query: query, from: start, limit: range.upperBound)
+        case .status, .padding: response = try await source.get(resource, query: query, from: 0, limit: limit)
+        }
+        defer { response.body.cancel() }
+        guard response.metadata.offset == start else {
+            throw UpstreamFailure.unusable(upstream: name, reason: "it ignored the Range header")
+        }
+        while let part = try await response.body.next() {
+            limit -= Int64(part.readableBytes)
+            guard limit >= 0 else {
+                throw UpstreamFailure.unusable(upstream: name, reason: "the response is too long")
+            }
+            try await receive(Array(part.readableBytesView))
+        }
+        return response.metadata.authenticated
+    }
+}
+
+/// Reaches a cluster member in another zone.
+struct PeerDeltaChannel: DeltaChannel {
+    private static let partSize: Int64 = 64 << 10
+    private static let partsInFlight = 8
+
+    let peers: any PeerClient
+    let peer: PeerName
+
+    var name: String { peer.description }
+
+    @discardableResult
+    func send(_ action: DeltaAction, _ request: DeltaRequest, receive: ([UInt8]) async throws -> Void)
+        async throws -> Bool
+    {
+        guard case .bytes(let range) = action else {
+            try await receive(try await reply(to: action, request))
+            return false
+        }
+        var starts = stride(from: range.lowerBound, to: range.upperBound, by: Int(Self.partSize))
+            .makeIterator()
+        var (parts, window) = ([(count: Int, reply: Task<[UInt8], any Error>)](), 2)
+        defer { for part in parts { part.reply.cancel() } }
+        while true {
+            while parts.count < window, let start = starts.next() {
+                let part = start..<min(range.upperBound, start + Self.partSize)
+                parts.append((part.count, Task { try await reply(to: .bytes(part), request) }))
+            }
+            guard let (count, reply) = parts.first else { return false }
+            let start = ContinuousClock.now
+            let bytes = try await reply.value
+            guard bytes.count == count else {
+                throw UpstreamFailure.unusable(upstream: name, reason: "it sent a wrong range")
+            }
+            parts.removeFirst()
+            // On a very slow link, more requests would only delay other traffic.
+            window = .now - start < .seconds(1) ? min(Self.partsInFlight, window + 1) : 2
+            try Task.checkCancellation()
+            try await receive(bytes)
+        }
+    }
+
+    private func reply(to action: DeltaAction, _ request: DeltaRequest) async throws(UpstreamFailure)
+        -> [UInt8]
+    {
+        let reply: PeerReply
+        do {
+            reply = try await peers.callDelta(
+                PeerDeltaMessage.delta(request, action).encoded, at: peer, silence: .seconds(6))
+        } catch {
+            throw .unreachable(upstream: name, reason: "\(error)")
+        }
+        switch reply {
+        case .ok(let bytes): return bytes
+        case .unsupported, .denied: throw .unusable(upstream: name, reason: "\(reply)")
+        case .notCached, .busy, .failed: throw .unable(upstream: name, reason: "\(reply)")
+        }
+    }
+}
+
+extension UpstreamFailure {
+    /// Whether the same request for a delta may succeed later.
+    var isInterruption: Bool {
+        switch self {
+        case .unreachable, .timeout, .backingOff, .cutShort, .unable, .cancelled: true
+        case .refused(let refusal): refusal.status >= 500 || refusal.status == 429
+        case .tooLong, .unusable: false
+        }
+    }
+}

@@ -1,0 +1,233 @@
+import ChunkStore
+import Deflate
+import LayerDelta
+import PeerExchange
+import PullThrough
+import Support
+import Synchronization
+import Upstream
+
+/// Receives one delta and rebuilds its layer. One task appends the delta to a file, and another decodes that file, so
+/// an interruption of the link loses neither bytes nor work.
+final class DeltaDownload: Sendable {
+    private struct State: Sendable {
+        /// Rebuilt bytes that the reader has not taken yet.
+        var ready: (offset: Int64, bytes: [UInt8])?
+        /// The rebuilt bytes before this offset are not needed.
+        var wanted: Int64 = 0
+        /// The failure that ends the download.
+        var failure: (any Error)?
+        /// Set while the transfer waits for `resume`.
+        var interruption: UpstreamFailure?
+    }
+
+    /// On resuming, this many bytes are received again, to check that the sender still has the same delta.
+    private static let overlap: Int64 = 32
+    /// How long the sender may make no progress.
+    private static let stallLimit = Duration.seconds(3600)
+
+    let channel: any DeltaChannel
+    private let target: TargetLayer
+    private let bases: [BaseCandidate]
+    private let context: DeltaContext
+    private let state = Watched(State())
+    private let task = Mutex<Task<Void, Never>?>(nil)
+
+    /// - Parameter status: the sender's first reply to `request`.
+    init(
+        _ request: DeltaRequest, status: DeltaStatus, of target: TargetLayer, bases: [BaseCandidate],
+        over channel: any DeltaChannel, _ context: DeltaContext
+    ) {
+        (self.channel, self.target, self.bases, self.context) = (channel, target, bases, context)
+        let running = Task {
+            do { try await run(request, status) } catch { state.update { $0.failure = error } }
+        }
+        task.withLock { $0 = running }
+    }
+
+    /// Stops the work. An incomplete delta stays on disk.
+    func end() async {
+        let running = task.withLock { $0.take() }
+        // After its last bytes, the download only records its result.
+        if state.value.wanted < target.size { running?.cancel() }
+        await running?.value
+    }
+
+    func resume() { state.update { $0.interruption = nil } }
+
+    /// Returns the next bytes from `offset`, or nil if none are ready in time.
+    /// - Throws: `UpstreamFailure` if the transfer is interrupted until `resume`. Any other error is final.
+    func bytes(from offset: Int64, within timeout: Duration) async throws -> [UInt8]? {
+        state.update { state in
+            state.wanted = offset
+            if let (start, bytes) = state.ready, start + Int64(bytes.count) <= offset { state.ready = nil }
+        }
+        let now = try await state.wait(within: timeout) {
+            $0.ready != nil || $0.failure != nil || $0.interruption != nil
+        }
+        if let (start, bytes) = now.ready {
+            guard start <= offset else { throw WholeLayerReason.resumed }
+            state.update { ($0.ready, $0.wanted) = (nil, start + Int64(bytes.count)) }
+            return start == offset ? bytes : Array(bytes[Int(offset - start)...])
+        }
+        if let failure = now.failure {
+            throw (failure as? UpstreamFailure).map { DeltaError.failed("\($0)") } ?? failure
+        }
+        if let interruption = now.interruption { throw interruption }
+        return nil
+    }
+
+    private func run(_ offered: DeltaRequest, _ first: DeltaStatus) async throws {
+        var (request, status) = (offered, first)
+        let deadline = ContinuousClock.now + Self.stallLimit
+        while status == .fetching {
+            guard .now < deadline else { throw WholeLayerReason.busy }
+            try await Task.sleep(for: .milliseconds(20))
+            status = try await retrying { [request] in try await self.status(of: request, after: 0) }
+        }
+        guard case .available(_, _, let used) = status else { throw WholeLayerReason.failed }
+        request.bases.removeAll { !used.contains($0.digest) }
+        let (key, cache) = (request.key, context.cache)
+        if let file = await cache.complete(key) {
+            do { return try await rebuild(from: file) } catch {
+                if !Task.isCancelled { await cache.remove(key) }
+                throw error
+            }
+        }
+        guard let file = try await cache.begin(key, .receiving) else { throw WholeLayerReason.busy }
+        let receiving = Task { [request, status] in
+            do {
+                try await receive(request, status, into: file)
+                file.state.update { $0.isComplete = true }
+            } catch { file.state.update { $0.failure = error } }
+        }
+        do {
+            try await rebuild(from: file)
+            // Only the end frame can be missing, without which the delta cannot be passed on.
+            let isComplete = try await file.state.wait(within: .seconds(3)) { $0.isComplete }.isComplete
+            receiving.cancel()
+            await receiving.value
+            await cache.end(file, key, .receiving, isComplete ? .complete : .useless)
+        } catch {
+            receiving.cancel()
+            await receiving.value
+            await cache.end(file, key, .receiving, Task.isCancelled ? .interrupted : .useless)
+            throw error
+        }
+    }
+
+    // MARK: receiving
+
+    private func status(of request: DeltaRequest, after size: Int64) async throws -> DeltaStatus {
+        let status = try DeltaStatus(parsing: try await channel.call(.status(after: size), request).bytes)
+        if case .refused(let reason) = status { throw reason }
+        return status
+    }
+
+    /// Repeats `body` after each interruption, once the reader has asked to resume.
+    private func retrying<Value>(_ body: () async throws -> Value) async throws -> Value {
+        var refusals = 0
+        while true {
+            do { return try await body() } catch let failure as UpstreamFailure where failure.isInterruption {
+                try Task.checkCancellation()
+                // The sender is there, but keeps failing.
+                if case .unable = failure { refusals += 1 } else if failure.status != nil { refusals += 1 }
+                guard refusals <= 2 else { throw failure }
+                state.update { $0.interruption = failure }
+                try await state.wait { $0.interruption == nil }
+            }
+        }
+    }
+
+    private func receive(_ request: DeltaRequest, _ first: DeltaStatus, into file: DeltaFile) async throws {
+        var (known, progress) = (DeltaStatus?.some(first), ContinuousClock.now)
+        var isComplete = false
+        while !isComplete {
+            guard .now - progress < Self.stallLimit else { throw WholeLayerReason.busy }
+            isComplete = try await retrying {
+                var status = known.take()
+                if status == nil { status = try await self.status(of: request, after: file.size) }
+                guard case .available(let size, let isComplete, _)? = status, size > file.size || isComplete
+                else {
+                    try await Task.sleep(for: .milliseconds(20))
+                    return false
+                }
+                guard size <= target.size + target.size / 8 + 1 << 20 else { throw DeltaError.tooLarge }
+                guard size >= file.size else {
+                    throw DeltaError.failed("the sender now has a different delta")
+                }
+                if size > file.size { try await append(upTo: size, request, to: file) }
+                progress = .now
+                return isComplete
+            }
+        }
+    }
+
+    private func append(upTo end: Int64, _ request: DeltaRequest, to file: DeltaFile) async throws {
+        let start = max(0, file.size - Self.overlap)
+        var repeated = try await file.read(start..<file.size)[...]
+        try await channel.send(.bytes(start..<end), request) { bytes in
+            let count = min(repeated.count, bytes.count)
+            guard bytes.prefix(count) == repeated.prefix(count) else {
+                throw DeltaError.failed("the sender now has a different delta")
+            }
+            repeated = repeated.dropFirst(count)
+            try await file.append(count == 0 ? bytes : Array(bytes[count...]))
+        }
+        guard file.size == end else {
+            throw UpstreamFailure.cutShort(upstream: channel.name, received: file.size, expected: end)
+        }
+    }
+
+    // MARK: rebuilding
+
+    private func rebuild(from file: DeltaFile) async throws {
+        var frames = FrameReader {
+            try await file.reaches($0.upperBound, waits: $1) ? try await file.read($0) : nil
+        }
+        let header = try await frames.header(of: target.name.digest)
+        guard header.size == target.size else { throw DeltaError.wrongSubject }
+        try await withBases(bases.filter { header.bases.contains($0.name.digest) }[...], []) { bases in
+            try await context.decoders.withPermit {
+                var decoder = try DeltaDecoder(header, bases: bases, try await context.resources())
+                defer { decoder.cancel() }
+                while let bytes = try await decoder.next(from: { try await frames.next(waits: $0) }) {
+                    let end = decoder.position
+                    if end == target.size {
+                        context.count(delta: file.size, of: target, isOpaque: header.isOpaque)
+                    }
+                    try await state.wait { $0.ready == nil }
+                    state.update { if $0.wanted < end { $0.ready = (end - Int64(bytes.count), bytes) } }
+                }
+            }
+        }
+    }
+
+    /// Opens the bases. One that a peer has is copied to a temporary file, and is not cached.
+    private func withBases(
+        _ rest: ArraySlice<BaseCandidate>, _ opened: [BaseLayer], _ body: ([BaseLayer]) async throws -> Void
+    ) async throws {
+        guard let base = rest.first else { return try await body(opened) }
+        let (digest, store) = (base.name.digest, context.store)
+        if let layer = try await context.open(digest) {
+            return try await withBases(rest.dropFirst(), opened + [layer], body)
+        }
+        guard let holder = base.holder,
+            let copy = await context.peers?.body(
+                ContentRequest(.blob(digest), under: base.name.reference), at: holder)
+        else { throw WholeLayerReason.noBase }
+        let ingest = try await store.beginIngest(size: base.size)
+        do {
+            try await copy.run(into: ingest) { 0 }
+            _ = try await ingest.seal(as: digest)
+            let object = StoredObject(
+                digest: digest, size: base.size, body: .file(ingest.slice(0..<base.size).file))
+            let layers = store.sources(of: object).map { [BaseLayer(digest, blob: $0.blob)] } ?? []
+            try await withBases(rest.dropFirst(), opened + layers, body)
+            await ingest.abandon()
+        } catch {
+            await ingest.abandon()
+            throw error
+        }
+    }
+}

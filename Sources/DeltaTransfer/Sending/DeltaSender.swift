@@ -1,0 +1,143 @@
+import ChunkStore
+import LayerDelta
+import PullThrough
+import Support
+import Synchronization
+
+/// Computes each delta once, and serves it to any number of receivers while it grows.
+package final class DeltaSender: Sendable {
+    /// Whether a requester can have a layer from this node.
+    package enum Availability: Sendable {
+        case stored
+        case fetching
+        case unavailable
+    }
+
+    /// Applies the requester's rights to a layer.
+    /// - Parameter fetches: whether to fetch the layer if it is missing.
+    package typealias Lookup = (_ layer: LayerName, _ fetches: Bool) async -> Availability
+
+    /// How long a status request waits for news.
+    package static let longPoll = Duration.seconds(2)
+    private static let jobLimit = 64
+
+    private struct Job: Sendable {
+        let file = OneShot<DeltaFile?>()
+        /// A queued job is dropped if its receivers are gone.
+        var lastRequest = ContinuousClock.now
+    }
+
+    private let context: DeltaContext
+    private let jobs = Mutex<[String: Job]>([:])
+    private let failures = Mutex(ExpiringCache<String, WholeLayerReason>(limit: 256))
+
+    init(_ context: DeltaContext) { self.context = context }
+
+    package var isEnabled: Bool { context.settings.withLock { $0.isEnabled } }
+
+    /// Returns the request with the bases that can be used, or the status to report instead.
+    /// - Parameter target: the availability of the target to the requester.
+    package func resolve(_ request: DeltaRequest, target: Availability, _ lookup: Lookup) async -> Resolution
+    {
+        guard isEnabled else { return .pending(.refused(.sourceHasNoDeltas)) }
+        guard target != .unavailable else { return .pending(.refused(.failed)) }
+        var (resolved, isFetching) = (request, target == .fetching)
+        resolved.bases = []
+        for base in request.bases where base.digest != request.target.digest && !resolved.bases.contains(base)
+        {
+            // Only the best base is worth a download.
+            let availability = await lookup(base, resolved.bases.isEmpty)
+            if availability != .unavailable { resolved.bases.append(base) }
+            isFetching = isFetching || availability == .fetching
+        }
+        if resolved.bases.isEmpty, !request.bases.isEmpty { return .pending(.refused(.baseUnavailable)) }
+        return isFetching ? .pending(.fetching) : .ready(ReadableDelta(request: resolved))
+    }
+
+    package enum Resolution: Sendable {
+        case pending(DeltaStatus)
+        case ready(ReadableDelta)
+    }
+
+    /// A delta all of whose layers the requester may read. Only `resolve` creates one.
+    package struct ReadableDelta: Sendable {
+        fileprivate let request: DeltaRequest
+    }
+
+    package func status(of delta: ReadableDelta, after size: Int64) async -> DeltaStatus {
+        do {
+            let file = try await file(of: delta)
+            let state = try await file.state.wait(within: Self.longPoll) {
+                $0.size > size || $0.isComplete || $0.failure != nil
+            }
+            if let failure = state.failure { throw failure }
+            return .available(
+                size: state.size, isComplete: state.isComplete, bases: delta.request.bases.map(\.digest))
+        } catch {
+            return .refused(WholeLayerReason(error))
+        }
+    }
+
+    /// Returns the cached delta, or the one that is being computed.
+    /// - Throws: `WholeLayerReason`.
+    package func file(of delta: ReadableDelta) async throws -> DeltaFile {
+        let key = delta.request.key
+        if let reason = failures.withLock({ $0.value(for: key, now: .now) }) { throw reason }
+        let (job, isNew) = try jobs.withLock { jobs in
+            jobs[key]?.lastRequest = .now
+            if let job = jobs[key] { return (job, false) }
+            guard jobs.count < Self.jobLimit else { throw WholeLayerReason.busy }
+            let job = Job()
+            jobs[key] = job
+            return (job, true)
+        }
+        if isNew { Task.detached { await self.run(job, delta.request) } }
+        guard let file = try await job.file.value() else {
+            throw failures.withLock { $0.value(for: key, now: .now) } ?? .failed
+        }
+        return file
+    }
+
+    private func run(_ job: Job, _ request: DeltaRequest) async {
+        let (key, cache) = (request.key, context.cache)
+        var file = await cache.complete(key)
+        if file == nil {
+            do {
+                file = try await cache.begin(key, .computing)
+                if let file {
+                    job.file.fulfil(file)
+                    try await context.encoders.withPermit { try await compute(request, into: file) }
+                    file.state.update { $0.isComplete = true }
+                    await cache.end(file, key, .computing, .complete)
+                }
+            } catch {
+                if !(error is CancellationError) {
+                    context.logger.warning("failed to compute a delta for \(request.target.digest): \(error)")
+                    failures.withLock {
+                        $0.set(WholeLayerReason(error), for: key, until: .now + .seconds(60))
+                    }
+                }
+                file?.state.update { $0.failure = error }
+                if let file { await cache.end(file, key, .computing, .useless) }
+            }
+        }
+        jobs.withLock { $0[key] = nil }
+        job.file.fulfil(file)
+    }
+
+    private func compute(_ request: DeltaRequest, into file: DeltaFile) async throws {
+        let lastRequest = jobs.withLock { $0[request.key]?.lastRequest } ?? .now
+        guard .now - lastRequest < .seconds(600) else { throw CancellationError() }
+        let digest = request.target.digest
+        guard let object = try await context.store.object(digest),
+            let target = context.store.sources(of: object)
+        else { throw StoreError.unknownDigest(digest) }
+        var bases: [BaseLayer] = []
+        for base in request.bases {
+            if let layer = try await context.open(base.digest) { bases.append(layer) }
+        }
+        try await DeltaEncoder(digest, target.blob, bases: bases, effort: request.effort, context.resources())
+            .run { try await file.append($0.encoded) }
+        context.metrics.computed.add()
+    }
+}

@@ -1,0 +1,62 @@
+import PeerExchange
+import Support
+
+/// Answers the requests of cluster members about deltas, from the content that they may fetch anyway.
+struct PeerDeltaServer: Sendable {
+    let sender: DeltaSender
+    let finder: BaseFinder
+    let content: any LocalContent
+    let peer: PeerIdentity
+
+    func answer(_ bytes: [UInt8]) async -> PeerReply {
+        guard sender.isEnabled, let message = try? PeerDeltaMessage(parsing: bytes) else {
+            return .unsupported
+        }
+        switch message {
+        case .images(let repository):
+            return .ok(
+                await finder.images(of: repository).filter { $0.isPublic || peer.mayHavePrivate }.encoded)
+        case .delta(_, .padding(let count)): return .ok(Array(repeating: 0, count: count))
+        case .delta(let request, .layerBytes(let range)):
+            guard let body = await find(request.target),
+                body.present.contains(where: {
+                    $0.lowerBound <= range.lowerBound && range.upperBound <= $0.upperBound
+                })
+            else { return .notCached }
+            return (try? await body.read(range)).map(PeerReply.ok) ?? .notCached
+        case .delta(let request, .status(let after)):
+            switch await resolve(request) {
+            case .ready(let delta): return .ok(await sender.status(of: delta, after: after).encoded)
+            case .pending(let status):
+                if status == .fetching { try? await Task.sleep(for: .milliseconds(500)) }
+                return .ok(status.encoded)
+            }
+        case .delta(let request, .bytes(let range)):
+            guard case .ready(let delta) = await resolve(request),
+                let file = try? await sender.file(of: delta),
+                range.upperBound <= file.size
+            else { return .notCached }
+            return (try? await file.read(range)).map(PeerReply.ok) ?? .notCached
+        }
+    }
+
+    private func resolve(_ request: DeltaRequest) async -> DeltaSender.Resolution {
+        await sender.resolve(request, target: availability(of: request.target)) { base, _ in
+            await availability(of: base)
+        }
+    }
+
+    private func availability(of layer: LayerName) async -> DeltaSender.Availability {
+        guard let body = await find(layer) else { return .unavailable }
+        return body.isComplete && !body.isFed ? .stored : .fetching
+    }
+
+    /// Public content is found under any name.
+    private func find(_ layer: LayerName) async -> (any LocalBody)? {
+        for name in [layer.reference, nil] {
+            let request = ContentRequest(.blob(layer.digest), under: name)
+            if case .cached(let body) = await content.find(request, for: peer) { return body }
+        }
+        return nil
+    }
+}

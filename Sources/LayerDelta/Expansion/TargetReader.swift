@@ -1,0 +1,65 @@
+import Deflate
+
+/// Reads the target of a delta in steps that can be encoded independently.
+// Unchecked: the encoder makes one call at a time.
+final class TargetReader: @unchecked Sendable {
+    struct Step: Sendable {
+        var window: InnerStreamScanner.Window
+        /// The pieces whose input is complete with this window, in groups that can be applied in parallel.
+        var packs: [[Piece]]
+        /// The number of the blob's bytes that the windows so far stand for, at most.
+        var covered: Int64
+    }
+
+    private struct Waiting {
+        let piece: Piece
+        /// The end of the piece's input in the uncompressed stream, and of its output in the blob.
+        let end: Int64
+        let packedEnd: Int64
+    }
+
+    private var unpacker: LayerUnpacker
+    private var scanner: InnerStreamScanner
+    private var waiting: [Waiting] = []
+    /// The uncompressed bytes that the pieces and the windows so far cover.
+    private var (described, emitted) = (Int64(0), Int64(0))
+
+    /// Blocks.
+    init(_ blob: any BlobSource, windowSize: Int, isCancelled: () -> Bool) throws {
+        unpacker = try LayerUnpacker(blob, isCancelled: isCancelled)
+        scanner = InnerStreamScanner(windowSize: windowSize, blobSize: blob.size)
+    }
+
+    var isOpaque: Bool { unpacker.isOpaque }
+
+    /// Returns nil at the end. Blocks.
+    /// - Parameter decompresses: false to pass on the rest of the blob as it is.
+    func next(decompresses: Bool) throws -> Step? {
+        if !decompresses { unpacker.stopDecompressing() }
+        let window = try scanner.next(read) ?? InnerStreamScanner.Window()
+        emitted += Int64(window.bytes.count)
+        let ready = waiting.prefix { $0.end + Int64($0.piece.lookahead) <= emitted }
+        guard !window.bytes.isEmpty || !ready.isEmpty else { return nil }
+        var (packs, length) = ([[Piece]](), Int.max)
+        for piece in ready.map(\.piece) {
+            if length >= 1 << 20 || packs[packs.count - 1].count == Piece.countLimit {
+                packs.append([])
+                length = 0
+            }
+            packs[packs.count - 1].append(piece)
+            length += piece.length
+        }
+        let covered = waiting.first { $0.end >= emitted }?.packedEnd ?? unpacker.offset
+        waiting.removeFirst(ready.count)
+        return Step(window: window, packs: packs, covered: covered)
+    }
+
+    private func read() throws -> [UInt8]? {
+        guard let output = try unpacker.next() else { return nil }
+        for piece in output.pieces {
+            described += Int64(piece.length)
+            waiting.append(Waiting(piece: piece, end: described, packedEnd: unpacker.offset))
+        }
+        return output.bytes
+    }
+}

@@ -1,0 +1,57 @@
+import ChunkStore
+import Support
+import Upstream
+
+/// Fetches container layers as deltas (docs/layer-deltas.md).
+package protocol LayerDeltas: Sendable {
+    /// Returns nil if the request is not for a blob of a repository.
+    func transfer(for request: FetchRequest) -> (any LayerTransfer)?
+}
+
+/// The part that deltas play in one download.
+package protocol LayerTransfer: Sendable {
+    /// The request's sources, which now yield the same bytes from a delta where that is possible.
+    var sources: [Fallback<any BodySource>] { get }
+
+    /// Writes as much of the blob as a delta supplies, when a peer in another zone has it.
+    /// - Throws: if the transfer was interrupted and should be resumed, instead of fetching the rest whole.
+    func fill(_ ingest: Ingest, size: Int64, isPublic: Bool, from peer: PeerName) async throws
+
+    /// Stops all work.
+    func end() async
+}
+
+/// The reason why a layer crossed the WAN whole.
+public enum WholeLayerReason: Int, MetricLabel, Error {
+    case small
+    case noBase
+    /// The source is not a node, is of an earlier release, or has deltas turned off.
+    case sourceHasNoDeltas
+    /// The sender has none of the bases, and cannot fetch one.
+    case baseUnavailable
+    case unknownEncoder
+    case unrelated
+    case fastLink
+    /// Most of the layer had arrived before.
+    case resumed
+    case noSpace
+    case busy
+    case failed
+    case disabled
+}
+
+public final class DeltaMetrics: MetricGroup {
+    public let received = Counter(
+        "edgenode_layer_deltas_total", "Layers that were fetched or pushed as deltas.")
+    public let deltaBytes = Counter("edgenode_layer_delta_bytes_total", "The size of those deltas, in bytes.")
+    public let layerBytes = Counter(
+        "edgenode_layer_delta_layer_bytes_total",
+        "The size of the layers that those deltas stood for, in bytes.")
+    public let whole = LabeledCounter<WholeLayerReason>(
+        "edgenode_layers_whole_total",
+        "Layers that were fetched from outside the zone, or pushed, without a delta.",
+        label: "reason")
+    public let computed = Counter("edgenode_layer_deltas_computed_total", "Deltas that this node computed.")
+
+    public init() {}
+}

@@ -1,0 +1,76 @@
+import Foundation
+import HTTPFront
+import OCI
+import ServerTesting
+import Support
+import Testing
+
+@testable import DeltaTransfer
+
+@Suite("Messages about deltas")
+struct DeltaMessageTests {
+    private let request: DeltaRequest
+    private var repository: Repository { request.target.repository }
+
+    init() throws {
+        let layers = try ["app", "app", "team/other"].enumerated().map {
+            LayerName(
+                try #require(RepositoryKey("oci/registry.test:5000/\($1)@")?.value), Digest(of: [UInt8($0)]))
+        }
+        request = DeltaRequest(target: layers[0], bases: Array(layers[1...]), effort: .high)
+    }
+
+    private func route(_ query: String) throws -> DeltaRoute {
+        try DeltaRoute(
+            Request(method: .get, target: "/v2/app/_deltas/\(request.target.digest)", query: query))
+    }
+
+    @Test(arguments: [DeltaAction.status(after: 7), .bytes(0..<9)])
+    func aQueryIsReadBack(action: DeltaAction) throws {
+        let query = DeltaRoute.query(request, action) { $0.repository.name.text }
+        let parsed = try route(query + "&ns=registry.test")
+        #expect(
+            parsed.action == action && parsed.effort == .high
+                && parsed.bases.map(\.path) == ["app", "team/other"])
+        #expect(throws: (any Error).self, "the registry of the other repository is ambiguous") {
+            try route(query)
+        }
+    }
+
+    @Test("Whatever parses is encoded and parsed to the same value")
+    func mutatedMessages() throws {
+        let image = CachedImage(
+            repository: repository, time: 5, isPublic: true,
+            layers: [.init(digest: Digest(of: []), size: 9, isStored: true)])
+        let actions: [DeltaAction] = [
+            .status(after: 1 << 40), .bytes(5..<900), .layerBytes(0..<1), .padding(1 << 20),
+        ]
+        let statuses: [DeltaStatus] = [
+            .fetching, .refused(.busy), .available(size: 9, isComplete: true, bases: [Digest(of: [])]),
+        ]
+        let messages = actions.map { PeerDeltaMessage.delta(request, $0) } + [.images(repository)]
+        for message in messages { #expect(try PeerDeltaMessage(parsing: message.encoded) == message) }
+        let query = DeltaRoute.query(request, .bytes(0..<9)) { $0.repository.name.text } + "&ns=a"
+        let seeds = messages.map(\.encoded) + statuses.map(\.encoded) + [[image].encoded, Array(query.utf8)]
+        var random = SeededRandom(seed: 38)
+        for _ in 0..<(ProcessInfo.processInfo.environment["EDGENODE_SOAK"] == "1" ? 2_000_000 : 5000) {
+            var bytes = seeds.randomElement(using: &random) ?? []
+            for _ in 0...Int.random(in: 0..<3, using: &random) {
+                bytes[Int.random(in: bytes.indices, using: &random)] = UInt8.random(
+                    in: 0...255, using: &random)
+            }
+            if let message = try? PeerDeltaMessage(parsing: bytes) {
+                #expect(try PeerDeltaMessage(parsing: message.encoded) == message)
+            }
+            if let status = try? DeltaStatus(parsing: bytes) {
+                #expect(try DeltaStatus(parsing: status.encoded) == status)
+            }
+            if let images = try? [CachedImage](parsing: bytes, of: repository) {
+                #expect(try [CachedImage](parsing: images.encoded, of: repository) == images)
+            }
+            if let parsed = try? route(String(decoding: bytes, as: UTF8.self)) {
+                #expect(parsed.bases.count <= 4)
+            }
+        }
+    }
+}

@@ -1,0 +1,120 @@
+import Deflate
+import Foundation
+import Support
+import Testing
+
+@testable import LayerDelta
+@testable import StoreTestSupport
+
+@Suite("Bad deltas are rejected")
+struct BadDeltaTests {
+    private static let text = Samples.changed(DeltaCheck.base, added: 40)
+
+    /// Small layers that together use every kind of piece.
+    private static func layers() throws -> [[UInt8]] {
+        [
+            Samples.gzip(text), Samples.gzip(text, .pgzip(level: 5, .old)),
+            Samples.gzip(text, .klauspost(level: 9, .new)),
+            try Samples.filter(text, "gzip -n1"), try Samples.filter(text, "zstd -q"),
+            Samples.zip([text], time: 1) + Samples.debugSection(text),
+        ]
+    }
+
+    /// Inputs for `DeltaCheck`. With `EDGENODE_WRITE_CORPUS=1`, they replace the fuzzer's corpus.
+    private static func seeds() async throws -> [[UInt8]] {
+        var seeds: [[UInt8]] = []
+        for layer in try layers() {
+            seeds.append([DeltaCheck.Kind.layer.rawValue] + layer)
+            seeds.append(
+                try await [DeltaCheck.Kind.delta.rawValue]
+                    + DeltaCheck.delta(of: layer, from: [DeltaCheck.base]))
+        }
+        let long = Array(repeatElement(text, count: 200).joined())
+        for encoder in [
+            StreamEncoder.go(level: 1), .go(level: 2), .go(level: 6), .zlib(level: 6),
+            .klauspost(level: 6, .new), .klauspost(level: 9, .new),
+        ] {
+            for bytes in [text, long] {
+                var (finder, writer) = (RunFinder(), WireWriter())
+                let runs = encoder.stream(of: bytes).withUnsafeBufferPointer { packed in
+                    bytes.withUnsafeBufferPointer { finder.runs(of: packed, $0) }
+                }
+                try #require(runs?.last).write(to: &writer)
+                seeds.append([DeltaCheck.Kind.run.rawValue] + writer.bytes)
+            }
+        }
+        if ProcessInfo.processInfo.environment["EDGENODE_WRITE_CORPUS"] == "1" {
+            for (number, seed) in seeds.enumerated() {
+                try Data(seed).write(to: Samples.tests.appendingPathComponent("Corpus/delta/\(number)"))
+            }
+        }
+        return seeds
+    }
+
+    @Test func mutatedInputsNeverYieldAWrongLayer() async throws {
+        var random = SplitMix(seed: 38)
+        for seed in try await Self.seeds() {
+            try await DeltaCheck.run(seed)
+            for _ in 0..<100 {
+                var input = seed
+                for _ in 0...Int.random(in: 0..<3, using: &random) {
+                    input[Int.random(in: 1..<input.count, using: &random)] = UInt8.random(
+                        in: 0...255, using: &random)
+                }
+                try await DeltaCheck.run(input)
+            }
+        }
+    }
+
+    @Test func aDifferentBaseIsNoticed() async throws {
+        let delta = try await DeltaCheck.delta(of: Samples.gzip(Self.text), from: [DeltaCheck.base])
+        await #expect(throws: DeltaError.wrongSubject) { try await DeltaCheck.apply(delta, to: [Self.text]) }
+    }
+
+    @Test func validChecksumsDoNotReplaceTheDigest() async throws {
+        var delta: [UInt8] = []
+        try await DeltaEncoder(
+            Digest(of: [1]), MemoryBlobSource(Self.text), bases: [], effort: .normal, DeltaCheck.resources()
+        )
+        .run { delta += $0.encoded }
+        await #expect(throws: DeltaError.mismatch(at: 0)) { try await DeltaCheck.apply(delta, to: []) }
+    }
+
+    @Test(
+        "Data that is never used, or is skipped, cannot take unbounded memory or time",
+        arguments: [false, true])
+    func endlessData(isSkipped: Bool) async throws {
+        let zeros = [UInt8](repeating: 0, count: Diff.lengthLimit)
+        var (data, pack) = (WireWriter(), WireWriter())
+        try [Piece.copy(zeros.count)].write(to: &data)
+        let index = try BaseIndex([]) { false }
+        try zeros.withUnsafeBufferPointer { try Diff(of: $0, against: index) }.write(level: 1, to: &data)
+        try [Piece.skip(zeros.count)].write(to: &pack)
+        let header = DeltaHeader(target: Digest(of: [1]), size: 1, bases: [], isOpaque: false, checksums: [0])
+        let step =
+            DeltaFrame(.data, data.bytes).encoded + (isSkipped ? DeltaFrame(.pack, pack.bytes).encoded : [])
+        await #expect(throws: DeltaError.tooLarge) {
+            try await DeltaCheck.apply(
+                header.frame.encoded + repeatElement(step, count: 1000).joined(), to: [])
+        }
+    }
+
+    @Test func aFullDiskIsReported() async throws {
+        let encoder = DeltaEncoder(
+            Digest(of: Self.text), MemoryBlobSource(Self.text), bases: DeltaCheck.layers([DeltaCheck.base]),
+            effort: .normal, try DeltaCheck.resources(reserve: 1 << 60))
+        await #expect(throws: DeltaError.noSpace) { try await encoder.run { _ in } }
+    }
+
+    @Test("A delta of format 1 stays readable")
+    func releasedFormat() async throws {
+        func file(_ name: String) throws -> [UInt8] {
+            Array(
+                try Data(
+                    contentsOf: Samples.tests.appendingPathComponent("Data/releases/layer-delta/\(name)")))
+        }
+        let (target, layer) = try await DeltaCheck.apply(file("delta"), to: [file("base.gz")])
+        #expect(Digest(of: layer) == target)
+        #expect("\(target)\n" == String(decoding: try file("target.txt"), as: UTF8.self))
+    }
+}
