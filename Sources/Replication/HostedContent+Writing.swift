@@ -179,26 +179,30 @@ extension HostedContent {
             // The existing files are kept if any node has them, so that a version's bytes never change.
             let existing = hosted.read { $0.module(group.description) }
             _ = await replicator.fetch(existing?.files ?? [], of: group, preferring: nil)
-            let record = try await store(hosted.read { $0.record(key)?.winner?.value.module })
-            return try await hosted.reserving(record.files.map(\.digest)) {
-                guard try await self.store.absentBlobs(among: record.files.map(\.digest)).isEmpty else {
-                    throw StoreError.noSpace
-                }
-                // The files are replicated first, so that no peer lists a version that only this disk has. If that
-                // fails, `replicate` tries again and reports it.
-                if existing == nil, tables.isReplicated(group) {
-                    _ = try? await replicator.place(record.files, of: group, readsLog: false)
-                }
-                do {
+            var isStored = false
+            do {
+                let record = try await store(hosted.read { $0.record(key)?.winner?.value.module })
+                isStored = true
+                try await hosted.reserving(record.files.map(\.digest)) {
+                    guard try await self.store.absentBlobs(among: record.files.map(\.digest)).isEmpty else {
+                        throw StoreError.noSpace
+                    }
+                    // The files are replicated first, so that no peer lists a version that only this disk has. If
+                    // that fails, `replicate` tries again and reports it.
+                    if existing == nil, tables.isReplicated(group) {
+                        _ = try? await replicator.place(record.files, of: group, readsLog: false)
+                    }
                     let changes = try await commit(to: group, witnesses: witnesses) { _ in
                         [HostedChange(key, .live, .module(record), isWriteOnce: true)]
                     }
                     if existing == nil { await notify(changes, user) }
-                } catch {
-                    // Without a record, only this node would serve the stored files.
-                    await hosted.writing.locked { await hosted.project([key]) }
-                    throw error
                 }
+            } catch {
+                // Without a record, only this node would serve the files that were stored before the failure.
+                if isStored || error is StoreError || hosted.read({ $0.record(key) != nil }) {
+                    await hosted.writing.locked { await hosted.project([key]) }
+                }
+                throw error
             }
         }
         return try await replicate(key)

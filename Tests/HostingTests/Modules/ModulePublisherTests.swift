@@ -59,6 +59,26 @@ struct ModulePublisherTests {
         }
     }
 
+    @Test("leaves no file behind if it fails after its zip was stored")
+    func failure() async throws {
+        let module = TestModule("corp.test/lib")
+        try await Self.publishing { publisher, node in
+            _ = try await Self.publish(module, by: publisher)
+            let zip = try #require(
+                try await node.store.reference(ReferenceName("go/corp.test/lib@v1.0.0.zip")))
+            try await node.hosting.content.delete(.module("corp.test/lib@v1.0.0"), by: nil)
+            await #expect(throws: StoreError.self) {
+                _ = try await node.hosting.content.publish(module: .module("corp.test/lib@v1.0.0"), by: nil) {
+                    _ in
+                    _ = try await node.store.keep(
+                        module.zip, expecting: zip.digest, references: [zip], sync: false)
+                    throw StoreError.noSpace
+                }
+            }
+            #expect(try await node.store.reference(zip.name) == nil)
+        }
+    }
+
     /// The files of modules that got a name, by their kinds.
     private final class NamedFiles: Sendable {
         private let names = Mutex<[String]>([])

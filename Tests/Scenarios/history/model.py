@@ -182,8 +182,10 @@ class Model:
     def excuses_missing_parts(self, key, read):
         if any(self.may_be_lost(write) for write in self.writes.get(key, []) if write.value is not None):
             return True
-        # An image can be deleted while a client pulls it.
-        return read.checkpoint is None and is_manifest(key) and self.allows(key, None, read, True)
+        # A module version or an image can be deleted while a client pulls it.
+        if not is_manifest(key):
+            return self.may_have_been_deleted(read)
+        return read.checkpoint is None and self.allows(key, None, read, True)
 
     def classify(self, read, is_current):
         written = {write.value for write in self.writes.get(read.key, []) if write.start < read.end}
