@@ -11,10 +11,13 @@ struct MetricsTests {
         _ = metrics.upstreams["u"]
         _ = metrics.registries["docker.io"]
         let text = metrics.render()
-        // The front's and those of content are one property each, and each family is another.
-        let parts = [Mirror(reflecting: metrics.front), Mirror(reflecting: metrics.content)]
+        // Each group of metrics is one property, and each family is another.
+        let parts = [
+            Mirror(reflecting: metrics.front), Mirror(reflecting: metrics.content),
+            Mirror(reflecting: metrics.deltas),
+        ]
         let declared =
-            Mirror(reflecting: metrics).children.count - 11 + parts.reduce(0) { $0 + $1.children.count }
+            Mirror(reflecting: metrics).children.count - 12 + parts.reduce(0) { $0 + $1.children.count }
         let families = text.split(separator: "\n").count { $0.hasPrefix("# TYPE ") }
         // The upstreams have five, the registries one and two more that show only what a registry has told, the line one.
         // Peers and gossip show nothing outside a cluster, and warming, webhooks and hosting nothing unless configured.
