@@ -83,6 +83,10 @@ extension ChunkStore {
         try await maintenance.chunkIndexer.indexChunks(digest) { _ in true }
     }
 
+    /// Pauses background indexing and deduplication for a few seconds, to leave the CPU to work that a client is
+    /// waiting for. Repeated calls extend the pause to at most two minutes. A write that needs space ends it.
+    package func postponeIndexing() { maintenance.postponeIndexing() }
+
     /// Runs one round of the periodic background maintenance now.
     package func keepUp() async { await maintenance.round() }
 

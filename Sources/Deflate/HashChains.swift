@@ -108,16 +108,20 @@ extension HashChains<GoPositionHash> {
         var (length, distance) = (3, 0)
         var candidate = first
         let here = bytes + position
-        var next = here[3]
+        // A longer match also has the four bytes that end one byte after the best match so far.
+        func tail(_ start: UnsafePointer<UInt8>) -> UInt32 {
+            UnsafeRawPointer(start + length - 3).loadUnaligned(as: UInt32.self)
+        }
+        var next = tail(here)
         for _ in 0..<tries {
             let there = bytes + candidate
-            if there[length] == next {
+            if tail(there) == next {
                 let found = MatchLength.of(there, here, room)
                 // A 4-byte match is worthwhile only at a short distance.
                 if found > length, found > 4 || position - candidate <= 4096 {
                     (length, distance) = (found, position - candidate)
                     if found >= nice { break }
-                    next = here[found]
+                    next = tail(here)
                 }
             }
             if candidate == position - MatchLimits.farthest { break }

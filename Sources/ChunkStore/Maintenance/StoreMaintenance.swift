@@ -314,7 +314,9 @@ final class StoreMaintenance: Sendable {
         try await indexChunks(published)
     }
 
-    /// Indexes new blobs without waiting for the next round, because other builds of a layer are cheaper to
+    func postponeIndexing() { indexingRateLimit.postpone(by: quietTime) }
+
+    /// Indexes new blobs without waiting for the next round, because other versions of a module are cheaper to
     /// fetch once it is indexed.
     private func indexNewBlobs() async {
         await sweeper.swept.wait()

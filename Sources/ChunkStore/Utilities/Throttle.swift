@@ -7,6 +7,7 @@ final class Throttle: Sendable {
         var isStopped = false
         /// The number of callers in `hurrying`. While there are any, the rate limit is suspended.
         var hurries = 0
+        var postponement = Postponement()
     }
     private let state: Monitor<State>
     /// Held while a blob is indexed, deduplicated or rehydrated in the background. A large layer occupies the
@@ -33,8 +34,14 @@ final class Throttle: Sendable {
         let deadline = now + state.update(waking: .none) { $0.pace.spend(bytes, now: now) }
         return state.wait { state in
             if state.isStopped { return .done(false) }
+            let deadline = max(deadline, state.postponement.end)
             return state.hurries > 0 || monotonicNanoseconds() >= deadline ? .done(true) : .until(deadline)
         }
+    }
+
+    /// Pauses the work for `duration` from now, unless a caller is waiting for it.
+    func postpone(by duration: Duration) {
+        state.update(waking: .none) { $0.postponement.extend(by: duration, now: monotonicNanoseconds()) }
     }
 
     /// Suspends the rate limit while `body` runs, because a caller is waiting for the space that the work

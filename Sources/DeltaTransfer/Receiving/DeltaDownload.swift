@@ -78,6 +78,7 @@ final class DeltaDownload: Sendable {
     }
 
     private func run(_ offered: DeltaRequest, _ first: DeltaStatus) async throws {
+        context.store.postponeIndexing()
         var (request, status) = (offered, first)
         let deadline = ContinuousClock.now + Self.stallLimit
         while status == .fetching {
@@ -192,6 +193,7 @@ final class DeltaDownload: Sendable {
                 var decoder = try DeltaDecoder(header, bases: bases, try await context.resources())
                 defer { decoder.cancel() }
                 while let bytes = try await decoder.next(from: { try await frames.next(waits: $0) }) {
+                    context.store.postponeIndexing()
                     let end = decoder.position
                     if end == target.size {
                         context.count(delta: file.size, of: target, isOpaque: header.isOpaque)

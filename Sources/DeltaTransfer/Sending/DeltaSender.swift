@@ -132,12 +132,16 @@ package final class DeltaSender: Sendable {
         guard let object = try await context.store.object(digest),
             let target = context.store.sources(of: object)
         else { throw StoreError.unknownDigest(digest) }
+        context.store.postponeIndexing()
         var bases: [BaseLayer] = []
         for base in request.bases {
             if let layer = try await context.open(base.digest) { bases.append(layer) }
         }
         try await DeltaEncoder(digest, target.blob, bases: bases, effort: request.effort, context.resources())
-            .run { try await file.append($0.encoded) }
+            .run { frame in
+                context.store.postponeIndexing()
+                try await file.append(frame.encoded)
+            }
         context.metrics.computed.add()
     }
 }

@@ -81,6 +81,14 @@ struct InnerStreamScanner: ~Copyable {
             var at = range.lowerBound
             let end = min(range.upperBound, bytes.count - Self.shortestStream)
             while at < end {
+                // Skips eight positions if none has the byte that the headers have at offset 0 or 24.
+                let (first, later) = (number(at, UInt64.self), number(at + 24, UInt64.self))
+                if !(Self.has(first, 0x50) || Self.has(first, 0x5a) || Self.has(first, 0x1f)
+                    || Self.has(later, 0x78))
+                {
+                    at += 8
+                    continue
+                }
                 let word = number(at, UInt32.self)
                 if word == 0x0403_4b50, number(at + 8, UInt16.self) == 8 {
                     // A zip entry's local header.
@@ -100,6 +108,13 @@ struct InnerStreamScanner: ~Copyable {
             }
             return nil
         }
+    }
+
+    /// Whether one of the eight bytes of `word` is `byte`.
+    @inline(__always)
+    private static func has(_ word: Int, _ byte: UInt) -> Bool {
+        let difference = UInt(bitPattern: word) ^ byte &* 0x0101_0101_0101_0101
+        return (difference &- 0x0101_0101_0101_0101) & ~difference & 0x8080_8080_8080_8080 != 0
     }
 
     private mutating func inflate(at start: Int, _ read: () throws -> [UInt8]?) throws -> Stream? {
