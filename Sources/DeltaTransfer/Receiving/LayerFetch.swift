@@ -234,12 +234,12 @@ actor LayerFetch: LayerTransfer {
 }
 
 extension DeltaContext {
-    /// - Parameter mayProbe: whether to measure the link if there is no recent result.
+    /// - Parameter mayProbe: whether to measure the link unless it was slow recently.
     func isFast(_ channel: any DeltaChannel, _ request: DeltaRequest, mayProbe: Bool) async throws -> Bool {
-        if let known = fastLinks.withLock({ $0.value(for: channel.name, now: .now) }) { return known }
-        guard mayProbe else { return false }
+        let known = fastLinks.withLock { $0.value(for: channel.name, now: .now) }
+        // Measuring a fast link again costs nothing, whereas mistaking a slow one for fast costs the whole layer.
+        guard mayProbe, known != false else { return known ?? false }
         let isFast = try await channel.isFast(request)
-        // Measuring a fast link again costs nothing.
         fastLinks.withLock { $0.set(isFast, for: channel.name, until: .now + .seconds(isFast ? 10 : 600)) }
         return isFast
     }
