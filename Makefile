@@ -14,7 +14,7 @@ tag ?=
 help: ## Show this list
 	@awk -F ': .*## ' '/^[a-z-]+:.*## / { printf "make %-16s %s\n", $$1, $$2 }' Makefile
 
-demo: ## Start three nodes, build a Go program and pull an image through them, then repeat with the upstream down
+demo: ## Roll out two releases from a head office to two shops, cut their links, then pull and build there
 	@scripts/demo.sh
 
 run: build ## Build and run a node on this machine (config=FILE)

@@ -29,6 +29,7 @@ let externalModules = [
     "NIOSSL": "swift-nio-ssl",
     "OrderedCollections": "swift-collections",
     "TOMLKit": "TOMLKit",
+    "Yams": "Yams",
 ]
 
 @MainActor func dependencies(_ modules: [String]) -> [Target.Dependency] {
@@ -68,6 +69,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-log", from: "1.16.0"),
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.0"),
         .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.0"),
+        .package(url: "https://github.com/jpsim/Yams", from: "6.2.0"),
         .package(url: "https://github.com/LebJe/TOMLKit", from: "0.6.0"),
         .package(url: "https://github.com/swift-server/async-http-client", from: "1.37.0"),
     ],
@@ -122,9 +124,11 @@ let package = Package(
                 "AsyncHTTPClient", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL",
             ]),
         library("Routing", ["Support", "HTTPFront", "Upstream", "OCI", "GoModule", "Access"]),
+        library("Fleet", ["Support", "Bandwidth", "Gossip", "OCI"], compact),
         library(
             "StatusReport",
             [
+                "Fleet",
                 "Support", "Bandwidth", "Deflate", "HTTPFront", "Upstream", "Gossip", "ChunkStore",
                 "PullThrough", "OCI", "GoModule", "Access",
             ]),
@@ -158,6 +162,23 @@ let package = Package(
                 "Support", "Deflate", "LayerDelta", "HTTPFront", "Upstream", "ChunkStore", "PeerExchange",
                 "PullThrough", "OCI", "OCIClient", "RegistryCore", "Logging", "NIOCore",
             ], compact),
+        library(
+            "Prefetch",
+            [
+                "Support", "Bandwidth", "HTTPFront", "ChunkStore", "PullThrough", "OCI", "GoModule",
+                "Routing", "RegistryCore", "Logging", "NIOCore",
+            ], compact),
+        library(
+            "Workloads",
+            ["Support", "OCI", "Prefetch", "AsyncHTTPClient", "Logging", "NIOCore", "NIOSSL", "Yams"], compact
+        ),
+        library(
+            "FleetSync",
+            [
+                "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange",
+                "PullThrough", "OCI", "GoModule", "Access", "Fleet", "StatusReport", "Prefetch", "Workloads",
+                "Logging", "NIOCore",
+            ], compact),
         library("HostedLog", ["Support", "OrderedCollections"], optimized),
         library("Retention", ["Support", "OCI", "Routing", "HostedLog"]),
         library(
@@ -187,7 +208,9 @@ let package = Package(
                 "RegistryCore", "DeltaTransfer", "HostedLog", "Replication", "Hosting", "Logging",
             ]),
         library(
-            "StatusUI", ["Support", "HTTPFront", "Upstream", "ChunkStore", "Access", "StatusReport"], compact),
+            "StatusUI",
+            ["Support", "HTTPFront", "Upstream", "ChunkStore", "OCI", "Access", "Fleet", "StatusReport"],
+            compact),
         library(
             "Bundles",
             [
@@ -205,7 +228,7 @@ let package = Package(
             [
                 "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "OCI", "GoModule", "Access",
                 "Routing", "GoProxyCore", "GoGit", "OCIClient", "NIOCore", "NIOPosix", "TOMLKit",
-                "Webhooks",
+                "Webhooks", "Fleet", "Workloads",
             ], compact),
         program(
             "EdgeNode",
@@ -214,7 +237,8 @@ let package = Package(
                 "PullThrough", "OCI", "GoModule", "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit",
                 "OCIClient", "DeltaTransfer", "HostedLog", "Retention", "Replication", "Hosting",
                 "ProxyFront", "StatusUI",
-                "Bundles", "NodeConfig", "Webhooks", "Backup", "CHeap", "CVersion",
+                "Bundles", "NodeConfig", "Webhooks", "Backup", "Fleet", "FleetSync", "Prefetch", "Workloads",
+                "RegistryCore", "CHeap", "CVersion",
                 "ArgumentParser", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix",
             ], compact),
 
@@ -307,6 +331,8 @@ let package = Package(
         tests(
             "DeltaTransferTests",
             ["Support", "HTTPFront", "PullThrough", "OCI", "DeltaTransfer", "ServerTesting"]),
+        tests("FleetTests", ["Support", "Gossip", "Fleet"]),
+        tests("WorkloadsTests", ["Support", "Workloads"]),
         tests("HostedLogTests", ["Support", "HostedLog", "ServerTesting"], optimized),
         tests(
             "HostingTests",
@@ -326,7 +352,7 @@ let package = Package(
         tests(
             "StatusUITests",
             [
-                "HTTPFront", "OCI", "Access", "StatusReport", "GoGit", "OCIClient", "StatusUI",
+                "HTTPFront", "OCI", "Access", "Fleet", "StatusReport", "GoGit", "OCIClient", "StatusUI",
                 "ProxyTestSupport", "ServerTesting",
             ]),
         tests("BundlesTests", ["Support", "ChunkStore", "Bundles", "NodeTestSupport"]),
@@ -339,7 +365,8 @@ let package = Package(
                 "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange",
                 "PullThrough", "OCI", "GoModule", "Access", "Routing", "StatusReport", "HostedLog",
                 "Retention", "Replication", "Hosting", "StatusUI",
-                "Bundles", "NodeConfig", "EdgeNode", "NodeTestSupport", "ServerTesting", "ArgumentParser",
+                "Bundles", "NodeConfig", "Prefetch", "EdgeNode", "NodeTestSupport", "ServerTesting",
+                "ArgumentParser",
                 "Logging", "NIOCore",
             ]),
         tests("ClientTests", ["Support", "ServerTesting"]),

@@ -96,6 +96,16 @@ let package = Package(
         .target(name: "LayerDelta", dependencies: ["Support", "Deflate", "CZstd"], swiftSettings: settings),
         .executableTarget(
             name: "FuzzDelta", dependencies: ["Support", "Deflate", "LayerDelta"], swiftSettings: settings),
+        // The reports of sites, and the signed lists of rollouts.
+        .target(
+            name: "Upstream", dependencies: ["Support"], sources: ["NetworkAddress.swift"],
+            swiftSettings: settings),
+        .target(
+            name: "OCI", dependencies: ["Support", "Upstream"], sources: ["Names"], swiftSettings: settings),
+        .target(name: "Bandwidth", sources: ["WeekHours.swift"], swiftSettings: settings),
+        .target(
+            name: "Fleet", dependencies: ["Support", "Bandwidth", "Gossip", "OCI"], swiftSettings: settings),
+        .executableTarget(name: "FuzzFleet", dependencies: ["Fleet", "Gossip"], swiftSettings: settings),
         // The replication of hosted content: its messages, its log entries, and the state that they change.
         .target(
             name: "HostedLog",

@@ -16,14 +16,17 @@ extension BlobReservation: BlobLease {}
 /// Backs up and restores a store that this process has open.
 package struct LocalBackupNode: BackupNode {
     private let content: HostedContent
-    private let internalPins: [String]
+    private let internalPins: @Sendable () async -> Set<String>
     private let audit: any AuditLog
 
     private var store: ChunkStore { content.store }
     private var checksums: PinnedSums { PinnedSums(store: store, clock: .system) }
 
     /// - Parameter internalPins: the pins that the node sets itself, which are not backed up.
-    package init(_ content: HostedContent, internalPins: [String], audit: any AuditLog) {
+    package init(
+        _ content: HostedContent, internalPins: @escaping @Sendable () async -> Set<String>,
+        audit: any AuditLog
+    ) {
         (self.content, self.internalPins, self.audit) = (content, internalPins, audit)
     }
 
@@ -38,7 +41,7 @@ package struct LocalBackupNode: BackupNode {
         let queue = try await queuedReferences()
         reservation.add(queue.map(\.digest))
         contents.local.queue = queue.map { SavedReference($0) }
-        contents.local.pins = try await store.pins().filter { !internalPins.contains($0) }.sorted()
+        contents.local.pins = Set(try await store.pins()).subtracting(await internalPins()).sorted()
         for reference in try await store.references(prefix: PinnedSums.prefix) {
             guard let file = PinnedSumName(reference.name)?.file.name else { continue }
             contents.local.checksums[file.text] = try await checksums.sum(of: file)

@@ -156,9 +156,19 @@ extension ChunkStore {
 
     /// Protects every reference whose name matches the glob, and its blob, from eviction.
     public func pin(_ pattern: String) async throws {
-        try await index.writer.transaction {
-            try $0.connection.run(
-                "INSERT OR IGNORE INTO pins(pattern, made) VALUES (?, ?)", .text(pattern), .integer($0.now))
+        try await changePins(adding: [pattern], removing: [])
+    }
+
+    package func changePins(adding added: Set<String>, removing removed: Set<String>) async throws {
+        try await index.writer.transaction { stage in
+            for pattern in added {
+                try stage.connection.run(
+                    "INSERT OR IGNORE INTO pins(pattern, made) VALUES (?, ?)", .text(pattern),
+                    .integer(stage.now))
+            }
+            for pattern in removed {
+                try stage.connection.run("DELETE FROM pins WHERE pattern = ?", .text(pattern))
+            }
         }
         index.catalog.notePins()
     }

@@ -3,6 +3,7 @@ import Logging
 import NIOCore
 import PullThrough
 import Support
+import Synchronization
 import Upstream
 
 import class FoundationEssentials.FileManager
@@ -44,6 +45,8 @@ package final class GitModules: UpstreamTransport {
     private let clones: GitClones
     private let discovery: GitDiscovery
     private let backingOff = UnreachableHosts()
+    private let outcomes = Mutex<[String: String?]>([:])
+    private let serverNames = Mutex(ExpiringCache<ModulePath, String>(limit: 1024))
     private let logger: Logger
 
     /// - Parameter http: the transport for all other upstreams and for `go-import` pages.
@@ -55,6 +58,26 @@ package final class GitModules: UpstreamTransport {
             folder: configuration.folder, capacity: configuration.capacity, program: program, logger: logger)
         discovery = GitDiscovery(
             http: http, timeout: configuration.timeout, record: configuration.folder + "/repositories")
+    }
+
+    /// The servers that have been contacted, each with the reason if the last attempt failed.
+    package var servers: [String: String?] { outcomes.withLock { $0 } }
+
+    /// Returns the server of a module's repository, if it is known without a request.
+    package func server(of module: ModulePath) -> String? {
+        serverNames.withLock { $0.value(for: module, now: .now) }
+    }
+
+    private func note(_ failure: GitFailure?, of remote: GitRemote) {
+        let reason: String? =
+            switch failure {
+            case .unreachable(let reason), .unable(let reason): reason
+            case .slow: "it did not respond in time"
+            default: nil
+            }
+        outcomes.withLock {
+            if $0.count < 256 || $0[remote.server] != nil { $0[remote.server] = .some(reason) }
+        }
     }
 
     /// Stops all running git commands.
@@ -107,6 +130,7 @@ package final class GitModules: UpstreamTransport {
         let location = try await discovery.location(of: module, in: source)
         let home = try RepositoryModule(module, in: location)
         let clone = clones.clone(of: location.remote)
+        serverNames.withLock { $0.set(location.remote.server, for: module, until: .now + .seconds(86_400)) }
         do throws(GitFailure) {
             return try await answer(asked, home, clone, request)
         } catch {
@@ -170,9 +194,11 @@ package final class GitModules: UpstreamTransport {
             let timeout =
                 known == nil ? configuration.timeout : min(configuration.timeout, Self.refreshTimeout)
             let refs = try await clone.refs(asOf: .now, pace: pace, within: timeout)
+            note(nil, of: clone.remote)
             if refs != known { await clones.trim(keeping: clone) }
             return refs
         } catch {
+            note(error, of: clone.remote)
             switch error {
             case .unreachable(let reason):
                 backingOff.add(host, reason, for: Self.backOffFor)

@@ -59,5 +59,11 @@ public struct GitRemote: Hashable, Sendable, CustomStringConvertible {
         (self.text, self.scheme, self.host) = (text, scheme, host.lowercased())
     }
 
+    /// The scheme, host and port.
+    var server: String {
+        let authority = text.dropFirst(scheme.rawValue.count + 3).prefix { $0 != "/" }
+        return "\(scheme.rawValue)://\(authority.split(separator: "@").last ?? "")"
+    }
+
     public var description: String { text }
 }

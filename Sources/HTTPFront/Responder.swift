@@ -19,3 +19,13 @@ public enum Answer: Sendable {
     /// Runs as a task, which is cancelled if the client disconnects.
     case later(@Sendable () async -> Response)
 }
+
+extension Answer {
+    /// Waits for the response.
+    package func response() async -> Response {
+        switch self {
+        case .now(let response): response
+        case .later(let make): await make()
+        }
+    }
+}

@@ -1,6 +1,7 @@
 import HTTPFront
 import Routing
 import Webhooks
+import Workloads
 
 /// The parsed and validated configuration of a node.
 ///
@@ -14,6 +15,8 @@ package struct NodeConfiguration: Sendable, Equatable {
     package var upstream = UpstreamSettings()
     package var bandwidth = BandwidthSettings()
     package var warm: [WarmSettings] = []
+    package var keep = KeepSettings()
+    package var fleet = FleetSettings()
     package var go = GoSettings()
     package var sumdbs = [SumDBSettings.public]
     package var registry = RegistrySettings()
@@ -27,6 +30,7 @@ package struct NodeConfiguration: Sendable, Equatable {
     package var metrics = MetricsSettings()
     /// The registry and module names learned from parents and peers at run time.
     package var inherited = NameTable()
+    package var distributed = DistributedSettings()
 }
 
 extension NodeConfiguration {
@@ -76,6 +80,8 @@ extension NodeConfiguration {
             reader.section(UpstreamSettings.self), node: node, environment: environment)
         bandwidth = BandwidthSettings(reader.section(BandwidthSettings.self))
         warm = WarmSettings.read(reader.list(WarmSettings.self))
+        keep = KeepSettings(reader.section(KeepSettings.self), environment: environment)
+        fleet = FleetSettings(reader.section(FleetSettings.self))
         sumdbs = SumDBSettings.read(reader.list(SumDBSettings.self))
         go = GoSettings(reader.section(GoSettings.self), parents: upstream.parents, sumdbs: sumdbs)
         registry = RegistrySettings(
@@ -103,6 +109,8 @@ extension NodeConfiguration {
         reload(\.store)
         reload(\.bandwidth)
         reload(\.warm)
+        reload(\.keep)
+        reload(\.fleet)
         reload(\.access)
         reload(\.policy)
         reload(\.registry)

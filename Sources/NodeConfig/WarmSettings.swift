@@ -50,8 +50,15 @@ extension WarmSettings: RebuiltSection {
 extension SettingKind where Value == [String] {
     /// The arguments of `edgenode warm`. Files must have absolute paths.
     static var subjects: SettingKind {
-        strings.map { (texts: [String]) throws(InvalidSetting) -> [String] in
+        sources.map { (texts: [String]) throws(InvalidSetting) -> [String] in
             guard !texts.isEmpty else { throw InvalidSetting("must list at least one module, image or file") }
+            return texts
+        }
+    }
+
+    /// Like `subjects`, but may be empty.
+    static var sources: SettingKind {
+        strings.map { (texts: [String]) throws(InvalidSetting) -> [String] in
             for text in texts {
                 let isFile = [".sum", ".mod", ".work"].contains(where: text.lowercased().hasSuffix)
                 if text == "-" || text.hasPrefix(".") || isFile && !text.hasPrefix("/") {
@@ -83,6 +90,12 @@ extension SettingKind where Value == Int? {
 
 extension SettingKind where Value == [Platform] {
     static var platforms: SettingKind {
+        SettingKind<Platform>.platform.list(orNone: "must list at least one platform")
+    }
+}
+
+extension SettingKind where Value == Platform {
+    static var platform: SettingKind {
         SettingKind<String>.string.map { (text: String) throws(InvalidSetting) -> Platform in
             guard let platform = Platform(parsing: text) else {
                 throw InvalidSetting(
@@ -90,7 +103,7 @@ extension SettingKind where Value == [Platform] {
                 )
             }
             return platform
-        }.list(orNone: "must list at least one platform")
+        }
     }
 }
 

@@ -80,6 +80,7 @@ def is_allowed(need, caller, content, setup, is_branch):
             "nothing": True,
             "status": sees_status,
             "operator": caller.role in ("operator", "admin"),
+            "administrator": caller.role == "admin",
             "login": is_valid,
             "token": is_valid or caller.header is None,
             "settings": (bool(caller.principal) or caller.header is None) and (None if has_denials else True),

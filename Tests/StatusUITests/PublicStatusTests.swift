@@ -1,3 +1,4 @@
+import Fleet
 import Foundation
 import HTTPFront
 import Testing
@@ -13,7 +14,7 @@ struct PublicStatusTests {
     private static let publicText: Set<String> = [
         "name", "version", "notReadyBecause", "aloneBecause", "store.notKeptBecause", "upstreams.name",
         "upstreams.url", "registries.name", "peers.node", "peers.zone", "peers.state", "peers.address",
-        "peers.software", "peers.name", "warming.name", "certificates.name",
+        "peers.software", "peers.name", "warming.name", "certificates.name", "site.name",
     ]
 
     private func get(_ path: String, _ status: NodeStatus) async -> String {
@@ -77,6 +78,7 @@ private struct FillingDecoder: Decoder, SingleValueDecodingContainer {
     struct Unsupported: Error {}
 
     func value<Value: Decodable>(_ type: Value.Type) throws -> Value {
+        if let state = RolloutProgress.State.failed as? Value { return state }
         if let text = "~\(codingPath.map(\.stringValue).joined(separator: "."))~" as? Value { return text }
         if type == Bool.self, let flag = flags as? Value { return flag }
         if let integer = type as? any BinaryInteger.Type, let number = integer.init(7) as? Value {

@@ -125,7 +125,7 @@ struct StatusPageTests {
 
     private static let measure = """
         addEventListener("load", () => {
-          const channels = text => text.match(/[\\d.]+/g).map(Number)
+          const channels = text => text.match(/[\\d.]+/g).map(c => c * (text.startsWith("color(") ? 255 : 1))
           const light = ([r, g, b]) => [r, g, b].map(c => (c /= 255) <= 0.04045 ? c / 12.92 : ((c + 0.055) / 1.055) ** 2.4)
             .reduce((sum, c, i) => sum + c * [0.2126, 0.7152, 0.0722][i], 0)
           const behind = element => {

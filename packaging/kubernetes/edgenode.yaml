@@ -8,6 +8,13 @@ metadata:
     pod-security.kubernetes.io/enforce: privileged
 ---
 apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: edgenode
+  namespace: edgenode
+  labels: {app.kubernetes.io/name: edgenode, app.kubernetes.io/instance: edgenode}
+---
+apiVersion: v1
 kind: ConfigMap
 metadata:
   name: edgenode
@@ -18,6 +25,25 @@ data:
     [store]
     # The kubelet removes images at 85% disk usage and evicts pods soon after.
     reserved_free = "20%"
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: edgenode-edgenode
+  labels: {app.kubernetes.io/name: edgenode, app.kubernetes.io/instance: edgenode}
+rules:
+  - {apiGroups: [""], resources: [pods, nodes], verbs: [list, watch]}
+  - {apiGroups: [apps], resources: [deployments, statefulsets, daemonsets], verbs: [list, watch]}
+  - {apiGroups: [batch], resources: [cronjobs], verbs: [list, watch]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: edgenode-edgenode
+  labels: {app.kubernetes.io/name: edgenode, app.kubernetes.io/instance: edgenode}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: edgenode-edgenode}
+subjects:
+  - {kind: ServiceAccount, name: edgenode, namespace: edgenode}
 ---
 # Routes each pod to the edgenode on its own host.
 apiVersion: v1
@@ -53,7 +79,8 @@ spec:
       hostNetwork: true
       dnsPolicy: Default
       enableServiceLinks: false
-      automountServiceAccountToken: false
+      automountServiceAccountToken: true
+      serviceAccountName: edgenode
       priorityClassName: system-node-critical
       terminationGracePeriodSeconds: 60
       nodeSelector:
@@ -83,6 +110,7 @@ spec:
           env:
             - {name: EDGENODE_NODE_LISTEN, value: "0.0.0.0:4890"}
             - {name: EDGENODE_CLUSTER_JOIN_TOKEN_FILE, value: /run/secrets/join/token}
+            - {name: EDGENODE_KEEP_KUBERNETES, value: "true"}
           ports:
             - {name: http, containerPort: 4890, hostPort: 4890}
             - {name: peers, containerPort: 4891, hostPort: 4891}

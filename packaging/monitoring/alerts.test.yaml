@@ -43,16 +43,47 @@ tests:
       - {series: 'edgenode_peer_up{instance="a", peer="k2"}', values: "1x200"}
       - {series: 'edgenode_peer_info{instance="a", peer="k1", name="till-3", zone="oslo"}', values: "1x200"}
       - {series: 'edgenode_peer_info{instance="a", peer="k2", name="till-2", zone="oslo"}', values: "1x200"}
+      - {series: 'edgenode_peer_up{instance="b", peer="k1"}', values: "0x200"}
+      - {series: 'edgenode_peer_info{instance="b", peer="k1", name="till-3", zone="oslo"}', values: "1x200"}
+      - {series: 'edgenode_peer_up{instance="a", peer="k3"}', values: "0x200"}
+      - {series: 'edgenode_peer_info{instance="a", peer="k3", name="till-9", zone="bergen"}', values: "1x200"}
+      - {series: 'edgenode_site_up{instance="a", site="bergen"}', values: "0x200"}
+      - {series: 'edgenode_site_up{instance="a", site="oslo"}', values: "1x200"}
+      - {series: 'edgenode_rollout_sites{instance="a", rollout="till", state="failed"}', values: "2x200"}
+      - {series: 'edgenode_keep_stored_images{instance="a"}', values: "3x200"}
+      - {series: 'edgenode_keep_images{instance="a"}', values: "3x200"}
+      - {series: 'edgenode_keep_stored_images{instance="b"}', values: "0x200"}
       - {series: 'edgenode_peer_lies_total{instance="a", peer="k1"}', values: "0x100 1x100"}
       - {series: 'edgenode_peer_lies_total{instance="a", peer="k2"}', values: "3x200"}
     alert_rule_test:
+      - alertname: EdgenodeSiteOffline
+        eval_time: 3h
+        exp_alerts:
+          - exp_labels: {severity: warning, site: bergen}
+            exp_annotations:
+              summary: Site bergen has not reported for an hour
+              description: Its link or its nodes are down. If the site is retired, run edgenode fleet forget.
+      - alertname: EdgenodeRolloutFailed
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {severity: warning, rollout: till}
+            exp_annotations:
+              summary: Rollout till has failed at 2 sites
+              description: edgenode rollout status shows each site's reason.
+      - alertname: EdgenodeRunningImageNotStored
+        eval_time: 3h
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: b}
+            exp_annotations:
+              summary: b may lack an image that is in use
+              description: The site could not restart it while offline. edgenode status shows the reason.
       - {alertname: EdgenodePeerAway, eval_time: 1h}
       - alertname: EdgenodePeerAway
         eval_time: 3h
         exp_alerts:
-          - exp_labels: {severity: warning, instance: a, peer: k1, name: till-3, zone: oslo}
+          - exp_labels: {severity: warning, peer: k1, name: till-3, zone: oslo}
             exp_annotations:
-              summary: a has not reached peer till-3 in zone oslo for two hours
+              summary: Peer till-3 in zone oslo has been unreachable for two hours
               description: The peer is down, or UDP port 4891 between the nodes is blocked. Run edgenode doctor to test connectivity.
       - alertname: EdgenodePeerLies
         eval_time: 2h

@@ -174,6 +174,29 @@ groups:
           summary: "{{ $labels.instance }} dropped events of the webhook {{ $labels.webhook }}"
           description: The endpoint has missed pushes or deletions. Fix the endpoint, or raise max_queued.
 
+      # The fleet
+      - alert: EdgenodeSiteOffline
+        expr: max by (site) (edgenode_site_up) == 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: Site {{ $labels.site }} has not reported for an hour
+          description: Its link or its nodes are down. If the site is retired, run edgenode fleet forget.
+      - alert: EdgenodeRolloutFailed
+        expr: max by (rollout) (edgenode_rollout_sites{state="failed"}) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Rollout {{ $labels.rollout }} has failed at {{ $value }} sites
+          description: edgenode rollout status shows each site's reason.
+      - alert: EdgenodeRunningImageNotStored
+        expr: edgenode_keep_stored_images unless edgenode_keep_stored_images >= edgenode_keep_images
+        for: 2h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} may lack an image that is in use"
+          description: The site could not restart it while offline. edgenode status shows the reason.
+
       # Clusters
       - alert: EdgenodeAlone
         expr: edgenode_cluster_alone == 1
@@ -183,11 +206,14 @@ groups:
           summary: "{{ $labels.instance }} is running without its cluster"
           description: A file in cluster/ is corrupt. Restore it from a backup, or rejoin the cluster, then restart the node.
       - alert: EdgenodePeerAway
-        expr: (edgenode_peer_up == 0) * on (instance, peer) group_left (name, zone) edgenode_peer_info
+        # One alert for each peer, however many nodes miss it, and none if its whole site is reported as offline.
+        expr: >-
+          count by (peer, name, zone) ((edgenode_peer_up == 0) * on (instance, peer) group_left (name, zone) edgenode_peer_info)
+          unless on (zone) label_replace(edgenode_site_up == 0, "zone", "$1", "site", "(.*)")
         for: 2h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has not reached peer {{ $labels.name }} in zone {{ $labels.zone }} for two hours"
+          summary: "Peer {{ $labels.name }} in zone {{ $labels.zone }} has been unreachable for two hours"
           description: The peer is down, or UDP port 4891 between the nodes is blocked. Run edgenode doctor to test connectivity.
       - alert: EdgenodeCopied
         expr: edgenode_peer_shared_keys > 0

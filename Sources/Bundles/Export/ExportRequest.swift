@@ -15,6 +15,8 @@ package struct ExportRequest: Codable, Sendable, Equatable {
     package var inventory: String?
     /// Whether layers may be written as deltas against those in the inventory.
     package var usesDeltas: Bool?
+    /// The name of a rollout to export with its content.
+    package var rollout: String?
 
     package init(
         images: [String] = [], modules: [String] = [], modFiles: [String] = [], platforms: [String] = [],

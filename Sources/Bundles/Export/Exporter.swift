@@ -81,6 +81,11 @@ package struct Exporter: Sendable {
                 hosted: hosted?.tables.registry(of: HostedGroup(image.repository)) == nil ? nil : hosted)
             try await images.add(to: &plan)
         }
+        if let name = request.rollout,
+            let list = try await store.reference(ReferenceName(BundleManifest.rolloutPrefix + name))
+        {
+            plan.add(list, location: ExportPlan.ExportStage.smallFile)
+        }
         return try await finish(plan, request)
     }
 

@@ -33,6 +33,8 @@ public struct BundleManifest: Sendable, Equatable {
     public static let maximumTotal: Int64 = 1 << 50
     /// The maximum length of a line in bytes.
     static let maximumLine = 8192
+    /// The prefix of the name of a rollout's signed list.
+    package static let rolloutPrefix = "rollout/"
 
     public let objects: [BundleObject]
 

@@ -38,6 +38,13 @@ struct BundleImport: Sendable {
                     outcome == .cached ? tally.cached() : tally.stored(objects[index].size)
                 }
             }
+            if let list = objects[index].references.first(where: {
+                $0.name.text.hasPrefix(BundleManifest.rolloutPrefix)
+            }) {
+                try await collecting {
+                    tally.found(rollout: try await bytes(index, limit: 8 << 20, for: list.name))
+                }
+            }
             for reference in objects[index].references where !Self.isKnown(reference.name) {
                 tally.refuse(
                     "\(reference.name): this edgenode version cannot import this type of bundle entry; upgrade edgenode"
@@ -58,6 +65,7 @@ struct BundleImport: Sendable {
     private static func isKnown(_ name: ReferenceName) -> Bool {
         ModuleFile(name) != nil || PinnedSumName(name) != nil || StoredImageName(name) != nil
             || BundleRecords.databaseName(of: name) != nil
+            || name.text.hasPrefix(BundleManifest.rolloutPrefix)
     }
 
     /// Runs the import of one object. An error that affects only this object is recorded, and the import

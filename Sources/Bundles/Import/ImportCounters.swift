@@ -27,6 +27,9 @@ final class ImportCounters: Sendable {
     }
 
     func refuse(_ line: String) { state.withLock { $0.summary.refuse(line) } }
+    func found(rollout: [UInt8]) {
+        state.withLock { $0.summary.rollouts = ($0.summary.rollouts ?? []) + [.init(rollout)] }
+    }
     func note(_ line: String) { state.withLock { $0.summary.note(line) } }
 
     /// Records that `count` more bytes were read.

@@ -1,3 +1,5 @@
+import struct FoundationEssentials.Data
+
 /// A command's request for an import.
 package struct ImportRequest: Codable, Sendable, Equatable {
     /// The absolute path of a file or directory, as seen by the process that has the store open.
@@ -39,6 +41,8 @@ package struct ImportSummary: Codable, Sendable, Equatable {
     package var refusedCount = 0
     /// Further notes for the user.
     package var notes: [String] = []
+    /// The signed lists of the rollouts in a bundle, until the node has taken them.
+    package var rollouts: [Data]?
 
     package init() {}
 

@@ -60,6 +60,10 @@ enum AdminProtocol {
         }
     }
 
+    static func isPattern(_ text: String) -> Bool {
+        (1...1024).contains(text.utf8.count) && text.utf8.allSatisfy { $0 >= 0x20 && $0 != 0x7f }
+    }
+
     static func encode(_ line: Line) throws -> [UInt8] {
         Array(try JSONEncoder().encode(line)) + [UInt8(ascii: "\n")]
     }

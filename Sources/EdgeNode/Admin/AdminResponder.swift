@@ -155,8 +155,7 @@ package struct AdminResponder: Responder {
     ) -> Answer {
         let bytes = request.body.map { Data($0.readableBytesView) } ?? Data()
         guard let pattern = try? JSONDecoder().decode(AdminProtocol.PatternRequest.self, from: bytes).pattern,
-            !pattern.isEmpty, pattern.utf8.count <= 1024,
-            pattern.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7f })
+            AdminProtocol.isPattern(pattern)
         else {
             return .now(
                 .text(.badRequest, "The body must be {\"pattern\": \"...\"}, a pattern of 1 to 1024 bytes."))

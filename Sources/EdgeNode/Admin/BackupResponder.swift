@@ -3,6 +3,7 @@ import Foundation
 import HTTPFront
 import Hosting
 import NIOCore
+import Prefetch
 import ProxyFront
 import PullThrough
 import Support
@@ -92,7 +93,9 @@ private final class MessageBody: BodyProducer {
 }
 
 extension LocalBackupNode {
-    init(_ hosting: HostingService, audit: any AuditLog) {
-        self.init(hosting.content, internalPins: GoModuleResponder.ownPins, audit: audit)
+    init(_ hosting: HostingService, pins: ManagedPins, audit: any AuditLog) {
+        self.init(
+            hosting.content, internalPins: { await pins.created.union(GoModuleResponder.ownPins) },
+            audit: audit)
     }
 }

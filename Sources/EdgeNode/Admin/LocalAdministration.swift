@@ -1,7 +1,9 @@
 import Bundles
 import ChunkStore
+import FleetSync
 import HTTPFront
 import Hosting
+import Prefetch
 import ProxyFront
 import Replication
 import Retention
@@ -11,16 +13,25 @@ import Support
 /// Administers a store that this process has open.
 package struct LocalAdministration: StoreAdministration {
     let hosting: HostingService
+    /// Nil unless the node is running.
+    let fleet: FleetService?
     private let store: ChunkStore
+    private let managedPins: ManagedPins?
     /// Created on demand, because most commands neither import nor export.
     private let transfers: @Sendable () async throws -> ImportExport
 
-    package init(_ hosting: HostingService, transfers: @escaping @Sendable () async throws -> ImportExport) {
-        (self.hosting, store) = (hosting, hosting.content.store)
+    package init(
+        _ hosting: HostingService, pins: ManagedPins? = nil, fleet: FleetService? = nil,
+        transfers: @escaping @Sendable () async throws -> ImportExport
+    ) {
+        (self.hosting, store, managedPins, self.fleet) = (hosting, hosting.content.store, pins, fleet)
         self.transfers = transfers
     }
 
-    package func pin(_ pattern: String) async throws { try await store.pin(pattern) }
+    package func pin(_ pattern: String) async throws {
+        try await managedPins?.adopt(pattern)
+        try await store.pin(pattern)
+    }
 
     package func unpin(_ pattern: String) async throws -> Bool { try await store.unpin(pattern) }
 
@@ -123,16 +134,19 @@ package struct LocalAdministration: StoreAdministration {
     package func importing(
         _ request: ImportRequest, _ progress: @escaping @Sendable (WorkProgress) -> Void
     ) async throws -> ImportSummary {
-        try await transfers().importer.run(request, pushingTo: hosting.content, progress)
+        var summary = try await transfers().importer.run(request, pushingTo: hosting.content, progress)
+        await acceptRollouts(of: &summary)
+        return summary
     }
 
     package func planExport(_ request: ExportRequest) async throws -> ExportSummary {
-        try await transfers().exporter.plan(request, hosted: hosting.content).summary
+        try await transfers().exporter.plan(addingRollout(to: request), hosted: hosting.content).summary
     }
 
     package func export(_ request: ExportRequest) async throws -> (byteCount: Int64, body: any BodyProducer) {
         let transfers = try await transfers()
-        let (summary, contents) = try await transfers.exporter.plan(request, hosted: hosting.content)
+        let (summary, contents) = try await transfers.exporter.plan(
+            addingRollout(to: request), hosted: hosting.content)
         guard summary.refused.isEmpty else {
             throw CommandFailure(.incomplete, summary.refused.joined(separator: "\n"))
         }

@@ -15,6 +15,10 @@ import Upstream
 package struct NodeClient: Sendable {
     private let base: String
     private let token: String?
+    /// The `Authorization` header for a node that the user named by its URL.
+    private var login: String?
+    /// Whether the user named the node by its URL.
+    private(set) var isRemote = false
     /// Whether the requests are prefetches, which yield to client requests.
     private let isPrefetch: Bool
 
@@ -32,11 +36,15 @@ package struct NodeClient: Sendable {
     /// Creates a client for a URL that the user supplied.
     /// - Throws: `CommandFailure.usage` if the URL is invalid.
     init(url: String) throws(CommandFailure) {
-        do throws(UpstreamURLError) { _ = try UpstreamURL(parsing: url) } catch {
+        let parsed: UpstreamURL
+        do throws(UpstreamURLError) { parsed = try UpstreamURL(parsing: url) } catch {
             throw CommandFailure(.usage, "--url: \(error)")
         }
         self.init(base: url.hasSuffix("/") ? String(url.dropLast()) : url)
+        (login, isRemote) = (Self.login(for: parsed), true)
     }
+
+    package enum HTTPVerb: Sendable { case get, post, delete }
 
     /// Whether this client has the token from the node's run file and may therefore administer the store.
     var isTrusted: Bool { token != nil }
@@ -92,23 +100,27 @@ package struct NodeClient: Sendable {
     }
 
     /// Fetches `path` and keeps the first `limit` bytes of the body.
-    /// - Parameter removes: sends DELETE instead of GET.
+    /// - Parameter parts: called with each part of a successful response's body.
     /// - Parameter received: called with the size of each part of a successful response's body as it arrives.
     /// - Throws: `Unreachable`, or `Interrupted` if the node was reached.
     package func get(
-        _ path: String, removes: Bool = false, headers: [(String, String)] = [],
+        _ path: String, method: HTTPVerb = .get, body: Data? = nil, headers: [(String, String)] = [],
         keeping limit: Int = 16 << 20, timeout: TimeAmount = .seconds(30),
-        received: (Int) -> Void = { _ in }
+        received: (Int) -> Void = { _ in }, parts: (ByteBufferView) -> Void = { _ in }
     ) async throws -> Answer {
         var request = HTTPClientRequest(url: base + path)
-        if removes { request.method = .DELETE }
+        request.method = method == .get ? .GET : method == .post ? .POST : .DELETE
+        request.body = body.map { .bytes($0) }
         request.headers.add(contentsOf: headers)
         let response = try await send(request, timeout: timeout)
         var answer = Answer(status: Int(response.status.code), size: 0, body: [])
         answer.warning = response.headers.first(name: "warning")
         try await Self.read(response.body) { part in
             answer.size += Int64(part.readableBytes)
-            if response.status == .ok { received(part.readableBytes) }
+            if response.status == .ok {
+                received(part.readableBytes)
+                parts(part.readableBytesView)
+            }
             let room = limit - answer.body.count
             if room > 0 { answer.body += part.readableBytesView.prefix(room) }
         }
@@ -175,6 +187,7 @@ package struct NodeClient: Sendable {
         var request = request
         request.headers.add(name: "User-Agent", value: "edgenode/\(Version.text)")
         if let token { request.headers.add(name: "Authorization", value: "Bearer \(token)") }
+        if let login { request.headers.add(name: "Authorization", value: login) }
         if isPrefetch { request.headers.add(name: PrefetchResponder.header, value: "1") }
         do {
             return try await Self.http.execute(request, timeout: timeout)
@@ -269,6 +282,7 @@ package struct NodeClient: Sendable {
 
     /// Returns the node's view of its cluster, or nil if it is not in a cluster.
     package func cluster() async throws -> ClusterSummary? {
+        if isRemote { return try await remoteCluster() }
         var found: ClusterSummary?
         try await call("peers", body: [String: String]()) { found = $0.cluster }
         return found
@@ -324,15 +338,21 @@ package struct NodeClient: Sendable {
 
 extension NodeClient: StoreAdministration {
     package func pin(_ pattern: String) async throws {
+        if isRemote {
+            _ = try await remotePins(.post, pattern: pattern)
+            return
+        }
         _ = try await result("pin", body: AdminProtocol.PatternRequest(pattern: pattern), \.changed)
     }
 
     package func unpin(_ pattern: String) async throws -> Bool {
-        try await result("unpin", body: AdminProtocol.PatternRequest(pattern: pattern), \.changed)
+        if isRemote { return try await remotePins(.delete, pattern: pattern).changed ?? false }
+        return try await result("unpin", body: AdminProtocol.PatternRequest(pattern: pattern), \.changed)
     }
 
     package func pins() async throws -> [String] {
-        try await result("pins", body: [String: String](), \.pins)
+        if isRemote { return try await remotePins().pins ?? [] }
+        return try await result("pins", body: [String: String](), \.pins)
     }
 
     package func missing(_ contents: [String]) async throws -> [String] {

@@ -26,7 +26,7 @@ package struct AlarmsCommand: AsyncParsableCommand {
         guard seen, let last = alarms.last else { return }
         // Each alarm starts with its timestamp.
         let answer = try await client.get(
-            "\(AlarmAcknowledgementResponder.path)?until=\(last.prefix { $0 != " " })", removes: true)
+            "\(AlarmAcknowledgementResponder.path)?until=\(last.prefix { $0 != " " })", method: .delete)
         guard answer.status == 303 else { throw CommandFailure(.unavailable, answer.text) }
     }
 }

@@ -59,7 +59,7 @@ package struct ClusterInitCommand: AsyncParsableCommand {
             """)
 
     @Option(name: .long, help: "The zone of this node.") package var zone = Zone.standard.text
-    @Option(name: .long, help: "A role for this node: private or resolver. May be repeated.")
+    @Option(name: .long, help: "A role for this node: private, resolver or rollout. May be repeated.")
     package var role: [String] = []
     @OptionGroup package var options: ConfigurationOptions
     package init() {}
@@ -102,7 +102,7 @@ package struct ClusterInviteCommand: AsyncParsableCommand {
             """)
 
     @Option(name: .long, help: "The zone of the new node.") package var zone = Zone.standard.text
-    @Option(name: .long, help: "A role for the new node: private or resolver. May be repeated.")
+    @Option(name: .long, help: "A role for the new node: private, resolver or rollout. May be repeated.")
     package var role: [String] = []
     @Option(name: .long, help: "How long the token is valid, such as 7d.") package var valid = "7d"
     @Option(

@@ -24,7 +24,7 @@ package struct ClusterGrantCommand: AsyncParsableCommand {
             "The node's name, public key or key prefix, as shown by `edgenode peers`.",
             valueName: "node"))
     package var node: String
-    @Argument(help: ArgumentHelp("One or more roles: private, resolver.", valueName: "role")) package
+    @Argument(help: ArgumentHelp("One or more roles: private, resolver, rollout.", valueName: "role")) package
         var roles: [String]
     @OptionGroup package var options: ConfigurationOptions
     package init() {}
@@ -51,7 +51,7 @@ package struct ClusterWithdrawCommand: AsyncParsableCommand {
             "The node's name, public key or key prefix, as shown by `edgenode peers`.",
             valueName: "node"))
     package var node: String
-    @Argument(help: ArgumentHelp("One or more roles: private, resolver.", valueName: "role")) package
+    @Argument(help: ArgumentHelp("One or more roles: private, resolver, rollout.", valueName: "role")) package
         var roles: [String]
     @OptionGroup package var options: ConfigurationOptions
     package init() {}

@@ -43,6 +43,7 @@ package struct ConfigCommand: ParsableCommand {
                     }
                 }
             }
+            mistakes += Self.checkSources(configuration)
             if let first = mistakes.first {
                 throw CommandFailure(first.status, mistakes.map(\.message).joined(separator: "\n"))
             }
@@ -51,6 +52,26 @@ package struct ConfigCommand: ParsableCommand {
                 Terminal.printError("edgenode: warning: \(warning)")
             }
             Terminal.show("\(file ?? "the defaults (no configuration file)"): no errors")
+        }
+
+        /// Parses the sources of `[[warm]]` and `[keep]`. What a later deployment or a parent may still supply is only a
+        /// warning.
+        private static func checkSources(_ configuration: NodeConfiguration) -> [CommandFailure] {
+            guard let parser = try? PinPattern(configuration) else { return [] }
+            var failures: [(key: String, failure: CommandFailure)] = []
+            for list in configuration.warm {
+                do { _ = try list.order(parser) } catch {
+                    failures.append(("warm.what of \(list.name)", error))
+                }
+            }
+            do { _ = try configuration.keep.images(parser) } catch { failures.append(("keep.images", error)) }
+            return failures.compactMap { key, failure in
+                guard [.noInput, .unavailable].contains(failure.status) else {
+                    return CommandFailure(.configuration, "\(key): \(failure)")
+                }
+                Terminal.printError("edgenode: warning: \(key): \(failure)")
+                return nil
+            }
         }
 
         private static func check(_ key: String, _ body: () throws -> Void) throws(CommandFailure) {

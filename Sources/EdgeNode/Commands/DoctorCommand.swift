@@ -105,6 +105,18 @@ package struct DoctorCommand: AsyncParsableCommand {
                     "restart the node"))
         }
         findings += status.problems.map { .bad("node", $0) }
+        // The other upstreams are probed directly.
+        for upstream in status.upstreams where !upstream.isHealthy {
+            if upstream.name.hasPrefix("git ") {
+                findings.append(
+                    .warning(
+                        "git", "\(upstream.url): \(upstream.detail)",
+                        "run git ls-remote for a repository as the node's user"))
+            } else if upstream.configuredURL == "cluster" {
+                findings.append(
+                    .warning("parent", upstream.detail, "cached content is still served; see edgenode peers"))
+            }
+        }
         findings += HostingChecks.findings(status.hosted)
         findings += status.alarms.map { .bad("alarm", $0, "see the node's log") }
         // An older node does not support this call.

@@ -26,7 +26,7 @@ package struct EdgeNodeCommand: AsyncParsableCommand {
         subcommands: [
             RunCommand.self, ReloadCommand.self, StatusCommand.self, ListCommand.self, WhyCommand.self,
             RemoveCommand.self, RetentionCommand.self,
-            WarmCommand.self, PinCommand.self, UnpinCommand.self,
+            RolloutCommand.self, FleetCommand.self, WarmCommand.self, PinCommand.self, UnpinCommand.self,
             PinsCommand.self, VerifyCommand.self, CollectCommand.self, ExportCommand.self, ImportCommand.self,
             PublishCommand.self, BackupCommand.self, RestoreCommand.self,
             InventoryCommand.self, ClusterCommand.self, JoinCommand.self, PeersCommand.self,

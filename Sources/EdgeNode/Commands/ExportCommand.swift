@@ -4,6 +4,7 @@ import Foundation
 import GoModule
 import NodeConfig
 import Support
+import Workloads
 
 package struct ExportCommand: AsyncParsableCommand {
     package static let configuration = CommandConfiguration(
@@ -11,8 +12,8 @@ package struct ExportCommand: AsyncParsableCommand {
         abstract:
             "Export cached images and modules to a signed bundle.",
         discussion: """
-            Specify images as IMAGE[:TAG|@DIGEST] and modules as MODULE@VERSION. A go.sum file, a list with \
-            one name per line, and - for standard input work as in `edgenode warm`. For a multi-platform \
+            Specify images as IMAGE[:TAG|@DIGEST] and modules as MODULE@VERSION. Files, directories, \
+            tag selectors and - for standard input work as in `edgenode warm`. For a multi-platform \
             image, the bundle contains the cached platforms, or those selected with --platform. For a \
             module, it contains the .info, .mod and .zip files and the cached checksum database records \
             that verify them. If any content is private or not cached, the command lists it and writes \
@@ -45,6 +46,8 @@ package struct ExportCommand: AsyncParsableCommand {
             valueName: "file"),
         completion: .file())
     package var inventory: String?
+    @Option(help: ArgumentHelp("Export this rollout with its content.", valueName: "name")) package
+        var rollout: String?
     @Flag(help: "Write layers as deltas against the earlier builds that --inventory lists.")
     package var deltas = false
     @Flag(help: "Include private content. It stays private after import.")
@@ -55,7 +58,7 @@ package struct ExportCommand: AsyncParsableCommand {
     package init() {}
 
     package func validate() throws {
-        guard !subjects.isEmpty || !goSum.isEmpty else {
+        guard !subjects.isEmpty || !goSum.isEmpty || rollout != nil else {
             throw ValidationError("specify at least one image or module")
         }
         guard !deltas || inventory != nil else {
@@ -67,11 +70,16 @@ package struct ExportCommand: AsyncParsableCommand {
         var request = ExportRequest(
             platforms: platform, includesPrivate: includePrivate, isIncomplete: incomplete,
             inventory: inventory.map { Self.absolute($0) })
-        request.usesDeltas = deltas
+        (request.usesDeltas, request.rollout) = (deltas, rollout)
         let configuration = try options.load().configuration
         let parser = try PinPattern(configuration)
         for subject in subjects { try Self.add(subject, to: &request, parser) }
         for file in goSum { Self.add(try SelectorFile.sums(in: file), to: &request) }
+        for (index, name) in request.images.enumerated().reversed() where try TagSelector(name) != nil {
+            let images = try await NodeClient.forNode(of: configuration).images(
+                selectedBy: SelectorFile.Line(name: name, location: nil), parser)
+            request.images.replaceSubrange(index...index, with: images)
+        }
         if output == "-", isatty(STDOUT_FILENO) == 1 {
             throw CommandFailure(
                 .usage, "refusing to write a bundle to a terminal; specify a file with --output")
@@ -125,8 +133,13 @@ package struct ExportCommand: AsyncParsableCommand {
         case nil: try add(named: subject, to: &request, parser)
         case .sums(let sums): add(sums, to: &request)
         case .module, .workspace:
-            throw CommandFailure(
-                .usage, "\(subject): specify the go.sum next to it, which lists all required modules")
+            let sums = try SelectorFile.sums(beside: subject)
+            guard !sums.isEmpty else {
+                throw CommandFailure(
+                    .usage,
+                    "\(subject) has no go.sum next to it, which lists all required modules; run go mod tidy")
+            }
+            for file in sums { add(file, to: &request) }
         case .list(let lines):
             for line in lines {
                 do throws(CommandFailure) { try add(named: line.name, to: &request, parser) } catch {

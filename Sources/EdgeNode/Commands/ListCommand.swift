@@ -36,7 +36,7 @@ package struct ListCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("The maximum number of entries to list.", valueName: "count")) package
         var limit: Int?
     @Flag(help: "Print one JSON object.") package var json = false
-    @OptionGroup package var options: ConfigurationOptions
+    @OptionGroup package var location: NodeAddressOptions
     package init() {}
 
     package func run() async throws {
@@ -55,7 +55,7 @@ package struct ListCommand: AsyncParsableCommand {
                 throw CommandFailure(.usage, "--unused: \(error)")
             }
         }
-        try await StoreAccess.withContents(try options.load().configuration) { [query] contents in
+        try await location.withContents { [query] contents in
             let list = try await contents.list(query, json ? .json : .lines)
             if json { try await Self.pass(list) } else { try await Self.show(list) }
         }

@@ -14,13 +14,14 @@ package struct PeersCommand: AsyncParsableCommand {
             """)
 
     @Flag(name: .long, help: "Print the list as JSON.") package var json = false
-    @OptionGroup package var options: ConfigurationOptions
+    @OptionGroup package var location: NodeAddressOptions
     package init() {}
 
-    package func run() async throws { try await Self.show(options, json: json) }
+    package func run() async throws { try await Self.show(location.options, url: location.url, json: json) }
 
-    static func show(_ options: ConfigurationOptions, json: Bool) async throws {
-        let report = try await report(options)
+    static func show(_ options: ConfigurationOptions, url: String? = nil, json: Bool) async throws {
+        let found = if let url { try await NodeClient(url: url).cluster() } else { try await report(options) }
+        guard let report = found else { throw CommandFailure(.unavailable, "that node is not in a cluster") }
         guard !json else {
             let encoder = JSONEncoder()
             encoder.outputFormatting = [.prettyPrinted, .sortedKeys]

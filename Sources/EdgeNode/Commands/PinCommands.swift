@@ -22,18 +22,18 @@ package struct PinCommand: AsyncParsableCommand {
 
     @Argument(help: ArgumentHelp("Modules, module@version, images, or patterns.", valueName: "name"))
     package var subjects: [String]
-    @OptionGroup package var options: ConfigurationOptions
+    @OptionGroup package var location: NodeAddressOptions
     package init() {}
 
     package func run() async throws {
-        let configuration = try await options.load().configuration.withCurrentNames(for: subjects)
+        let configuration = try await location.configuration(for: subjects)
         // Parse all names first, so that a mistake in any of them pins nothing.
         let parser = try PinPattern(configuration)
         let patterns = try subjects.map { try parser.parseNew($0) }
-        try await StoreAccess.withStore(configuration) { store in
+        try await location.withStore(configuration) { store in
             for pattern in patterns {
                 try await store.pin(pattern)
-                let isCached = try await store.missing([pattern]).isEmpty
+                let isCached = location.url == nil ? try await store.missing([pattern]).isEmpty : true
                 Terminal.show("pinned \(pattern)" + (isCached ? "" : ": not cached yet"))
             }
         }
@@ -47,13 +47,15 @@ package struct UnpinCommand: AsyncParsableCommand {
 
     @Argument(help: ArgumentHelp("Modules, module@version, images, or patterns.", valueName: "name"))
     package var subjects: [String]
-    @OptionGroup package var options: ConfigurationOptions
+    @OptionGroup package var location: NodeAddressOptions
     package init() {}
 
     package func run() async throws {
-        let configuration = try options.load().configuration
+        let configuration =
+            location.url == nil
+            ? try location.options.load().configuration : try await location.configuration(for: subjects)
         let patterns = try PinPattern(configuration).parse(subjects)
-        let missing = try await StoreAccess.withStore(configuration) { store in
+        let missing = try await location.withStore(configuration) { store in
             var missing: [String] = []
             for pattern in patterns {
                 if try await store.unpin(pattern) {
@@ -76,11 +78,13 @@ package struct PinsCommand: AsyncParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "pins", abstract: "List pins, one per line.")
 
-    @OptionGroup package var options: ConfigurationOptions
+    @OptionGroup package var location: NodeAddressOptions
     package init() {}
 
     package func run() async throws {
-        let pins = try await StoreAccess.withStore(try options.load().configuration) { try await $0.pins() }
+        let pins = try await location.withStore(try location.options.load().configuration) {
+            try await $0.pins()
+        }
         for pin in pins.sorted() { Terminal.show(pin) }
     }
 }

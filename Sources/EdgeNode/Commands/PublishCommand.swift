@@ -3,7 +3,6 @@ import Foundation
 import GoGit
 import GoModule
 import Support
-import Upstream
 
 package struct PublishCommand: AsyncParsableCommand {
     package static let configuration = CommandConfiguration(
@@ -63,7 +62,7 @@ package struct PublishCommand: AsyncParsableCommand {
         let path = "/" + GoRequest.zip(identity.path, identity.version).requestPath
         let answer: NodeClient.Answer
         if let url {
-            answer = try await NodeClient(url: url).put(path, zip, headers: Self.login(for: url))
+            answer = try await NodeClient(url: url).put(path, zip)
         } else {
             let data = DataDirectory(try options.load().configuration.node.dataDirectory)
             guard let running = try RunFile.read(from: data.runFile) else {
@@ -116,17 +115,5 @@ package struct PublishCommand: AsyncParsableCommand {
         } catch {
             throw CommandFailure(.usage, "\(error)")
         }
-    }
-
-    /// Returns the `Authorization` header from the node's netrc entry. Credentials are never sent over a
-    /// network unencrypted.
-    private static func login(for url: String) throws -> [(String, String)] {
-        let environment = ProcessInfo.processInfo.environment
-        guard let file = environment["NETRC"] ?? environment["HOME"].map({ $0 + "/.netrc" }),
-            let text = try? TextFile(file).text, let logins = try? Netrc(parsing: text),
-            case .basic(let user, let password)? = UpstreamCredentials(netrc: logins).credential(
-                for: try UpstreamURL(parsing: url))
-        else { return [] }
-        return [("Authorization", "Basic " + Base64.encode(Array("\(user):\(password)".utf8)))]
     }
 }

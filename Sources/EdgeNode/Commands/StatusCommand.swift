@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import NodeConfig
 import Support
 
 package struct StatusCommand: AsyncParsableCommand {
@@ -55,5 +56,30 @@ package struct NodeAddressOptions: ParsableArguments {
 
     func client() throws -> NodeClient {
         try url.map { try NodeClient(url: $0) } ?? NodeClient.forNode(of: try options.load().configuration)
+    }
+
+    /// Returns the configuration with the names that the node knows.
+    /// - Parameter subjects: the command-line arguments.
+    func configuration(for subjects: [String]) async throws -> NodeConfiguration {
+        let configuration = try options.load().configuration
+        guard let url else { return await configuration.withCurrentNames(for: subjects) }
+        return await configuration.withNames(of: try NodeClient(url: url), for: subjects)
+    }
+
+    /// Runs `body` with the node at the URL, or else with the local store.
+    func withStore<Result>(
+        _ configuration: NodeConfiguration, _ body: (any StoreAdministration) async throws -> Result
+    )
+        async throws -> Result
+    {
+        guard let url else { return try await StoreAccess.withStore(configuration, body) }
+        return try await body(NodeClient(url: url))
+    }
+
+    func withContents<Result>(_ body: (any ContentsAccess) async throws -> Result) async throws -> Result {
+        guard let url else {
+            return try await StoreAccess.withContents(try options.load().configuration, body)
+        }
+        return try await body(NodeClient(url: url))
     }
 }

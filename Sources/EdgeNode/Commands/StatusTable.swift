@@ -1,3 +1,4 @@
+import Fleet
 import NodeConfig
 import StatusReport
 
@@ -45,6 +46,7 @@ enum StatusTable {
         if let bytes = report.traffic.neighbourBytes, bytes > 0 {
             rows.append(("from this zone", ByteSize.rounded(Int64(bytes))))
         }
+        if let bytes = node.bytesSentToPeers { rows.append(("sent to peers", ByteSize.rounded(bytes))) }
         for share in report.traffic.bySource where share.answers > 0 {
             rows.append(
                 (
@@ -94,12 +96,21 @@ enum StatusTable {
             rows.append(
                 ("warming", "\(list.name): \(list.words(size: ByteSize.rounded, time: WarmProgress.time))"))
         }
+        for (name, progress) in (node.site?.rollouts ?? [:]).sorted(by: { $0.key < $1.key }) {
+            rows.append(("rollout", rollout(name, progress)))
+        }
+        if let keep = node.keep { rows.append(("keep", keep.summary)) }
         for notice in node.hosted?.cautions ?? [] { rows.append(("WARNING", notice.description)) }
         for notice in node.hosted?.problems ?? [] { rows.append(("PROBLEM", notice.description)) }
         for problem in node.problems { rows.append(("PROBLEM", problem)) }
         for alarm in node.alarms { rows.append(("ALARM", alarm)) }
         let width = rows.map(\.0.count).max() ?? 0
         return rows.map { $0.0 + String(repeating: " ", count: width - $0.0.count + 2) + $0.1 }
+    }
+
+    static func rollout(_ name: String, _ progress: RolloutProgress) -> String {
+        "\(name): \(progress.summary(time: WarmProgress.time))"
+            + (progress.activeRevision.map { "; revision \($0) is active" } ?? "")
     }
 
     private static func saved(_ traffic: Traffic) -> String {

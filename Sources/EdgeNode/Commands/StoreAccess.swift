@@ -4,6 +4,7 @@ import ChunkStore
 import Hosting
 import Logging
 import NodeConfig
+import Prefetch
 import PullThrough
 import StatusReport
 import Support
@@ -21,7 +22,8 @@ enum StoreAccess {
         try await reach(
             configuration, running: { try await body($0) },
             alone: { hosting, audit, folder, logger in
-                let administration = LocalAdministration(hosting) {
+                let pins = ManagedPins(hosting.content.store, file: folder.managedPins, logger: logger)
+                let administration = LocalAdministration(hosting, pins: pins) {
                     try await ImportExport.alone(
                         configuration, store: hosting.content.store, key: try folder.loadOrCreateKey(),
                         audit: audit,
@@ -49,7 +51,10 @@ enum StoreAccess {
     ) async throws -> Result {
         try await reach(
             configuration, running: { try await body($0) },
-            alone: { hosting, audit, _, _ in try await body(LocalBackupNode(hosting, audit: audit)) })
+            alone: { hosting, audit, folder, logger in
+                let pins = ManagedPins(hosting.content.store, file: folder.managedPins, logger: logger)
+                return try await body(LocalBackupNode(hosting, pins: pins, audit: audit))
+            })
     }
 
     private static func reach<Result>(

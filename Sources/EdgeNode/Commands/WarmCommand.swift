@@ -10,8 +10,10 @@ package struct WarmCommand: AsyncParsableCommand {
         abstract: "Prefetch modules and images into the running node's cache.",
         discussion: """
             Arguments are modules or packages (path@version, path@branch, or path for the latest version), \
-            images, directories with a go.mod or go.work, and files: go.sum, go.mod, go.work, or a list of \
-            modules and images with one name per line and # for comments. Use - for standard input.
+            images, tag selectors (app:4.*, app:^4.2,newest=3), and files: go.sum, go.mod, go.work, Kubernetes \
+            YAML, compose files, Dockerfiles, or a list with one name per line and # for comments. A directory \
+            stands for its go.work or go.mod, or else for the YAML files and Dockerfiles below it. Use - for \
+            standard input. With --url, that node fetches the content, and only its progress is sent here.
 
             For a module or program, the node fetches everything needed to build it: its dependencies, the \
             go.mod files of the module graph, and checksum records. For an image, it fetches the index and \
@@ -44,10 +46,7 @@ package struct WarmCommand: AsyncParsableCommand {
     package var parallel = 8
     @Flag(help: "Pin the fetched content to protect it from eviction.")
     package var pin = false
-    @Option(
-        help: ArgumentHelp("Use the node at this URL instead of the local node.", valueName: "url"))
-    package var url: String?
-    @OptionGroup package var options: ConfigurationOptions
+    @OptionGroup package var location: NodeAddressOptions
     package init() {}
 
     /// The maximum number of lines about files that were fetched but are not cached.
@@ -61,16 +60,10 @@ package struct WarmCommand: AsyncParsableCommand {
         guard (1...64).contains(parallel) else {
             throw ValidationError("--parallel must be between 1 and 64")
         }
-        if pin, url != nil { throw ValidationError("--pin works only with the node on this machine") }
     }
 
     package func run() async throws {
-        var configuration = try options.load().configuration
-        if let url {
-            configuration = await configuration.withNames(of: try NodeClient(url: url), for: subjects)
-        } else {
-            configuration = await configuration.withCurrentNames(for: subjects)
-        }
+        let configuration = try await location.configuration(for: subjects)
         let parser = try PinPattern(configuration)
         var order = WarmRequest(
             platforms: allPlatforms ? .all : .some(platform.isEmpty ? [.ofThisMachine] : platform))
@@ -81,6 +74,7 @@ package struct WarmCommand: AsyncParsableCommand {
             }
         }
         let client = try client(configuration)
+        try await order.selectTags(with: client, parser)
         let pins = pin ? try await WarmPins(client, parser, images: order.pins) : nil
         let line = ProgressLine()
         let run = WarmRun(
@@ -97,7 +91,7 @@ package struct WarmCommand: AsyncParsableCommand {
     }
 
     private func client(_ configuration: NodeConfiguration) throws -> NodeClient {
-        if let url { return try NodeClient(url: url) }
+        if let url = location.url { return try NodeClient(url: url) }
         // Pinning needs the run file's token, so a user who cannot read the file gets an error before
         // anything is fetched.
         if pin, let file = try RunFile.read(from: DataDirectory(configuration.node.dataDirectory).runFile) {

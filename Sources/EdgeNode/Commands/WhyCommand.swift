@@ -19,11 +19,11 @@ package struct WhyCommand: AsyncParsableCommand {
     @Argument(help: ArgumentHelp("An image, a module, or module@version.", valueName: "name"))
     package var name: String
     @Flag(help: "Print one JSON object.") package var json = false
-    @OptionGroup package var options: ConfigurationOptions
+    @OptionGroup package var location: NodeAddressOptions
     package init() {}
 
     package func run() async throws {
-        let account = try await StoreAccess.withContents(try options.load().configuration) {
+        let account = try await location.withContents {
             try await $0.account(of: name)
         }
         if json { return try Terminal.show(json: account) }

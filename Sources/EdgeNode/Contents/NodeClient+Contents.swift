@@ -15,7 +15,7 @@ extension NodeClient: ContentsAccess {
         let flag = mode == .dryRun ? "&dry_run=true" : mode == .confirmed ? "&confirm=true" : ""
         let query = "name=\(ContentQuery.escaped(name))\(flag)"
         let answer = try await get(
-            "\(ContentsResponder.path)?\(query)", removes: true, timeout: .minutes(10))
+            "\(ContentsResponder.path)?\(query)", method: .delete, timeout: .minutes(10))
         if answer.status == 404 { return nil }
         return try Self.value(answer, or: 409)
     }

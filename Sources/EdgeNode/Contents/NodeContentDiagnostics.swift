@@ -1,5 +1,6 @@
 import Access
 import ChunkStore
+import GoGit
 import GoModule
 import Gossip
 import NodeConfig
@@ -18,6 +19,8 @@ struct NodeContentDiagnostics: ContentDiagnostics {
     let pool: UpstreamPool
     let failures: ServingFailures
     let cluster: ClusterRuntime?
+    let coordinator: FetchCoordinator
+    let git: GitModules?
 
     func complete(_ account: inout ContentExplanation, _ subject: ContentTarget) async {
         account.failures = failures.last(of: Set(account.askedNames))
@@ -57,6 +60,15 @@ struct NodeContentDiagnostics: ContentDiagnostics {
         let isPrivate = account.private ?? configuration.privateModules.matches(path)
         account.audience = accessControls.access.audience(of: .module(path), isPrivate ? .private : .public)
         account.sources = states(of: modules.upstreams(for: path))
+        if modules.upstreams(for: path).contains(where: { $0.base.origin.scheme == .git }) {
+            let server = git?.server(of: path)
+            let state = server.flatMap { git?.servers[$0] }.map { failure in
+                failure.map { "down: \($0)" } ?? "up"
+            }
+            account.sources = [
+                ContentExplanation.Source(name: server ?? "git", state: state ?? "not asked yet")
+            ]
+        }
         if case .denied(let reason) = configuration.go.access.verdict(on: path) {
             account.denial = reason
         } else if let reason = modules.reservation(of: path) {
@@ -89,30 +101,33 @@ struct NodeContentDiagnostics: ContentDiagnostics {
 
     func holders(of subject: ContentTarget) async -> [String] {
         guard let cluster else { return [] }
+        var nodes: [NodeID] = []
         switch subject {
-        case .repository, .module: return []
-        case .manifest(_, .digest(let digest)): return await cluster.holders(of: .blob(digest))
-        case .manifest(let repository, .tag(let tag)):
-            return await cluster.holders(of: .reference(repository.referenceName(of: tag)))
+        case .repository, .module: break
+        case .manifest(let repository, let reference):
+            nodes = await CompleteHolders(cluster: cluster, coordinator: coordinator, repository: repository)
+                .holders(of: reference)
         case .version(let module):
-            guard let file = try? ModuleFile(module, .zip) else { return [] }
-            return await cluster.holders(of: .reference(file.name))
+            if let file = try? ModuleFile(module, .zip) {
+                nodes = await cluster.holders(of: .reference(file.name))
+            }
+        }
+        let members = cluster.gossip.members
+        return nodes.map { node in
+            guard let member = members.first(where: { $0.node == node }) else { return "\(node)" }
+            return "\(member.name ?? "\(node)") (\(member.zone.text))"
         }
     }
 }
 
 extension ClusterRuntime {
-    /// Returns the display names of the peers that have an item, nearest first.
-    func holders(of item: PeerInventory.Item) async -> [String] {
+    /// Returns the peers that have an item, nearest first.
+    func holders(of item: PeerInventory.Item) async -> [NodeID] {
         let id =
             switch item {
             case .blob(let digest): InventoryID(blob: digest, secret: gossip.credentials.secret)
             case .reference(let name): InventoryID(reference: name, secret: gossip.credentials.secret)
             }
-        let members = gossip.members
-        return await gossip.holders(of: id).map { node in
-            guard let member = members.first(where: { $0.node == node }) else { return "\(node)" }
-            return "\(member.name ?? "\(node)") (\(member.zone.text))"
-        }
+        return await gossip.holders(of: id)
     }
 }

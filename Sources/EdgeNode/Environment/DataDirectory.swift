@@ -20,6 +20,12 @@ package struct DataDirectory: Sendable {
     var deltas: String { path + "/deltas" }
     /// The times and results of scheduled warming runs.
     var warmings: String { path + "/warm.json" }
+    /// The signed lists of rollouts, the active revisions, and the reports of sites.
+    var fleet: String { path + "/fleet" }
+    /// The owners of the pins that the node creates itself.
+    var managedPins: String { path + "/pins.json" }
+    /// When the images of `[keep]` were last in use.
+    var keptImages: String { path + "/keep.json" }
     /// The traffic history of the last 30 days.
     var history: String { path + "/history" }
     /// The names learned from parents and peers.

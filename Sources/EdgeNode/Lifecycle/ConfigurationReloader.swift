@@ -122,6 +122,17 @@ final class ConfigurationReloader: Sendable {
         fronts.server.limitConnections(by: configuration.frontConfiguration.limits)
     }
 
+    /// Applies the settings of the active rollouts, if they have changed.
+    func take(distributed texts: [String]) async throws {
+        try await exclusively {
+            var next = self.parts.configuration
+            next.distributed = try DistributedSettings(texts)
+            guard next != self.parts.configuration else { return }
+            try await self.take(next)
+            self.logger.notice("the settings that rollouts distribute have changed")
+        }
+    }
+
     /// Applies the names learned from other nodes, if they have changed.
     private func takeNames() async throws {
         try await exclusively {

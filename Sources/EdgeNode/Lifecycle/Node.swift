@@ -1,6 +1,7 @@
 import Access
 import Bandwidth
 import ChunkStore
+import FleetSync
 import Foundation
 import Gossip
 import HTTPFront
@@ -75,15 +76,20 @@ package final class Node: Sendable {
                 "\(folder.key) was missing, so this node has a new identity; if that is unintended, stop the node and restore the file from a backup"
             )
         }
+        let records = SiteRecords(directory: folder.fleet, logger: output.logger("fleet"))
+        do { configuration.distributed = try DistributedSettings(records.settings) } catch {
+            logger.critical("the settings of a rollout are invalid and are ignored: \(error)")
+        }
         let secrets = try NodeSecrets.read(for: configuration)
         let token = RunFile.newToken()
-        let bandwidth = BandwidthLimiter(configuration.bandwidth.rates)
+        let bandwidth = BandwidthLimiter(configuration.effectiveRates)
         let (cluster, trouble) = try await join(
             configuration, folder: folder, key: key, bandwidth: bandwidth, output: output)
         let parts: NodeComponents
         do {
             parts = try await NodeComponents.open(
-                configuration, folder: folder, secrets: secrets, key: key.id, commandSecret: token,
+                configuration, folder: folder, secrets: secrets, key: key, records: records,
+                commandSecret: token,
                 logins: SessionTokenIssuer(
                     key: cluster?.credentialKey ?? key.derivedKey("edgenode logins v1")),
                 bandwidth: bandwidth,
@@ -168,6 +174,7 @@ package final class Node: Sendable {
                 group.addTask { await reloader.follow() }
                 group.addTask { await parts.names.run() }
                 group.addTask { await warming.run() }
+                group.addTask { await parts.runFleet { try await reloader.take(distributed: $0) } }
                 group.addTask { await HeapTuning.trimPeriodically() }
                 guard !isTold else { return }
                 group.addTask {

@@ -3,6 +3,7 @@ import Backup
 import Bandwidth
 import ChunkStore
 import DeltaTransfer
+import FleetSync
 import Glibc
 import Gossip
 import HTTPFront
@@ -10,6 +11,7 @@ import Hosting
 import Logging
 import NIOCore
 import NodeConfig
+import Prefetch
 import ProxyFront
 import PullThrough
 import Replication
@@ -26,6 +28,7 @@ final class NodeComponents: Sendable {
     let metrics: Metrics
     let status: NodeStatusSource
     let health: HostedHealthMonitor
+    private let fleet: FleetComponents
     private let persistent: PersistentComponents
     private let auditFile: FileAuditLog?
     private let serving: Mutex<ServingComponents>
@@ -39,7 +42,8 @@ final class NodeComponents: Sendable {
     /// - Parameter commandSecret: the secret with which the node's own commands authenticate.
     /// - Throws: `CommandFailure` with the remedy. Nothing is left open.
     static func open(
-        _ configuration: NodeConfiguration, folder: DataDirectory, secrets: NodeSecrets, key: NodeID,
+        _ configuration: NodeConfiguration, folder: DataDirectory, secrets: NodeSecrets, key: NodeKey,
+        records: SiteRecords,
         commandSecret: String, logins: SessionTokenIssuer, bandwidth: BandwidthLimiter,
         cluster: ClusterRuntime? = nil, output: LogOutput,
         progress: @escaping @Sendable (String) -> Void
@@ -100,10 +104,10 @@ final class NodeComponents: Sendable {
             hosting.content, configuration, logger: output.logger("webhooks"))
         metrics.webhooks.set { webhooks.counts }
         let names = await NameLearner.open(
-            configuration, key: key, cluster: cluster, logger: output.logger("names"))
+            configuration, key: key.id, cluster: cluster, logger: output.logger("names"))
         let persistent = PersistentComponents(
             coordinator: coordinator, metrics: metrics, audit: audit, cluster: cluster, bandwidth: bandwidth,
-            key: key,
+            key: key.id,
             commandSecret: commandSecret, logins: logins, output: output, hosting: hosting, deltas: deltas,
             history: (try? await DataDirectory.threads.get().run { TrafficHistory(path: folder.history) })
                 ?? TrafficHistory(path: nil),
@@ -113,7 +117,10 @@ final class NodeComponents: Sendable {
             configuration.inherited = names.table(for: configuration)
             let serving = try await ServingComponents(
                 configuration, secrets: secrets, clients: clients, over: persistent)
-            return NodeComponents(serving, over: persistent, auditFile: auditFile)
+            let fleet = try await DataFile.onThread {
+                FleetComponents(serving, over: persistent, key: key, records: records)
+            }
+            return NodeComponents(serving, over: persistent, fleet: fleet, auditFile: auditFile)
         } catch {
             await store.close()
             await clients.close()
@@ -131,7 +138,8 @@ final class NodeComponents: Sendable {
     }
 
     private init(
-        _ serving: ServingComponents, over persistent: PersistentComponents, auditFile: FileAuditLog?
+        _ serving: ServingComponents, over persistent: PersistentComponents, fleet: FleetComponents,
+        auditFile: FileAuditLog?
     ) {
         health = HostedHealthMonitor(
             persistent.hosting.content, configuration: serving.configuration, cluster: persistent.cluster,
@@ -139,10 +147,10 @@ final class NodeComponents: Sendable {
         status = NodeStatusSource(
             coordinator: persistent.coordinator, upstreams: serving.upstreams, cluster: persistent.cluster,
             name: serving.configuration.node.shownName, hosted: persistent.hosting.content, health: health,
-            metrics: persistent.metrics, output: persistent.output
+            fleet: fleet, metrics: persistent.metrics, output: persistent.output
         )
         metrics = persistent.metrics
-        (self.persistent, self.auditFile) = (persistent, auditFile)
+        (self.persistent, self.fleet, self.auditFile) = (persistent, fleet, auditFile)
         self.serving = Mutex(serving)
         persistent.names.follow(serving.configuration, over: serving.transport)
         succeeds.yield(serving)
@@ -168,7 +176,7 @@ final class NodeComponents: Sendable {
         let logger = persistent.output.logger("peers")
         let front = TunnelServer(secret: persistent.commandSecret) { [weak self] in self?.presentFront }
         let content = StoreContent(
-            persistent.coordinator, names: .all, tunnelServer: configuration.cluster.isParent ? front : nil,
+            persistent.coordinator, names: .all, tunnelServer: front,
             hosting: { [content = persistent.hosting.content] in await content.answer($0, from: $1) },
             deltas: { [deltas = persistent.deltas] in await deltas.answer($0, from: $1, content: $2) },
             logger: logger
@@ -178,14 +186,14 @@ final class NodeComponents: Sendable {
 
     private var presentFront: Router {
         memberFront.withLock { front in
-            let present = front ?? Router(serving.withLock { $0 }.memberRoutes(status))
+            let present = front ?? Router(serving.withLock { $0 }.memberRoutes(status, fleet))
             front = present
             return present
         }
     }
 
     /// The routes that every HTTP server serves.
-    var routes: [Router.Route] { serving.withLock { $0 }.routes(status) }
+    var routes: [Router.Route] { serving.withLock { $0 }.routes(status, fleet) }
 
     /// Returns the routes that only the node's own commands may use.
     func controlRoutes(
@@ -195,9 +203,10 @@ final class NodeComponents: Sendable {
             Router.Route(
                 .prefix(AdminProtocol.prefix), about: "administration",
                 AdminResponder(
-                    administration: try serving.withLock { $0 }.administration(key), token: token,
+                    administration: try serving.withLock { $0 }.administration(key, fleet), token: token,
                     audit: persistent.audit, cluster: persistent.cluster,
-                    backup: BackupResponder(LocalBackupNode(persistent.hosting, audit: persistent.audit)),
+                    backup: BackupResponder(
+                        LocalBackupNode(persistent.hosting, pins: fleet.pins, audit: persistent.audit)),
                     reload: reload))
         ]
     }
@@ -232,7 +241,7 @@ final class NodeComponents: Sendable {
         if configuration.cluster.members != last.configuration.cluster.members {
             persistent.cluster?.gossip.take(configuration.cluster.members)
         }
-        persistent.bandwidth.take(configuration.bandwidth.rates)
+        persistent.bandwidth.take(configuration.effectiveRates)
         persistent.deltas.configure(configuration.deltaSettings)
         previous.take(last.clients)
         await health.configure(configuration)
@@ -252,6 +261,7 @@ final class NodeComponents: Sendable {
         memberFront.withLock { $0 = nil }
         persistent.names.follow(next.configuration, over: next.transport)
         status.follows(next.upstreams)
+        fleet.service.configure(FleetComponents.environment(next, persistent))
         succeeds.yield(next)
     }
 
@@ -280,10 +290,25 @@ final class NodeComponents: Sendable {
         for await parts in successions {
             work?.cancel()
             await work?.value
-            work = Task { await parts.maintain() }
+            work = Task {
+                async let keeping: Void = fleet.keep(parts, persistent)
+                await parts.maintain()
+                await keeping
+            }
         }
         work?.cancel()
         await work?.value
+    }
+
+    /// Reports to the head office and installs rollouts until the task is cancelled.
+    /// - Parameter apply: applies the settings of the active rollouts.
+    func runFleet(apply: @escaping @Sendable ([String]) async throws -> Void) async {
+        await fleet.service.run(
+            health: { [status, metrics, store = persistent.store] in
+                FleetComponents.health(
+                    NodeStatusReport(node: await status.summary(), metrics: metrics),
+                    storeLimit: try? await store.sizeLimit())
+            }, apply: apply)
     }
 
     /// Records the traffic history until the task is cancelled.

@@ -86,7 +86,7 @@ extension NodeConfiguration {
         client.stallTimeout = upstream.stallTimeout
         client.proxies = secrets.proxies
         client.certificateAuthorities = upstream.caFiles
-        client.rate = { [rates = bandwidth.rates] in rates.rate(at: .now) }
+        client.rate = { [rates = effectiveRates] in rates.rate(at: .now) }
         client.userAgent = "edgenode/\(Version.text)"
         return client
     }
@@ -136,7 +136,7 @@ extension NodeConfiguration {
         guard !go.git.isEmpty else { return nil }
         return GitModules.Configuration(
             sources: go.git, folder: folder.repositories, capacity: go.gitCapacity,
-            timeout: moduleResponseTimeout, isThrifty: bandwidth.rates != BandwidthSchedule())
+            timeout: moduleResponseTimeout, isThrifty: effectiveRates != BandwidthSchedule())
     }
 
     /// Returns `takesPrivate` of the most specific table whose URL covers the upstream. Without one, returns

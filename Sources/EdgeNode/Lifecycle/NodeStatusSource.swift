@@ -1,4 +1,5 @@
 import ChunkStore
+import GoGit
 import Hosting
 import NodeConfig
 import OCIClient
@@ -16,6 +17,7 @@ final class NodeStatusSource: StatusSource {
     private let health: HostedHealthMonitor
     private let asked: Mutex<Upstreams>
     private let cluster: ClusterRuntime?
+    private let fleet: FleetComponents
     private let output: LogOutput
     private let name: String?
     private let start = ContinuousClock.now
@@ -32,6 +34,8 @@ final class NodeStatusSource: StatusSource {
         let ofModules: [Upstream]
         let registries: RegistryClient
         let ofRegistries: [Upstream]
+        let parents: [Upstream]
+        let git: GitModules?
         /// Returns the pushes that are queued for upstream registries.
         let pushes: @Sendable () -> [String: NodeStatus.Registry.Pushes]
     }
@@ -39,9 +43,9 @@ final class NodeStatusSource: StatusSource {
     init(
         coordinator: FetchCoordinator, upstreams: Upstreams, cluster: ClusterRuntime? = nil,
         name: String? = nil, hosted: HostedContent, health: HostedHealthMonitor,
-        metrics: Metrics, output: LogOutput
+        fleet: FleetComponents, metrics: Metrics, output: LogOutput
     ) {
-        (self.name, self.health) = (name, health)
+        (self.name, self.health, self.fleet) = (name, health, fleet)
         self.cluster = cluster
         if let cluster {
             metrics.peers.set { cluster.peers }
@@ -112,7 +116,8 @@ final class NodeStatusSource: StatusSource {
 
     func readiness() async -> NodeStatus { await status(with: HostedHealthMonitor.Report()) }
 
-    private func status(with hosting: HostedHealthMonitor.Report) async -> NodeStatus {
+    /// The parts of the status that are cheap to collect, however much is stored.
+    func summary() async -> NodeStatus {
         var status = NodeStatus(
             version: Version.text, uptimeSeconds: Int((ContinuousClock.now - start) / .seconds(1)))
         status.name = name
@@ -120,6 +125,14 @@ final class NodeStatusSource: StatusSource {
         do { status.store = try await storeStatus } catch {
             status.notReadyBecause = status.notReadyBecause ?? "cannot read the store: \(error)"
         }
+        status.aloneBecause = alone.withLock { $0 }
+        status.alarms = output.alarms
+        await fleet.complete(&status)
+        return status
+    }
+
+    private func status(with hosting: HostedHealthMonitor.Report) async -> NodeStatus {
+        var status = await summary()
         status.upstreams = upstreamStates
         do {
             status.registries = try await registryStates(hosting: hosting.registries)
@@ -133,9 +146,7 @@ final class NodeStatusSource: StatusSource {
             ("tls", certificateEnd.withLock { $0 }), ("cluster", cluster?.certificateEnd),
         ].compactMap { name, end in end.map { NodeStatus.Certificate(name: name, expires: $0) } }
         if !certificates.isEmpty { status.certificates = certificates }
-        status.aloneBecause = alone.withLock { $0 }
         status.warming = warming.withLock { $0 }?.status
-        status.alarms = output.alarms
         return status
     }
 
@@ -157,7 +168,7 @@ final class NodeStatusSource: StatusSource {
         }
     }
 
-    /// The states of all module upstreams, and of the registry upstreams that have been contacted.
+    /// The states of all parents and module upstreams, and of the registries and git servers that have been contacted.
     private var upstreamStates: [NodeStatus.Upstream] {
         let upstreams = asked.withLock { $0 }
         let health = upstreams.pool.health
@@ -165,13 +176,33 @@ final class NodeStatusSource: StatusSource {
             health.contains { $0.upstream == upstream.name }
         }
         var listed: Set<String> = []
-        return (upstreams.ofModules + asked).filter { listed.insert($0.name).inserted }.map { upstream in
+        let states = (upstreams.ofModules + asked + upstreams.parents).filter {
+            listed.insert($0.name).inserted
+        }.map { upstream in
             let known = health.first { $0.upstream == upstream.name }
-            return NodeStatus.Upstream(
+            var state = NodeStatus.Upstream(
                 name: upstream.name, url: "\(upstream.base)",
                 isHealthy: known.map { $0.state == .up } ?? true,
                 detail: Self.detail(of: known, now: .now), isParent: upstream.isParent ? true : nil)
+            // A parent's state is known without any client request.
+            if upstream.isParent, let outage = outage(ofParent: upstream), state.isHealthy {
+                (state.isHealthy, state.detail) = (outage == nil, outage ?? "")
+            }
+            return state
         }
+        return states
+            + (upstreams.git?.servers ?? [:]).sorted { $0.key < $1.key }.map { server, failure in
+                NodeStatus.Upstream(
+                    name: "git \(server)", url: server, isHealthy: failure == nil, detail: failure ?? "")
+            }
+    }
+
+    /// Returns why a parent is unreachable, `.some(nil)` if it is reachable, and nil if that is unknown.
+    private func outage(ofParent parent: Upstream) -> String?? {
+        guard parent.base.origin == .cluster else { return fleet.service.parentOutages[parent.name] }
+        let isUp =
+            cluster?.gossip.members.contains { $0.isParent && [.alive, .suspect].contains($0.state) } ?? false
+        return .some(isUp ? nil : "no cluster member with cluster.parent set is reachable")
     }
 
     /// Returns the detail shown next to an upstream's state. Past errors are omitted. An old last response is

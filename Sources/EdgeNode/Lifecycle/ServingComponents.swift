@@ -2,6 +2,7 @@ import Access
 import Bandwidth
 import ChunkStore
 import DeltaTransfer
+import FleetSync
 import GoGit
 import GoProxyCore
 import Gossip
@@ -10,6 +11,7 @@ import Hosting
 import Logging
 import NIOPosix
 import NodeConfig
+import Prefetch
 import ProxyFront
 import PullThrough
 import Routing
@@ -105,6 +107,7 @@ struct ServingComponents: Sendable {
     let transport: TunnelTransport
     let modules: GoModuleResponder
     let upstreams: NodeStatusSource.Upstreams
+    let parser: PinPattern
     private let registry: RegistryComponents
     private let sums: SumDBs
     private let clientOffer: ClientSetupProvider
@@ -142,16 +145,17 @@ struct ServingComponents: Sendable {
             coordinator: persistent.coordinator, pool: pool,
             metrics: persistent.metrics, audit: audit, failures: failures, hosting: persistent.hosting,
             output: output)
+        parser = try PinPattern(configuration)
         contents = StoreContents(
-            persistent.hosting, names: try PinPattern(configuration), audit: audit,
+            persistent.hosting, names: parser, audit: audit,
             knowledge: NodeContentDiagnostics(
                 configuration: configuration, accessControls: accessControls, modules: modules, pool: pool,
                 failures: failures,
-                cluster: persistent.cluster))
+                cluster: persistent.cluster, coordinator: persistent.coordinator, git: clients.git))
         upstreams = NodeStatusSource.Upstreams(
             pool: pool, ofModules: configuration.moduleUpstreams.upstreams + databases.flatMap(\.locations),
             registries: registry.client, ofRegistries: configuration.registryEndpoints,
-            pushes: registry.pushes)
+            parents: configuration.parents, git: clients.git, pushes: registry.pushes)
         names = NamesResponder(
             table: try configuration.nameTable(logins: Set(secrets.registries.keys)),
             inherited: configuration.inherited, access: accessControls.access, learner: persistent.names)
@@ -175,16 +179,30 @@ struct ServingComponents: Sendable {
     }
 
     /// Returns the routes that every HTTP server serves.
-    func routes(_ status: NodeStatusSource) -> [Router.Route] {
+    func routes(_ status: NodeStatusSource, _ fleet: FleetComponents) -> [Router.Route] {
         let access = clients.accessControls.access
-        return statusRoutes(status).filter { configuration.metrics.enabled || $0.path != "/metrics" }
+        let pins = LocalAdministration(persistent.hosting, pins: fleet.pins) {
+            throw CommandFailure(.software, "this route neither imports nor exports")
+        }
+        let fetch = Router.Route(
+            .prefix(FetchResponder.path), about: "fetch content without receiving it",
+            FetchResponder(Router(contentRoutes)))
+        return statusRoutes(status, fleet).filter { configuration.metrics.enabled || $0.path != "/metrics" }
             + ClientConfigResponder.routes(clientOffer, access: access)
-            + ContentsResponder.routes(contents, access: access) + contentRoutes
+            + ContentsResponder.routes(contents, access: access)
+            + OperatorResponder(
+                administration: pins, cluster: persistent.cluster, access: access, audit: persistent.audit
+            ).routes
+            + FleetResponder.routes(fleet.service, audit: persistent.audit) + [fetch] + contentRoutes
     }
 
-    /// Returns the routes for peers that use this node as their parent.
-    func memberRoutes(_ status: NodeStatusSource) -> [Router.Route] {
-        statusRoutes(status).filter { $0.path == "/healthz" } + contentRoutes
+    /// Returns the routes for peers: for their reports, and for content if this node is their parent.
+    func memberRoutes(_ status: NodeStatusSource, _ fleet: FleetComponents) -> [Router.Route] {
+        let sync = Router.Route(
+            .exact(SyncResponder.path), about: "reports of sites",
+            SyncResponder(fleet.service, isForMembers: true))
+        guard configuration.cluster.isParent else { return [sync] }
+        return [sync] + statusRoutes(status, fleet).filter { $0.path == "/healthz" } + contentRoutes
     }
 
     /// The routes for images, modules and the name table.
@@ -210,19 +228,22 @@ struct ServingComponents: Sendable {
             coordinator: persistent.coordinator)
     }
 
-    private func statusRoutes(_ status: NodeStatusSource) -> [Router.Route] {
+    private func statusRoutes(_ status: NodeStatusSource, _ fleet: FleetComponents) -> [Router.Route] {
         StatusResponders.routes(
             source: status, metrics: persistent.metrics, access: clients.accessControls.access,
             history: persistent.history,
-            cached: persistent.cached, node: persistent.shortKey)
+            cached: persistent.cached, node: persistent.shortKey,
+            fleet: { [service = fleet.service] in service.status })
     }
 
     /// Returns the store administration that the node's own commands use.
-    func administration(_ key: NodeKey) throws(CommandFailure) -> LocalAdministration {
+    func administration(_ key: NodeKey, _ fleet: FleetComponents) throws(CommandFailure)
+        -> LocalAdministration
+    {
         let transfers = try ImportExport(
             configuration, store: persistent.store, sums: sums, unverified: modules.unverified,
             deltas: persistent.deltas, key: key,
             audit: persistent.audit, logger: persistent.output.logger("import"))
-        return LocalAdministration(persistent.hosting) { transfers }
+        return LocalAdministration(persistent.hosting, pins: fleet.pins, fleet: fleet.service) { transfers }
     }
 }

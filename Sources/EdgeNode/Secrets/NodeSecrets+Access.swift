@@ -41,7 +41,7 @@ extension NodeSecrets {
     /// - Throws: `CommandFailure` naming the file and the remedy.
     static func policy(for configuration: NodeConfiguration) throws(CommandFailure) -> [PolicyRule] {
         var rules: [PolicyRule] = []
-        for entry in configuration.policy {
+        for entry in configuration.effectivePolicy {
             var rule = entry.rule
             if case .ask(var webhook) = rule.action, let file = entry.tokenFile {
                 webhook.token = try token(in: file, key: "policy.token_file")

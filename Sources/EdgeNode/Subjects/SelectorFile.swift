@@ -1,6 +1,7 @@
 import Glibc
 import GoModule
 import Support
+import Workloads
 
 /// A file, named on the command line, that lists modules and images.
 package enum SelectorFile {
@@ -8,17 +9,17 @@ package enum SelectorFile {
     case module(GoModFile)
     /// A go.work, and the go.mod files of its modules.
     case workspace(GoModFile, [GoModFile])
-    /// A list with one name per line.
+    /// A list with one name per line, or the images of Kubernetes manifests, compose files or Dockerfiles.
     case list([Line])
 
     package struct Line {
         package let name: String
-        /// The file name and line number.
-        package let location: String
+        /// The file name and line number; nil for an argument.
+        package let location: String?
 
         /// Prefixes a failure that concerns this name with the name's location.
         func failure(_ failure: CommandFailure) -> CommandFailure {
-            CommandFailure(failure.status, "\(location): \(failure.message)")
+            CommandFailure(failure.status, (location.map { "\($0): " } ?? "") + failure.message)
         }
     }
 
@@ -26,9 +27,34 @@ package enum SelectorFile {
     /// - Throws: `CommandFailure` naming the file and the line that cannot be parsed.
     package init?(_ word: String) throws(CommandFailure) {
         let word = Self.program(in: word) ?? word
+        guard !["http://", "https://"].contains(where: word.hasPrefix) else {
+            throw CommandFailure(
+                .usage, "\(word) is a URL; name an image without its scheme, or download the list first")
+        }
         guard Self.isFile(word) else { return nil }
-        let text = try Self.text(of: word)
         let name = word == "-" ? "standard input" : word
+        let text = Self.isDirectory(word) ? nil : try Self.text(of: word)
+        let kind = text.flatMap { text in
+            // A list of names may be saved as .yaml.
+            let named = WorkloadFile.kind(named: word)
+            return named == .yaml && !text.contains(": ")
+                ? WorkloadFile.kind(of: text) : named ?? WorkloadFile.kind(of: text)
+        }
+        guard let text, kind == nil else {
+            let lines =
+                if let text, let kind { try Self.images(in: text, kind, path: word) } else {
+                    try Self.images(below: word)
+                }
+            guard !lines.isEmpty else {
+                throw CommandFailure(
+                    text == nil ? .noInput : .badData,
+                    text == nil
+                        ? "\(name) has no go.mod, and no Kubernetes manifest, compose file or Dockerfile that names an image"
+                        : "\(name) names no image of a container or a compose service")
+            }
+            self = .list(lines)
+            return
+        }
         switch Self.form(of: text, named: word.lowercased()) {
         case .sums: self = .sums(try Self.sums(text, name))
         case .list: self = .list(Self.lines(text, name))
@@ -55,7 +81,9 @@ package enum SelectorFile {
     /// Returns the go.work or go.mod of a directory, or nil if `word` is not the path of a directory that has
     /// one.
     private static func program(in word: String) -> String? {
-        let isPath = [".", ".."].contains(word) || ["/", "./", "../"].contains(where: word.hasPrefix)
+        let isPath =
+            [".", ".."].contains(word) || ["/", "./", "../"].contains(where: word.hasPrefix)
+            || word.hasSuffix("/")
         guard isPath else { return nil }
         let folder = word.hasSuffix("/") ? word : word + "/"
         return ["go.work", "go.mod"].map { folder + $0 }.first { access($0, F_OK) == 0 }
@@ -79,7 +107,7 @@ package enum SelectorFile {
     /// Parses a file as a go.sum, regardless of its name.
     static func sums(in path: String) throws(CommandFailure) -> GoSum { try sums(try text(of: path), path) }
 
-    private static func text(of path: String) throws(CommandFailure) -> String {
+    static func text(of path: String) throws(CommandFailure) -> String {
         do throws(TextFileError) {
             let text = try TextFile(path).text
             // Text copied from a web page may contain no-break spaces, which no name does.
@@ -111,10 +139,18 @@ package enum SelectorFile {
     /// Returns whether an argument is a file: a path, a name that ends like one of the go command's files, or
     /// an existing file. A single word without a dot is always an image.
     private static func isFile(_ word: String) -> Bool {
-        if word == "-" || ["/", "./", "../"].contains(where: word.hasPrefix) { return true }
+        if ["-", ".", ".."].contains(word) || ["/", "./", "../"].contains(where: word.hasPrefix) {
+            return true
+        }
         guard !word.contains("@") else { return false }
         let name = word.lowercased()
         if [".sum", ".mod", ".work"].contains(where: name.hasSuffix) { return true }
+        if word.hasSuffix("/"), isDirectory(word) { return true }
+        if WorkloadFile.kind(named: word) != nil, !word.contains(":"), word != name || name.contains("."),
+            !word.contains("/") || access(word, F_OK) == 0
+        {
+            return true
+        }
         var status = stat()
         return name.contains { $0 == "." || $0 == "/" } && stat(word, &status) == 0
             && status.st_mode & S_IFMT == S_IFREG

@@ -1,4 +1,5 @@
 import OCI
+import Prefetch
 import Support
 
 /// The requests that pulls of a set of images will make: the named manifest or index, the manifests of the
@@ -28,22 +29,15 @@ package struct ImageList: Sendable {
         /// A foreign layer, which clients fetch from its own URL. Some registries have it anyway.
         case foreign(Repository, Digest, size: Int64, location: String)
 
-        /// The request path and query. The registry goes in the path if it has the form of a host name, which
-        /// gives the most helpful errors.
+        /// The request path and query.
         package var target: String {
             switch self {
             case .manifest(let image), .referrer(let image), .companion(let image):
-                Self.target(image.repository, "manifests/\(image.manifest)")
-            case .referrers(let repository, let digest): Self.target(repository, "referrers/\(digest)")
+                image.repository.requestTarget("manifests/\(image.manifest)")
+            case .referrers(let repository, let digest): repository.requestTarget("referrers/\(digest)")
             case .blob(let repository, let digest, _), .foreign(let repository, let digest, _, _):
-                Self.target(repository, "blobs/\(digest)")
+                repository.requestTarget("blobs/\(digest)")
             }
-        }
-
-        private static func target(_ repository: Repository, _ rest: String) -> String {
-            ImageReference.isHost(repository.registry.text)
-                ? "/v2/\(repository)/\(rest)"
-                : "/v2/\(repository.name)/\(rest)?ns=\(repository.registry)"
         }
 
         package var description: String {

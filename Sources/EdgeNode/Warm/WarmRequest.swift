@@ -1,6 +1,8 @@
 import GoModule
 import OCI
+import Prefetch
 import Support
+import Workloads
 
 /// The content to warm, built from command-line arguments or from the configuration.
 struct WarmRequest {
@@ -10,13 +12,15 @@ struct WarmRequest {
     var images: ImageList
     /// The pin patterns of the named images.
     private(set) var pins: [ImageReference: String] = [:]
+    /// The images and tag selectors as they were written.
+    private(set) var imageNames: [SelectorFile.Line] = []
 
     init(platforms: ImageList.Platforms) { images = ImageList(platforms) }
 
     /// Adds a module, an image, or a file that lists them.
     mutating func add(_ subject: String, _ parser: PinPattern) throws(CommandFailure) {
         switch try SelectorFile(subject) {
-        case nil: try add(name: subject, parser)
+        case nil: try add(SelectorFile.Line(name: subject, location: nil), parser)
         case .sums(let sums): modules.add(sums)
         case .module(let file):
             modules.add(file, sums: try SelectorFile.sums(beside: subject))
@@ -25,10 +29,14 @@ struct WarmRequest {
             self.modules.add(modules, of: file, sums: try SelectorFile.sums(beside: subject))
             programs += [file] + modules
         case .list(let lines):
-            for line in lines {
-                do throws(CommandFailure) { try add(name: line.name, parser) } catch {
-                    throw line.failure(error)
+            var failures: [CommandFailure] = []
+            for line in lines where failures.count < 20 {
+                do throws(CommandFailure) { try add(line, parser) } catch {
+                    failures.append(line.failure(error))
                 }
+            }
+            if let first = failures.first {
+                throw CommandFailure(first.status, failures.map(\.message).joined(separator: "\n"))
             }
         }
     }
@@ -40,15 +48,52 @@ struct WarmRequest {
         }
     }
 
-    private mutating func add(name: String, _ parser: PinPattern) throws(CommandFailure) {
-        switch parser.subject(name) {
+    /// Adds the images that the tag selectors stand for now.
+    mutating func selectTags(with client: NodeClient, _ parser: PinPattern) async throws {
+        for line in imageNames where try TagSelector(line.name) != nil {
+            for image in try await client.images(selectedBy: line, parser) { try add(image: image, parser) }
+        }
+    }
+
+    private mutating func add(_ line: SelectorFile.Line, _ parser: PinPattern) throws(CommandFailure) {
+        switch parser.subject(line.name) {
         case .module(let text): try modules.add(parsing: text)
         case .image(let text):
-            let pattern = try parser.parse("oci:\(text)")
-            // Request the name as written, because the node applies its own aliases and rewrites.
-            let image = try parser.written(text)
-            images.add(image)
-            pins[image] = pattern
+            if let selector = try TagSelector(text) {
+                _ = try parser.reference(selector.repository)
+            } else {
+                try add(image: text, parser)
+            }
+            imageNames.append(SelectorFile.Line(name: text, location: line.location))
+        }
+    }
+
+    private mutating func add(image text: String, _ parser: PinPattern) throws(CommandFailure) {
+        let pattern = try parser.parse("oci:\(text)")
+        // Request the name as written, because the node applies its own aliases and rewrites.
+        let image = try parser.written(text)
+        images.add(image)
+        pins[image] = pattern
+    }
+}
+
+extension NodeClient {
+    /// Returns the image with this name, or the images that it selects.
+    func images(selectedBy line: SelectorFile.Line, _ parser: PinPattern) async throws -> [String] {
+        guard let selector = try TagSelector(line.name) else { return [line.name] }
+        do {
+            let images = try await selector.images(of: try parser.written(selector.repository).repository) {
+                target in
+                let answer = try await get(
+                    target, headers: [("Cache-Control", "no-cache")], keeping: 64 << 20, timeout: .hours(1))
+                guard answer.status == 200 else {
+                    throw Prefetcher.Failure("\(answer.status)\(errorSuffix(of: answer.body))")
+                }
+                return answer.body
+            }
+            return images.compactMap(\.tag).map { "\(selector.repository):\($0)" }
+        } catch let failure as Prefetcher.Failure {
+            throw line.failure(CommandFailure(.incomplete, "\(line.name): \(failure)"))
         }
     }
 }

@@ -2,6 +2,7 @@ import Foundation
 import GoModule
 import NIOCore
 import OCI
+import Prefetch
 import ProxyFront
 import Support
 
@@ -25,9 +26,21 @@ extension WarmRun {
         case .image(.referrers): limit = 64 << 20
         case .image(.blob), .image(.foreign): break
         }
+        var remote: NodeClient.Answer?
+        switch item {
+        case .image(.blob), .image(.foreign), .module(.file):
+            if client.isRemote {
+                remote = try await client.fetch(item.target, headers: headers, received: received)
+            }
+        default: break
+        }
         // Allow for any link speed. The node itself reports a stalled upstream.
-        let answer = try await client.get(
-            item.target, headers: headers, keeping: limit, timeout: .hours(24 * 7), received: received)
+        let answer =
+            if let remote { remote } else {
+                try await client.get(
+                    item.target, headers: headers, keeping: limit, timeout: .hours(24 * 7), received: received
+                )
+            }
         guard answer.status == 200 else { return Self.refusal(of: item, answer) }
         func file(_ content: String) -> File {
             File(name: "\(item)", content: content, bytes: answer.size)
@@ -97,7 +110,7 @@ extension WarmRun {
                 }
                 return .resolved(ModuleIdentity(path: path, version: version))
             }
-            refusal = refusal ?? .failed(item, reason: "\(answer.status)\(Self.reason(answer))")
+            refusal = refusal ?? .failed(item, reason: "\(answer.status)\(errorSuffix(of: answer.body))")
             guard [404, 410].contains(answer.status) else { return refusal ?? .noted }
             // A static file proxy supports neither `@latest` nor `v1`. For both, the go command falls back to
             // the version list.
@@ -135,7 +148,7 @@ extension WarmRun {
 
     /// Interprets an error response.
     private static func refusal(of item: Item, _ answer: NodeClient.Answer) -> Outcome {
-        let said = "\(answer.status)\(reason(answer))"
+        let said = "\(answer.status)\(errorSuffix(of: answer.body))"
         switch item {
         case .image(.companion): return .absent
         // A module that the database has no record of is not verified by clients either.
@@ -152,22 +165,4 @@ extension WarmRun {
         default: return .failed(item, reason: said)
         }
     }
-
-    /// Returns the first line of the node's response, or the messages of a registry error.
-    private static func reason(_ answer: NodeClient.Answer) -> String {
-        if let errors = try? JSONDecoder().decode(RegistryErrors.self, from: Data(answer.body)) {
-            return ": " + errors.errors.map { $0.message ?? $0.code }.joined(separator: "; ").prefix(500)
-        }
-        return answer.text.split(separator: "\n").first.map { ": \($0.prefix(300))" } ?? ""
-    }
-}
-
-/// OCI distribution specification 1.1, "Error Codes".
-private struct RegistryErrors: Decodable {
-    struct Entry: Decodable {
-        var code: String
-        var message: String?
-    }
-
-    var errors: [Entry]
 }

@@ -1,6 +1,7 @@
 import Foundation
 import GoModule
 import OCI
+import Prefetch
 import Support
 import Synchronization
 
@@ -80,7 +81,7 @@ struct WarmRun: Sendable {
         var (modules, images) = (modules, images)
         var waiting: [Item] = []
         var progress = WarmProgress()
-        var pace = WarmRateEstimator()
+        var pace = RateEstimator()
         // Module sizes are not known in advance, so they are estimated from the modules fetched so far.
         var modulesFound = 0
         var modulesCame = (count: 0, bytes: Int64(0))

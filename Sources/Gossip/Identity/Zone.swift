@@ -53,8 +53,12 @@ public struct Roles: OptionSet, Hashable, Sendable, CustomStringConvertible {
     public static let `private` = Roles(rawValue: 1)
     /// The node's statement about a mutable name is trusted on its own while upstream is unreachable.
     public static let resolver = Roles(rawValue: 2)
+    /// Members accept the rollouts that the node signs, and report to it.
+    public static let rollout = Roles(rawValue: 4)
 
-    private static let all: [(name: String, role: Roles)] = [("private", .private), ("resolver", .resolver)]
+    private static let all: [(name: String, role: Roles)] = [
+        ("private", .private), ("resolver", .resolver), ("rollout", .rollout),
+    ]
     public static let knownNames = all.map(\.name)
 
     /// - Returns: nil if any name is not in `knownNames`.

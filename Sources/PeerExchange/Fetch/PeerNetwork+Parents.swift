@@ -29,7 +29,8 @@ extension PeerNetwork {
         return reached.isEmpty ? unreachable.randomElement().map { [$0] } ?? [] : reached
     }
 
-    private func tunnel(
+    /// Tunnels a request to one member.
+    package func tunnel(
         _ request: TunneledRequest, at node: NodeID, until deadline: ContinuousClock.Instant
     ) async throws(PeerFailure) -> TunneledResponse {
         while true {

@@ -149,13 +149,3 @@ extension GoModuleResponder {
         return GoResponses.denied(reason)
     }
 }
-
-extension Answer {
-    /// Waits for the response.
-    package func response() async -> Response {
-        switch self {
-        case .now(let response): response
-        case .later(let make): await make()
-        }
-    }
-}

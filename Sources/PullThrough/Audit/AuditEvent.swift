@@ -15,6 +15,8 @@ public struct AuditEvent: Sendable, Equatable {
         case remove
         /// A policy was applied to an object: unverified, first checksum seen, mismatch or dropped.
         case policy
+        /// A rollout was created, promoted, rolled back or removed.
+        case rollout
     }
 
     public var action: Action

@@ -192,7 +192,7 @@ extension FetchCoordinator {
 }
 
 extension BodyPart {
-    var byteCount: Int64 {
+    package var byteCount: Int64 {
         switch self {
         case .bytes(let buffer): Int64(buffer.readableBytes)
         case .file(let slice): slice.count

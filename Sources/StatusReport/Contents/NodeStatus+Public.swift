@@ -27,6 +27,15 @@ extension NodeStatus {
         view.hosted = hosted?.publicView
         view.peers = peers?.map(\.publicView)
         view.warming = warming?.map(\.publicView)
+        view.site = site.map { site in
+            Site(
+                name: site.name,
+                rollouts: site.rollouts.mapValues { $0.hidingFailure(behind: Self.hiddenMessage) },
+                problems: site.problems.map { _ in "a problem with rollouts: \(Self.hiddenMessage)" })
+        }
+        view.keep = keep.map {
+            Keep(inUse: $0.inUse, stored: $0.stored, problem: $0.problem.map { _ in Self.hiddenMessage })
+        }
         view.certificates = certificates?.map { Certificate(name: $0.name, expires: $0.expires) }
         return view
     }

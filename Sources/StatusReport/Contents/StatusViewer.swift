@@ -1,4 +1,5 @@
 import Access
+import Fleet
 import GoModule
 import HTTPFront
 import OCI
@@ -10,6 +11,8 @@ package struct StatusViewer: Sendable {
     /// Whether the caller may read free text, such as alarms and errors, which can name any content.
     package let seesMessages: Bool
 
+    /// Whether the caller may pull everything, and therefore see any name.
+    private var seesAllNames = false
     private let access: AccessRules
     private let request: Request
 
@@ -24,11 +27,8 @@ package struct StatusViewer: Sendable {
             return
         }
         self.request = request
-        if role >= .operator {
-            seesMessages = true
-        } else {
-            seesMessages = (try? await access.scope(of: request).get())?.givesEverything == true
-        }
+        seesAllNames = (try? await access.scope(of: request).get())?.givesEverything == true
+        seesMessages = role >= .operator || seesAllNames
     }
 
     /// Whether the caller may see any private name. A rule for `anyone` lets anonymous callers pull content,
@@ -77,5 +77,16 @@ package struct StatusViewer: Sendable {
     private static func resource(of name: String) -> AccessResource? {
         guard name.hasPrefix("go/") else { return RepositoryKey(name)?.value.map { .repository($0) } }
         return (try? ModulePath(String(owner(of: name).dropFirst(3)))).map { .module($0) }
+    }
+}
+
+extension StatusViewer {
+    /// Returns the fleet's status as the caller may see it.
+    package func view(of fleet: FleetStatus) -> FleetStatus {
+        var view = seesMessages ? fleet : fleet.hidingMessages(behind: NodeStatus.hiddenMessage)
+        if !seesAllNames, admission.role != .admin {
+            for index in view.rollouts.indices { view.rollouts[index].images = nil }
+        }
+        return view
     }
 }

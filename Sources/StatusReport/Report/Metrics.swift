@@ -29,6 +29,7 @@ public final class Metrics: MetricGroup {
     public let received: ReceivedBytes
 
     public let warming = WarmingMetricsFamily()
+    public let fleet = FleetMetricsFamily()
     public let webhooks = WebhookMetricsFamily()
 
     public let hosted = HostedMetricsFamily()

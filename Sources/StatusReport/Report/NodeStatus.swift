@@ -37,6 +37,10 @@ public struct NodeStatus: Sendable, Codable, Equatable {
     public var peers: [Peer]?
     /// The lists that are prefetched on a schedule, or nil if there are none.
     public var warming: [Warming]?
+    /// The rollouts that target this node's site, or nil if there are none.
+    package var site: Site?
+    /// Nil without a `[keep]` section.
+    package var keep: Keep?
     /// The certificates that this node presents, or nil if there are none.
     public var certificates: [Certificate]?
     /// Problems that need an operator's attention, such as a mismatch, a nearly full disk or an expiring
@@ -252,7 +256,14 @@ public struct NodeStatus: Sendable, Codable, Equatable {
         [
             store.notKeptBecause.map { "new content is passed through without caching: \($0)" },
             aloneBecause.map { "the node is running standalone: \($0); fix the cause and restart it" },
-        ].compactMap(\.self)
+            keep?.problem.map { "keep: \($0)" },
+        ].compactMap(\.self) + (site?.allProblems ?? [])
+    }
+
+    /// The content bytes sent to peers, or nil if none were.
+    package var bytesSentToPeers: Int64? {
+        let sent = (peers ?? []).reduce(Int64(0)) { $0 &+ Int64(clamping: $1.sentBytes) }
+        return sent > 0 ? sent : nil
     }
 
     public init(

@@ -44,26 +44,33 @@ extension StatusPage {
     var peers: String {
         guard let peers = report.node.peers else { return "" }
         guard !peers.isEmpty else { return "<p>No peers yet.</p>" }
-        return Markup.table(
-            ["name", "zone", "state", "round trip", "received", "sent", "objects", "address"],
-            peers.map { peer in
-                [
-                    peer.name ?? String(peer.node.prefix(12)), peer.zone,
-                    peer.state + (peer.badDataCount == 0 ? "" : ", bad responses: \(peer.badDataCount)"),
-                    peer.roundTripMilliseconds.map { "\(($0 * 10).rounded() / 10) ms" } ?? "",
-                    Markup.bytes(Int64(clamping: peer.receivedBytes)),
-                    Markup.bytes(Int64(clamping: peer.sentBytes)),
-                    String(peer.objects), peer.address,
+        return Table(
+            id: "peers",
+            heads: ["name", "zone", "state", "round trip", "received", "sent", "objects", "address"],
+            rows: (peers.filter { $0.state != "alive" } + peers.filter { $0.state == "alive" }).map { peer in
+                let (isAlive, time) = (peer.state == "alive", peer.roundTripMilliseconds)
+                return [
+                    Table.Cell(peer.name ?? String(peer.node.prefix(12))), Table.Cell(peer.zone),
+                    Table.Cell(
+                        peer.state + (peer.badDataCount == 0 ? "" : ", bad responses: \(peer.badDataCount)"),
+                        tone: peer.state == "dead" ? .bad : isAlive && peer.badDataCount == 0 ? .good : .warn),
+                    Table.Cell(
+                        isAlive ? time.map { "\(($0 * 10).rounded() / 10) ms" } ?? "" : "",
+                        number: time.map { Int64($0 * 10) }),
+                    Table.Cell(bytes: Int64(clamping: peer.receivedBytes)),
+                    Table.Cell(bytes: Int64(clamping: peer.sentBytes)),
+                    Table.Cell(String(peer.objects), number: Int64(peer.objects)), Table.Cell(peer.address),
                 ]
-            })
+            }
+        ).html(extras.order)
     }
 
     /// The tables of the most recently used and the largest content.
     var contents: String {
         guard let cached = extras.cached, cached.count > 0 else { return "" }
         return """
-            <div class="halves"><div><h3>Recently used</h3>\(Self.table(cached.latest, now: extras.now))</div>
-            <div><h3>Largest</h3>\(Self.table(cached.largest, now: extras.now))</div></div>
+            <div class="halves"><div><h3>Recently used</h3>\(Self.table(cached.latest, id: "recent", now: extras.now).html(extras.order))</div>
+            <div><h3>Largest</h3>\(Self.table(cached.largest, id: "largest", now: extras.now).html(extras.order))</div></div>
             <p><a href="/?find=">Search all \(cached.count)</a></p>
             """
     }
@@ -99,18 +106,22 @@ extension StatusPage {
             """
     }
 
-    static func table(_ items: [ContentItem], now: Int64) -> String {
-        Markup.table(
-            ["name", "size", "last used"],
-            items.map { item in
+    static func table(_ items: [ContentItem], id: String, now: Int64) -> Table {
+        Table(
+            id: id, heads: ["name", "size", "last used"],
+            rows: items.map { item in
                 let age = max(0, Int(now) - Int(item.lastUsed.timeIntervalSince1970))
                 let marks = [
                     item.isWhole ? "" : "incomplete", item.isPinned ? "pinned" : "",
                     item.isPrivate ? "private" : "",
                 ].filter { !$0.isEmpty }.joined(separator: ", ")
                 return [
-                    item.name + (marks.isEmpty ? "" : " (\(marks))"), Markup.bytes(item.bytes),
-                    age < 60 ? "now" : "\(Markup.duration(age)) ago",
+                    Table.Cell(
+                        item.name + (marks.isEmpty ? "" : " (\(marks))"),
+                        link: item.kind == .image
+                            ? Table.link("image", ImagePage.repository(of: item.name)) : nil),
+                    Table.Cell(bytes: item.bytes),
+                    Table.Cell(age < 60 ? "now" : "\(Markup.duration(age)) ago", number: Int64(age)),
                 ]
             })
     }
@@ -123,6 +134,7 @@ struct ContentsPage {
     let words: String
     let cached: ContentOverview?
     let now: Int64
+    var order = Table.Order()
 
     var html: String {
         let answer: String
@@ -130,7 +142,8 @@ struct ContentsPage {
             let shown =
                 cached.count > cached.latest.count
                 ? "; showing the \(cached.latest.count) most recently used:" : ""
-            answer = "<p>\(cached.count) found\(shown)</p>\(StatusPage.table(cached.latest, now: now))"
+            answer =
+                "<p>\(cached.count) found\(shown)</p>\(StatusPage.table(cached.latest, id: "found", now: now).html(order))"
         } else {
             answer = "<p class=\"bad\">Failed to read the store; see the node's log.</p>"
         }

@@ -1,3 +1,4 @@
+import Fleet
 import StatusReport
 
 /// The status report as one self-contained HTML page, without scripts or external resources.
@@ -10,6 +11,8 @@ struct StatusPage {
         var now: Int64 = 0
         /// The URL at which the viewer reaches the node, such as `http://edge:4890`.
         var address: String?
+        var fleet = FleetStatus()
+        var order = Table.Order()
     }
 
     let report: NodeStatusReport
@@ -18,6 +21,8 @@ struct StatusPage {
     init(_ report: NodeStatusReport, _ extras: Extras = Extras()) {
         (self.report, self.extras) = (report, extras)
     }
+
+    private var fleet: FleetPage { FleetPage(fleet: extras.fleet, order: extras.order) }
 
     var html: String {
         let node = report.node
@@ -28,11 +33,14 @@ struct StatusPage {
             <small>edgenode \(Markup.escaped(node.version)), up \(Markup.duration(node.uptimeSeconds))</small></h1>
             \(state)
             \(alarms)
+            \(fleet.section)\
+            \(Markup.section("Rollouts", FleetPage.table(of: node.site?.rollouts ?? [:]).html(extras.order)))\
+            \(Markup.section("Images in use", node.keep.map { "<p>\($0.summary)</p>" } ?? ""))\
+            \(Markup.section("Nodes", peers))\
             <div class="cards">\(traffic)\(store)</div>
             \(Markup.section("Hosted content", hosted))\
             \(Markup.section("Active downloads", inFlight))\
             \(Markup.section("Prefetch", warming))\
-            \(Markup.section("Nodes", peers))\
             \(Markup.section("Images and modules", contents))\
             \(Markup.section("Upstreams", upstreams))\
             \(Markup.section("Connect a client", clients))
@@ -47,9 +55,10 @@ struct StatusPage {
         <html lang="en"><head><meta charset="utf-8"><title>\(Markup.escaped(title))</title>
         <meta name="viewport" content="width=device-width, initial-scale=1">
         \(refresh ? "<meta http-equiv=\"refresh\" content=\"30\">\n" : "")<style>\(style)</style></head><body>
+        <nav><a href="/">Status</a><a href="/?fleet">Fleet</a><a href="/?find=">Content</a><a href="/?login">Log in</a></nav>
         \(body)
-        <p class="foot"><a href="/">status</a><a href="/?find=">all content</a><a href="/client-config">client settings</a>\
-        <a href="/api/v1/status">JSON</a><a href="/metrics">metrics</a><a href="/?login">log in</a></p>
+        <p class="foot"><a href="/client-config">client settings</a><a href="/api/v1/status">JSON</a>\
+        <a href="/metrics">metrics</a></p>
         </body></html>
 
         """
@@ -59,23 +68,27 @@ struct StatusPage {
     private var state: String {
         let node = report.node
         if let reason = node.notReadyBecause {
-            return "<p class=\"state bad\">Not ready: \(Markup.escaped(reason))</p>"
+            return
+                "<div class=\"banner bad\"><p class=\"state\">Not ready: \(Markup.escaped(reason))</p></div>"
         }
         let (asked, unreachable) = (node.upstreams.filter(\.isAsked), node.upstreams.filter { !$0.isHealthy })
         let texts = node.problems + (node.hosted?.problems.map(\.description) ?? [])
-        let problems = texts.map { "<p class=\"bad\">\(Markup.escaped($0))</p>" }.joined()
-        let names = unreachable.map(\.name).joined(separator: ", ")
+        let problems = (texts.map(Markup.escaped) + fleet.problems).map { "<p>\($0)</p>" }.joined()
+        let names = unreachable.map(\.configuredName).joined(separator: ", ")
         let words: String
         if !unreachable.isEmpty, unreachable.count == asked.count {
             words = "All upstreams are down; serving cached content. Unreachable: \(names)"
         } else if !unreachable.isEmpty {
             // The state of the other upstreams is unknown, since they may not have been contacted recently.
             words = "Cannot reach \(names); serving cached content"
+        } else if !problems.isEmpty {
+            words = "Serving, with problems"
         } else {
             words = asked.isEmpty ? "Ready" : "Ready; upstreams are reachable"
         }
         let isWell = unreachable.isEmpty && problems.isEmpty
-        return "<p class=\"state \(isWell ? "good" : "bad")\">\(Markup.escaped(words)).</p>\(problems)"
+        return
+            "<div class=\"banner \(isWell ? "good" : "bad")\"><p class=\"state\">\(Markup.escaped(words)).</p>\(problems)</div>"
     }
 
     private var alarms: String {
@@ -133,9 +146,10 @@ struct StatusPage {
         let neighbours = traffic.neighbourBytes.map {
             "<p>From peers in this zone: \(Markup.bytes(Int64($0))).</p>"
         }
+        let sent = report.node.bytesSentToPeers.map { "<p>Sent to peers: \(Markup.bytes($0)).</p>" }
         return """
             <article><h2>Since startup</h2><p>\(rate)</p>
-            \(Markup.table(["source", "responses", "bytes"], rows))\(line)\(neighbours ?? "")
+            \(Markup.table(["source", "responses", "bytes"], rows))\(line)\(neighbours ?? "")\(sent ?? "")
             <p class="soft">Connections: \(traffic.connections), requests in flight: \(traffic.requestsInFlight), unverified \
             responses: \(traffic.unverified)</p></article>
             """

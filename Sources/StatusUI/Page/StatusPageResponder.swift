@@ -1,11 +1,12 @@
 import Access
+import Fleet
 import Glibc
 import HTTPFront
 import StatusReport
 import Support
 
-/// Serves the status page at `/`. `?find=...` searches cached content by name, and `?login` makes a browser
-/// ask for credentials.
+/// Serves the status page at `/`. `?find=` searches cached content by name, `?image=` shows a repository, `?fleet` all
+/// sites and `?site=` one of them. `?login` makes a browser ask for credentials.
 struct StatusPageResponder: Responder {
     /// The number of rows in each content table of the status page.
     private static let few = 8
@@ -15,6 +16,7 @@ struct StatusPageResponder: Responder {
     let access: AccessRules
     let history: TrafficHistory?
     let cached: ContentOverviewCache?
+    let fleet: @Sendable () -> FleetStatus
 
     func respond(to request: Request) -> Answer {
         StatusResponders.answer(request, access) { viewer in
@@ -28,10 +30,36 @@ struct StatusPageResponder: Responder {
             }
             let now = Int64(time(nil))
             let html: String
-            if let cached, let words = fields.values("find").last {
+            func order(_ page: String) -> Table.Order {
+                Table.Order(page: page, sort: fields.values("sort").last ?? "")
+            }
+            if let name = fields.values("site").last {
+                let page = FleetPage(fleet: viewer.view(of: fleet()), order: order(Table.query("site", name)))
+                guard let found = page.html(ofSite: name) else {
+                    return .text(.notFound, "No such site has reported.")
+                }
+                html = found
+            } else if !fields.values("fleet").isEmpty {
+                html = FleetPage(fleet: viewer.view(of: fleet()), order: order("fleet")).html
+            } else if let cached, let name = fields.values("image").last {
+                let items = await cached.images(of: name, limit: ContentsPage.limit, for: viewer)
+                guard !items.isEmpty else {
+                    return .text(.notFound, "No such image is cached, or you must log in to see it.")
+                }
+                html =
+                    ImagePage(
+                        repository: name, items: items,
+                        attachments: await cached.attachments(of: items, in: name),
+                        address: request.ownAddress?.split(separator: "/").last.map(String.init),
+                        order: order(Table.query("image", name))
+                    ).html
+            } else if let cached, let words = fields.values("find").last {
                 let found = await cached.overview(
                     of: words, limit: ContentsPage.limit, for: viewer)
-                html = ContentsPage(words: words, cached: found, now: now).html
+                html =
+                    ContentsPage(
+                        words: words, cached: found, now: now, order: order(Table.query("find", words))
+                    ).html
             } else {
                 let report = await StatusResponders.report(of: source, metrics, for: viewer)
                 // Update the history so that the page includes the most recent traffic.
@@ -42,7 +70,7 @@ struct StatusPageResponder: Responder {
                     history: history,
                     cached: await cached?.overview(
                         of: "", limit: Self.few, for: viewer),
-                    now: now, address: request.ownAddress)
+                    now: now, address: request.ownAddress, fleet: viewer.view(of: fleet()), order: order(""))
                 html = StatusPage(report, extras).html
             }
             return Response(

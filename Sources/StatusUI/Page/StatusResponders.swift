@@ -1,4 +1,5 @@
 import Access
+import Fleet
 import HTTPFront
 import StatusReport
 import Upstream
@@ -13,13 +14,15 @@ public enum StatusResponders {
     ///   - node: the prefix of the node's public key.
     package static func routes(
         source: any StatusSource, metrics: Metrics, access: AccessRules = .open,
-        history: TrafficHistory? = nil, cached: ContentOverviewCache? = nil, node: String? = nil
+        history: TrafficHistory? = nil, cached: ContentOverviewCache? = nil, node: String? = nil,
+        fleet: @escaping @Sendable () -> FleetStatus = { FleetStatus() }
     ) -> [Router.Route] {
         [
             Router.Route(
                 .exact("/"), about: "status page",
                 StatusPageResponder(
-                    source: source, metrics: metrics, access: access, history: history, cached: cached)),
+                    source: source, metrics: metrics, access: access, history: history, cached: cached,
+                    fleet: fleet)),
             Router.Route(
                 .exact(AlarmAcknowledgementResponder.path), about: "DELETE: mark alarms as seen",
                 AlarmAcknowledgementResponder(source: source, access: access)),
@@ -28,7 +31,7 @@ public enum StatusResponders {
                 StatusAPIResponder(source: source, metrics: metrics, access: access)),
             Router.Route(
                 .exact("/metrics"), about: "metrics for Prometheus",
-                MetricsResponder(source: source, metrics: metrics, access: access)),
+                MetricsResponder(source: source, metrics: metrics, access: access, fleet: fleet)),
             Router.Route(
                 .exact("/healthz"), about: "200 while the process is alive", HealthResponder(node: node)),
             Router.Route(
@@ -107,10 +110,13 @@ struct MetricsResponder: Responder {
     let source: any StatusSource
     let metrics: Metrics
     let access: AccessRules
+    let fleet: @Sendable () -> FleetStatus
 
     func respond(to request: Request) -> Answer {
         StatusResponders.answer(request, access) { _ in
-            metrics.take(await source.status().publicView)
+            let status = await source.status().publicView
+            metrics.take(status)
+            metrics.fleet.take(fleet(), keep: status.keep)
             return Response(
                 status: .ok,
                 headers: [

@@ -17,10 +17,13 @@ struct TrafficChart {
                 + Self.column("served", index * 10 + 1, sample.served, peak)
                 + Self.column("line", index * 10 + 5, sample.line, peak) + "</g>"
         }
-        let time = Markup.duration(samples.count * span)
+        let hours = samples.count * span / 3600
+        let time = hours > 48 ? "\(hours / 24) days" : "\(hours) hours"
         return """
+            <div class="chart"><div class="y"><span>\(Self.size(peak))</span><span>\(Self.size(peak / 2))</span><span>0</span></div>\
             <svg viewBox="0 0 \(samples.count * 10) 100" preserveAspectRatio="none" role="img" aria-label="\
-            \(Self.size(total.served)) served in \(time), \(Self.size(total.line)) over the WAN">\(columns.joined())</svg>
+            \(Self.size(total.served)) served in \(time), \(Self.size(total.line)) over the WAN">\(columns.joined())</svg>\
+            <div class="x"><span>\(time) ago</span><span>now</span></div></div>
             """
     }
 

@@ -56,7 +56,7 @@ struct CommandLineTests {
     @Test(
         "refuses what makes no sense with the status for usage",
         arguments: [
-            ["pin"], ["unpin"], ["warm", "--pin", "--url", "http://e", "x"], ["warm"],
+            ["pin"], ["unpin"], ["warm"],
             ["warm", "--parallel", "0", "x"], ["warm", "--parallel", "65", "x"], ["serve"],
             ["run", "--confg", "x"], ["password"], ["token", "a b"], ["token", "a", "--role", "root"],
             ["client-config", "go", "--form", "xml"], ["run", "extra"], ["top", "--interval", "0"],

@@ -3,10 +3,11 @@ import Testing
 
 @testable import NodeTestSupport
 
+private let scenarios = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path + "/../../Scenarios"
+
 /// Runs a module of Tests/Scenarios, whose tests use the built program through HTTP and its commands only.
 private func runScenarios(_ module: String, seconds: Double = 840) async throws {
-    let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path + "/../../Scenarios"
-    var environment = ["PATH": "/usr/bin:/bin", "PYTHONPATH": folder, "EDGENODE": NodeProcess.program]
+    var environment = ["PATH": "/usr/bin:/bin", "PYTHONPATH": scenarios, "EDGENODE": NodeProcess.program]
     for name in ["EDGENODE_SOAK", "EDGENODE_PREVIOUS"] {
         environment[name] = ProcessInfo.processInfo.environment[name]
     }
@@ -27,6 +28,31 @@ struct AccessMatrixTests {
 struct LayerDeltaScenarioTests {
     @Test(arguments: ["ParentByURL", "Faults", "Access", "Cluster", "Bundles", "ReleasedBundle", "Pushes"])
     func scenarios(_ name: String) async throws { try await runScenarios("test_layer_deltas.\(name)") }
+}
+
+@Suite("Rollouts and the fleet")
+struct FleetScenarioTests {
+    @Test(arguments: ["Delivery", "Revisions", "Trust", "Cluster", "Offline", "Remote", "Keep"])
+    func rollouts(_ name: String) async throws { try await runScenarios("test_rollouts.\(name)") }
+
+    @Test(
+        "the pages work in Chromium with 1, 40 and 1,000 sites",
+        .enabled(if: access("/usr/bin/chromium", X_OK) == 0, "needs Debian's chromium"))
+    func pages() async throws { try await runScenarios("test_fleet_pages") }
+
+    @Test(
+        "the images of a real Kubernetes API are kept",
+        .enabled(
+            if: access(scenarios + "/../../.cache/checkers/bin/kube-apiserver", X_OK) == 0,
+            "needs kube-apiserver: install micromamba (https://mamba.readthedocs.io) and run make test"))
+    func kubernetes() async throws { try await runScenarios("test_kubernetes") }
+
+    @Test(
+        "the demo's journey works with TLS, logins and private content",
+        .enabled(
+            if: getuid() == 0 && access(scenarios + "/../../.cache/clients/usr/bin/skopeo", X_OK) == 0,
+            "needs root and the clients that make test downloads"))
+    func story() async throws { try await runScenarios("test_story") }
 }
 
 @Suite("Hosted content across releases")

@@ -4,6 +4,7 @@ import Foundation
 import HTTPFront
 import NIOCore
 import NodeConfig
+import Prefetch
 import Support
 import Synchronization
 import Testing
@@ -70,7 +71,7 @@ struct WarmScheduleTests {
 
     @Test("say how much is left by what came in the last half minute")
     func pace() {
-        var pace = WarmRateEstimator()
+        var pace = RateEstimator()
         let start = ContinuousClock.now
         for second in 0..<100 {
             // Fast at first, from the store; then a thin line.

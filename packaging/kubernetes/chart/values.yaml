@@ -15,6 +15,9 @@ configuration: |
   # The kubelet removes images at 85% disk usage and evicts pods soon after.
   reserved_free = "20%"
 
+# Fetch and pin the images of all pods and workloads. This grants the nodes read access to those objects.
+keepRunningImages: true
+
 # A Secret whose `token` key contains a reusable join token. All nodes use it to join the same cluster.
 joinSecret: edgenode-join
 

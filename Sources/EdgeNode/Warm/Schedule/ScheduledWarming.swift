@@ -158,7 +158,8 @@ final class ScheduledWarming: Sendable {
     }
 
     private func fetch(_ list: WarmSettings, _ plan: WarmPlan) async throws -> WarmRun.Summary {
-        let order = try list.order(plan.parser)
+        var order = try list.order(plan.parser)
+        try await order.selectTags(with: client, plan.parser)
         let pins = list.pins ? try await WarmPins(client, plan.parser, images: order.pins) : nil
         let run = WarmRun(client: client, width: 4, pins: pins, databases: plan.databases) { event in
             if case .progress(let progress) = event {

@@ -20,7 +20,10 @@ spec:
       hostNetwork: true
       dnsPolicy: Default
       enableServiceLinks: false
-      automountServiceAccountToken: false
+      automountServiceAccountToken: {{ .Values.keepRunningImages }}
+      {{- if .Values.keepRunningImages }}
+      serviceAccountName: {{ .Release.Name }}
+      {{- end }}
       priorityClassName: system-node-critical
       terminationGracePeriodSeconds: 60
       nodeSelector: {{- toYaml .Values.nodeSelector | nindent 8 }}
@@ -51,6 +54,9 @@ spec:
           env:
             - {name: EDGENODE_NODE_LISTEN, value: "0.0.0.0:{{ .Values.port }}"}
             - {name: EDGENODE_CLUSTER_JOIN_TOKEN_FILE, value: /run/secrets/join/token}
+            {{- if .Values.keepRunningImages }}
+            - {name: EDGENODE_KEEP_KUBERNETES, value: "true"}
+            {{- end }}
           ports:
             - {name: http, containerPort: {{ .Values.port }}, hostPort: {{ .Values.port }}}
             - {name: peers, containerPort: 4891, hostPort: 4891}

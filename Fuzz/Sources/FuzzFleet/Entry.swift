@@ -1,0 +1,33 @@
+import Fleet
+import Gossip
+
+private let key = try? NodeKey(seedBytes: Array(repeating: 7, count: 32))
+
+/// One execution, as libFuzzer calls it. The input is signed first, so that it reaches the parsers behind the check.
+@_cdecl("LLVMFuzzerTestOneInput")
+public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
+    guard let key else { preconditionFailure("no key") }
+    let input = Array(UnsafeBufferPointer(start: start, count: count))
+    if let reply = try? SyncReply(parsing: input) {
+        precondition((try? SyncReply(parsing: reply.encoded)) == reply)
+    }
+    var delivery = Rollout.Delivery()
+    delivery.targets = [SiteSelector(rawValue: "*")]
+    var rollout = Rollout("till", after: nil, Rollout.Content(), delivery, now: 1)
+    let list = Array("edgenode-rollout-v1\n".utf8) + key.id.bytes + input
+    if let parsed = try? SignedRollout(parsing: list + key.sign(list)) {
+        rollout = parsed.rollout
+        _ = Rollout(rollout.name, after: rollout, rollout.content, rollout.delivery, now: 1)
+    }
+    var table = FleetTable()
+    let body = [1] + key.id.bytes + input
+    if let report = try? SignedReport(parsing: body + key.sign(Array("edgenode-report-v1\n".utf8) + body)) {
+        precondition(table.record(report, now: 0) == .recorded && table.record(report, now: 0) == .replayed)
+        precondition((try? FleetTable(parsing: table.encoded))?.rows.count == 1)
+        _ = SyncReply(to: report.report, sequence: 0, rollouts: [rollout]).encoded
+    }
+    for site in table.status(of: [rollout], expecting: [], now: 1).sites {
+        _ = (site.savedBytes, site.problems, site.rollouts.mapValues(\.label))
+    }
+    return 0
+}

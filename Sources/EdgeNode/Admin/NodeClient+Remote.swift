@@ -1,0 +1,77 @@
+import Foundation
+import Prefetch
+import StatusReport
+import Support
+import Upstream
+
+/// The calls for a node on another machine.
+extension NodeClient {
+    /// Returns the `Authorization` header from the node's netrc entry. Credentials are never sent over a
+    /// network unencrypted.
+    static func login(for url: UpstreamURL) -> String? {
+        let environment = ProcessInfo.processInfo.environment
+        guard let file = environment["NETRC"] ?? environment["HOME"].map({ $0 + "/.netrc" }),
+            let text = try? TextFile(file).text, let logins = try? Netrc(parsing: text),
+            case .basic(let user, let password)? = UpstreamCredentials(netrc: logins).credential(for: url)
+        else { return nil }
+        return "Basic " + Base64.encode(Array("\(user):\(password)".utf8))
+    }
+
+    /// Returns the body of a successful response of the API.
+    /// - Throws: `CommandFailure` with the node's message for any other.
+    func api(_ path: String, method: HTTPVerb = .get, body: Data? = nil) async throws -> Data {
+        let answer = try await get(
+            path, method: method, body: body, keeping: 256 << 20,
+            timeout: method == .get ? .seconds(30) : .hours(1))
+        let text = answer.text.prefix(10_000).trimmingCharacters(in: .whitespacesAndNewlines)
+        switch answer.status {
+        case 200: return Data(answer.body)
+        case 400: throw CommandFailure(.usage, text)
+        case 401, 403:
+            throw CommandFailure(.noPermission, text + "; with --url, the login is read from ~/.netrc")
+        case 404, 405, 410:
+            throw CommandFailure(
+                .unavailable, "the node does not know this command; upgrade it, or restart it if you have")
+        case 422: throw CommandFailure(.incomplete, text)
+        default:
+            throw CommandFailure(
+                .unavailable, "the node responded with status \(answer.status): \(text.prefix(300))")
+        }
+    }
+
+    /// Makes the node fetch `path` without sending its body.
+    /// - Returns: nil if the node does not support that, or may not have the content.
+    func fetch(_ path: String, headers: [(String, String)], received: (Int) -> Void) async throws -> Answer? {
+        var (total, line, isComplete) = (Int64(0), [UInt8](), false)
+        var answer = try await get(
+            FetchResponder.path + path.dropFirst(), headers: headers, keeping: 64 << 10,
+            timeout: .hours(24 * 7),
+            parts: { bytes in
+                for byte in bytes {
+                    guard byte == UInt8(ascii: "\n") else {
+                        if line.count < 15 { line.append(byte) }
+                        continue
+                    }
+                    let count = max(0, Int(String(decoding: line, as: UTF8.self)) ?? 0)
+                    (total, isComplete, line) = (total &+ Int64(count), line == Array("end".utf8), [])
+                    received(count)
+                }
+            })
+        // An interrupted response throws, so one without the last line is not a progress report.
+        if [400, 404, 410].contains(answer.status) || answer.status == 200 && !isComplete { return nil }
+        answer.size = total
+        return answer
+    }
+
+    func remotePins(_ method: HTTPVerb = .get, pattern: String = "") async throws -> AdminProtocol.Line {
+        let query = "?pattern=\(ContentQuery.escaped(pattern))"
+        return try JSONDecoder().decode(
+            AdminProtocol.Line.self, from: try await api(OperatorResponder.pinsPath + query, method: method))
+    }
+
+    /// Returns nil if the node is not in a cluster.
+    func remoteCluster() async throws -> ClusterSummary? {
+        try JSONDecoder().decode(AdminProtocol.Line.self, from: try await api(OperatorResponder.peersPath))
+            .cluster
+    }
+}

@@ -1,0 +1,84 @@
+import Access
+import Foundation
+import HTTPFront
+import PullThrough
+import StatusReport
+import Support
+import Upstream
+
+/// Serves the pins and the list of peers to users with the role `operator` (docs/http.md).
+struct OperatorResponder: Responder {
+    static let pinsPath = "/api/v1/pins"
+    static let peersPath = "/api/v1/peers"
+
+    let administration: LocalAdministration
+    let cluster: (any ClusterAdministration)?
+    let access: AccessRules
+    let audit: any AuditLog
+
+    var routes: [Router.Route] {
+        [
+            Router.Route(.exact(Self.pinsPath), about: "list pins; POST adds one, DELETE removes one", self),
+            Router.Route(.exact(Self.peersPath), about: "cluster members as JSON", self),
+        ]
+    }
+
+    func respond(to request: Request) -> Answer {
+        let (isPins, isRead) = (
+            request.target == Self.pinsPath, request.method == .get || request.method == .head
+        )
+        guard isRead || isPins && [.post, .delete].contains(request.method) else {
+            let allowed = isPins ? "GET, HEAD, POST, DELETE" : "GET, HEAD"
+            return .now(
+                .text(.methodNotAllowed, "Method not allowed; use \(allowed).", headers: ["Allow": allowed]))
+        }
+        return .later {
+            do {
+                let viewer = try await StatusViewer(request, access)
+                try viewer.admission.demand(.operator, "for pins and peers", request)
+                guard isRead else { return try await change(request) }
+                guard isPins else { return try Self.json(AdminProtocol.Line(cluster: cluster?.report)) }
+                var visible: [String] = []
+                for pin in try await administration.pins() {
+                    let reference = try? await administration.hosting.content.store.reference(
+                        ReferenceName(pin))
+                    let isPrivate = reference.map { $0.access != .public } ?? false
+                    if await viewer.sees(name: pin, isPrivate: isPrivate) { visible.append(pin) }
+                }
+                return try Self.json(AdminProtocol.Line(pins: visible))
+            } catch let denial as AccessDenial {
+                return .text(denial.status, denial.reason, headers: denial.headers)
+            } catch {
+                return .text(.internalServerError, "\(error)")
+            }
+        }
+    }
+
+    private func change(_ request: Request) async throws -> Response {
+        // Browsers send stored credentials with forms of other sites.
+        guard request.headers["Origin"] == nil else {
+            return .text(.forbidden, "not allowed from a web page")
+        }
+        guard let pattern = QueryFields(request.query).values("pattern").first,
+            AdminProtocol.isPattern(pattern)
+        else {
+            return .text(.badRequest, "the field pattern must have 1 to 1024 bytes")
+        }
+        var line = AdminProtocol.Line(changed: true)
+        if request.method == .post {
+            try await administration.pin(pattern)
+        } else {
+            line.changed = try await administration.unpin(pattern)
+        }
+        if line.changed == true {
+            audit.record(AuditEvent(request.method == .post ? .pin : .unpin, pattern, client: request.client))
+        }
+        return try Self.json(line)
+    }
+
+    private static func json(_ line: AdminProtocol.Line) throws -> Response {
+        Response(
+            status: .ok, headers: ["Content-Type": "application/json", "Cache-Control": "no-store"],
+            body: .array(try AdminProtocol.encode(line)))
+    }
+}

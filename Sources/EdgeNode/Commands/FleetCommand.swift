@@ -1,0 +1,53 @@
+import ArgumentParser
+import FleetSync
+import Foundation
+import StatusReport
+import Support
+
+/// The options of all commands for the fleet.
+struct FleetOptions: ParsableArguments {
+    @Flag(help: "Print one JSON object.") var json = false
+    @OptionGroup var location: NodeAddressOptions
+}
+
+struct FleetCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "fleet", abstract: "Show the sites that report to this node.",
+        subcommands: [Show.self, Forget.self], defaultSubcommand: Show.self)
+
+    struct Show: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "show",
+            abstract: "List each site with its state, version, disk, traffic and rollouts.")
+
+        @OptionGroup var options: FleetOptions
+
+        func run() async throws {
+            let fleet = try await options.location.client().fleet()
+            if options.json { return try FleetText.show(json: fleet) }
+            guard !fleet.sites.isEmpty else {
+                return Terminal.show(
+                    "no site has reported; sites report to their parent, and to members with the role rollout"
+                )
+            }
+            for line in FleetText.sites(fleet) { Terminal.show(line) }
+        }
+    }
+
+    struct Forget: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "forget", abstract: "Remove a retired site or node from the list.",
+            discussion: "A node that reports again is listed again. Revoke a cluster member too.")
+
+        @Argument(help: "A site's name, or a node's name or key.") var name: String
+        @OptionGroup var options: FleetOptions
+
+        func run() async throws {
+            let reply = try await options.location.client().api(
+                "\(FleetResponder.statusPath)?site=\(ContentQuery.escaped(name))", method: .delete)
+            let counts = try JSONDecoder().decode([String: Int].self, from: reply)
+            if options.json { return try FleetText.show(json: counts) }
+            Terminal.show("forgot \(pluralize(counts["nodes"] ?? 0, "node"))")
+        }
+    }
+}

@@ -1,0 +1,179 @@
+import ArgumentParser
+import Fleet
+import FleetSync
+import NodeConfig
+import StatusReport
+import Support
+
+struct RolloutCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "rollout", abstract: "Send images and modules to sites, and keep them there.",
+        discussion: """
+            EXAMPLES
+              edgenode rollout create till --from k8s/ --from go.mod --to 'shop-*' --window 22:00-06:00
+              edgenode rollout status till
+              edgenode rollout wait till --at-least 95%
+            """,
+        subcommands: [
+            RolloutCreateCommand.self, Status.self, Wait.self, List.self, Promote.self, Rollback.self,
+            Remove.self,
+        ])
+
+    static func show(_ change: RolloutChange, _ options: FleetOptions, _ text: String) throws {
+        for note in change.notes { Terminal.printError("note: \(note)") }
+        if options.json { try FleetText.show(json: change) } else { Terminal.show(text) }
+    }
+
+    private static func unknown(_ name: String) -> CommandFailure {
+        CommandFailure(.usage, "this node has no rollout named \(name); see edgenode rollout list")
+    }
+
+    struct Status: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "status", abstract: "Show how far each site is with a rollout.",
+            discussion: "At a site, shows that node's own progress.")
+
+        @Argument(help: "The rollout's name.") var name: String
+        @OptionGroup var options: FleetOptions
+
+        func run() async throws {
+            let client = try options.location.client()
+            if let status = RolloutStatus(name, in: try await client.fleet()) {
+                if options.json { return try FleetText.show(json: status) }
+                return FleetText.status(status).forEach(Terminal.show)
+            }
+            guard let own = try await client.status().report.node.site?.rollouts[name] else {
+                throw unknown(name)
+            }
+            if options.json { return try FleetText.show(json: ["progress": own]) }
+            Terminal.show(StatusTable.rollout(name, own))
+        }
+    }
+
+    struct Wait: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "wait", abstract: "Wait until a rollout is complete at its sites.",
+            discussion:
+                "Exits with 1 after the timeout, or if a newer revision replaces the one that it waits for.")
+
+        @Argument(help: "The rollout's name.") var name: String
+        @Option(
+            help: ArgumentHelp(
+                "A share of the targeted sites, such as 95%, or a number of sites.", valueName: "sites"))
+        var atLeast = "100%"
+        @Option(help: ArgumentHelp("How long to wait, such as 30m or 12h.", valueName: "time")) var timeout =
+            "24h"
+        @OptionGroup var options: FleetOptions
+
+        func run() async throws {
+            let isShare = atLeast.hasSuffix("%")
+            guard let number = Double(isShare ? TextDecoding.trimmed(atLeast.dropLast()) : atLeast),
+                isShare ? number > 0 && number <= 100 : Int(atLeast).map({ $0 > 0 }) == true
+            else {
+                throw CommandFailure(.usage, "--at-least must be a share such as 95% or a number of sites")
+            }
+            let deadline: ContinuousClock.Instant
+            do { deadline = .now + (try DurationText.parse(timeout)) } catch {
+                throw CommandFailure(.usage, "--timeout: \(error)")
+            }
+            let (client, line) = (try options.location.client(), ProgressLine())
+            guard var status = RolloutStatus(name, in: try await client.fleet()) else { throw unknown(name) }
+            let revision = status.rollout.revision
+            var isReached: Bool {
+                let (complete, sites) = (Double(status.rollout.complete), Double(status.rollout.sites))
+                return status.rollout.revision == revision && complete > 0
+                    && (isShare ? complete * 100 >= number * sites : complete >= number)
+            }
+            while !isReached, status.rollout.revision == revision, .now < deadline {
+                line.show(FleetText.headline(status.rollout))
+                try await Task.sleep(for: .seconds(1))
+                // The node may restart during the night.
+                guard let fleet = try? await client.fleet() else { continue }
+                guard let next = RolloutStatus(name, in: fleet) else { throw unknown(name) }
+                status = next
+            }
+            line.end()
+            if options.json {
+                try FleetText.show(json: status)
+            } else {
+                FleetText.status(status).forEach(Terminal.show)
+            }
+            guard isReached else {
+                throw CommandFailure(
+                    .incomplete,
+                    status.rollout.revision == revision
+                        ? "\(name) is not complete at \(atLeast) of its sites after \(timeout)"
+                        : "revision \(status.rollout.revision) has replaced revision \(revision)")
+            }
+        }
+    }
+
+    struct List: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(commandName: "list", abstract: "List the rollouts.")
+
+        @OptionGroup var options: FleetOptions
+
+        func run() async throws {
+            let client = try options.location.client()
+            let rollouts = try await client.fleet().rollouts
+            if options.json { return try FleetText.show(json: ["rollouts": rollouts]) }
+            guard rollouts.isEmpty else { return FleetText.rollouts(rollouts).forEach(Terminal.show) }
+            for (name, own) in (try await client.status().report.node.site?.rollouts ?? [:]).sorted(by: {
+                $0.key < $1.key
+            }) {
+                Terminal.show(StatusTable.rollout(name, own))
+            }
+        }
+    }
+
+    struct Promote: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "promote", abstract: "Let all sites proceed without waiting for the canaries.")
+
+        @Argument(help: "The rollout's name.") var name: String
+        @OptionGroup var options: FleetOptions
+
+        func run() async throws {
+            let change = try await options.location.client().changeRollout(name, "/promote")
+            try show(change, options, "\(name), revision \(change.revision), goes to all of its sites")
+        }
+    }
+
+    struct Rollback: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "rollback", abstract: "Return to the previous revision.",
+            discussion: """
+                At the head office, creates a revision with the earlier content for all sites. At a site, switches that \
+                node back at once, without a network, until other content arrives; run it again to undo that.
+                """)
+
+        @Argument(help: "The rollout's name.") var name: String
+        @Option(help: "The revision to return to, at the head office.") var revision: Int?
+        @OptionGroup var options: FleetOptions
+
+        func run() async throws {
+            let change = try await options.location.client().changeRollout(
+                name, "/rollback" + (revision.map { "?revision=\($0)" } ?? ""))
+            try show(
+                change, options,
+                change.local
+                    ? "\(name): revision \(change.revision) is active on this node"
+                    : "created revision \(change.revision) of \(name) with the earlier content")
+        }
+    }
+
+    struct Remove: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "remove",
+            abstract: "End a rollout. Its content stays cached at the sites, but is no longer pinned.")
+
+        @Argument(help: "The rollout's name.") var name: String
+        @OptionGroup var options: FleetOptions
+
+        func run() async throws {
+            try show(
+                try await options.location.client().changeRollout(name, method: .delete), options,
+                "removed \(name)")
+        }
+    }
+}

@@ -1,0 +1,130 @@
+import ArgumentParser
+import Fleet
+import FleetSync
+import Foundation
+import NodeConfig
+import Support
+
+struct RolloutCreateCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "create", abstract: "Create a rollout, or its next revision.",
+        discussion: """
+            Sources are those of `edgenode warm`. Tags are resolved to digests now, and every site gets the same. If \
+            nothing has changed, no revision is created. With --url, the role admin is required.
+
+            EXAMPLES
+              edgenode rollout create till --from site/till:4.2 --to 'shop-*' --canary shop-oslo
+              helm template chart/ | edgenode rollout create till --from - --to region=north
+              edgenode rollout create base --from 'nginx:^1.27,newest=2' --to '*' --refresh 24h
+            """)
+
+    @Argument(help: "The rollout's name.") var name: String
+    @Option(
+        help: ArgumentHelp(
+            "An image, a module, or a file or directory that names some. May be repeated.",
+            valueName: "source"),
+        completion: .file())
+    var from: [String] = []
+    @Option(
+        help: ArgumentHelp(
+            "A pattern for site names, or a label such as region=north; with commas, all must match. May be repeated.",
+            valueName: "sites"))
+    var to: [String] = []
+    @Option(help: ArgumentHelp("The sites that go first. May be repeated.", valueName: "sites")) var canary:
+        [String] = []
+    @Option(
+        help: ArgumentHelp(
+            "How long the canaries must be complete before the others start.", valueName: "time"))
+    var canaryTime: String?
+    @Option(
+        help: ArgumentHelp("When sites fetch, in their local time, such as 22:00-06:00.", valueName: "hours"))
+    var window: String?
+    @Option(help: "The number of nodes at each site that store the content. Defaults to all.") var replicas:
+        Int?
+    @Option(help: ArgumentHelp("Resolve the images again at this interval, such as 24h.", valueName: "time"))
+    var refresh: String?
+    @Option(
+        help: ArgumentHelp("A file with [[policy]] and [bandwidth] for the sites.", valueName: "file"),
+        completion: .file())
+    var settings: String?
+    @OptionGroup var options: FleetOptions
+
+    func validate() throws {
+        guard !from.isEmpty || settings != nil else { throw ValidationError("specify --from or --settings") }
+        guard !to.isEmpty else { throw ValidationError("specify the sites with --to; '*' means all") }
+        guard canaryTime == nil || !canary.isEmpty else {
+            throw ValidationError("--canary-time needs --canary")
+        }
+    }
+
+    func run() async throws {
+        var draft = RolloutDraft()
+        // A canary is a target too.
+        draft.delivery.targets = (to + canary).map { SiteSelector(rawValue: $0) }
+        draft.delivery.canaries = canary.map { SiteSelector(rawValue: $0) }
+        (draft.delivery.window, draft.delivery.replicas) = (window, replicas)
+        if let defect = Rollout(name, after: nil, Rollout.Content(), draft.delivery, now: 0).defect {
+            throw CommandFailure(.usage, defect)
+        }
+        draft.canarySeconds = try Self.seconds(canaryTime, "--canary-time") ?? 0
+        draft.refreshSeconds = try Self.seconds(refresh, "--refresh")
+        if let settings {
+            do { draft.settings = try TextFile(settings, limit: 1 << 20).text } catch {
+                throw CommandFailure(error)
+            }
+            do { _ = try DistributedSettings([draft.settings ?? ""]) } catch {
+                throw ConfigurationError(file: settings, issues: error.issues)
+            }
+        }
+        let client = try options.location.client()
+        let parser = try PinPattern(await options.location.configuration(for: from))
+        var request = WarmRequest(platforms: .all)
+        for source in from {
+            try request.add(
+                SelectorFile.isDirectory(source) && !source.contains("/") ? "./\(source)" : source, parser)
+        }
+        draft.images = request.imageNames.map { RolloutDraft.Image(name: $0.name, location: $0.location) }
+        draft.files = try await moduleFiles(request.modules, client)
+        let change = try await client.changeRollout(name, draft: draft)
+        let fleet = try await client.fleet()
+        let sites = RolloutStatus(name, in: fleet)?.rollout.sites ?? 0
+        for (option, selectors) in [("--to", to), ("--canary", canary)] {
+            for text in selectors {
+                let selector = SiteSelector(rawValue: text)
+                guard
+                    !fleet.sites.contains(where: {
+                        selector.matches(SiteIdentity(name: $0.name, labels: $0.labels))
+                    })
+                else { continue }
+                Terminal.printError(
+                    "warning: \(option) \(text) matches no site that has reported; see edgenode fleet")
+            }
+        }
+        try RolloutCommand.show(
+            change, options,
+            change.changed
+                ? "created revision \(change.revision) of \(name) for \(pluralize(sites, "site"))"
+                : "\(name) is unchanged at revision \(change.revision)")
+    }
+
+    /// Has the node fetch the modules, and returns the names of their files.
+    private func moduleFiles(_ modules: WarmList, _ client: NodeClient) async throws -> [String] {
+        guard !modules.items.isEmpty else { return [] }
+        let line = ProgressLine()
+        let run = WarmRun(client: client, width: 8) { event in
+            if case .progress(let progress) = event { line.show("resolving modules: \(progress.words)") }
+        }
+        let summary = try await run.run(modules, ImageList(.all))
+        line.end()
+        guard summary.failures.isEmpty else {
+            throw CommandFailure(.incomplete, summary.failures.prefix(20).joined(separator: "\n"))
+        }
+        return summary.files.map(\.content)
+    }
+
+    private static func seconds(_ text: String?, _ option: String) throws(CommandFailure) -> Int? {
+        do { return try text.map { Int(try DurationText.parse($0).components.seconds) } } catch {
+            throw CommandFailure(.usage, "\(option): \(error)")
+        }
+    }
+}

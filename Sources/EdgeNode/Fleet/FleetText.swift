@@ -1,0 +1,100 @@
+import Fleet
+import FleetSync
+import Foundation
+import NodeConfig
+import StatusReport
+
+/// Formats the fleet's status for a terminal.
+enum FleetText {
+    static func show(json value: some Encodable) throws {
+        let encoder = FleetResponder.encoder()
+        encoder.outputFormatting.insert(.prettyPrinted)
+        Terminal.show(String(decoding: try encoder.encode(value), as: UTF8.self))
+    }
+
+    static func sites(_ fleet: FleetStatus) -> [String] {
+        func size(_ bytes: Int64?) -> String { bytes.map(ByteSize.rounded) ?? "unknown" }
+        let head =
+            ["SITE", "STATE", "LAST SEEN", "VERSION", "STORE", "WAN", "SAVED", "ALARMS"]
+            + fleet.rollouts.map(\.name)
+        let rows = fleet.sites.map { site in
+            [
+                site.name, site.state.rawValue, age(site.lastSeenSeconds),
+                site.versions.joined(separator: ","),
+                size(site.total(\.storeBytes)) + (site.total(\.storeLimit).map { " of \(size($0))" } ?? ""),
+                size(site.total(\.wanBytes)), size(site.savedBytes),
+                site.lastSeenSeconds == nil ? "unknown" : "\(site.alarms)",
+            ] + fleet.rollouts.map { site.rollouts[$0.name]?.label ?? "-" }
+        }
+        return TextTable.lines([head] + rows)
+            + fleet.sites.filter { $0.state == .problem }.flatMap { site in
+                site.problems.map { "\(site.name): \($0)" }
+            }
+    }
+
+    static func rollouts(_ rollouts: [FleetStatus.Summary]) -> [String] {
+        TextTable.lines(
+            [["NAME", "REVISION", "CREATED", "TARGETS", "COMPLETE", "FAILED"]]
+                + rollouts.map { rollout in
+                    [
+                        rollout.name, "\(rollout.revision)",
+                        age(max(0, Int(time(nil)) - Int(rollout.created))),
+                        rollout.delivery.targets.map(\.rawValue).joined(separator: " "),
+                        "\(rollout.complete) of \(rollout.sites)", "\(rollout.states["failed"] ?? 0)",
+                    ]
+                })
+    }
+
+    static func status(_ status: RolloutStatus) -> [String] {
+        let rows = status.sites.map { site in
+            [
+                site.name, site.progress.activeRevision.map(String.init) ?? "-",
+                age(site.lastSeenSeconds) + (site.offline ? " (offline)" : ""),
+                site.progress.summary(time: WarmProgress.time),
+            ]
+        }
+        return [headline(status.rollout)]
+            + (rows.isEmpty ? [] : TextTable.lines([["SITE", "ACTIVE", "LAST SEEN", "STATE"]] + rows))
+    }
+
+    static func headline(_ rollout: FleetStatus.Summary) -> String {
+        var text =
+            "\(rollout.name), revision \(rollout.revision)"
+            + (rollout.restores.map { " (restores \($0))" } ?? "")
+        text +=
+            rollout.sites == 0
+            ? ": no site that has reported matches; compare --to with `edgenode fleet`"
+            : ": \(rollout.complete) of \(pluralize(rollout.sites, "site")) complete"
+        return text + (rollout.promoted ? "" : "; canaries first")
+    }
+
+    private static func age(_ seconds: Int?) -> String {
+        seconds.map { "\(WarmProgress.time($0)) ago" } ?? "never"
+    }
+}
+
+/// One rollout with the sites that it targets: the JSON of `edgenode rollout status`.
+struct RolloutStatus: Encodable {
+    struct Site: Encodable {
+        let name: String
+        let offline: Bool
+        let lastSeenSeconds: Int?
+        let percent: Int?
+        let progress: RolloutProgress
+    }
+
+    let rollout: FleetStatus.Summary
+    let sites: [Site]
+
+    init?(_ name: String, in fleet: FleetStatus) {
+        guard let rollout = fleet.rollouts.first(where: { $0.name == name }) else { return nil }
+        self.rollout = rollout
+        sites = fleet.sites.compactMap { site in
+            site.rollouts[name].map {
+                Site(
+                    name: site.name, offline: site.state == .offline, lastSeenSeconds: site.lastSeenSeconds,
+                    percent: $0.percent, progress: $0)
+            }
+        }
+    }
+}

@@ -1,0 +1,61 @@
+import Foundation
+import Support
+import Workloads
+
+extension SelectorFile {
+    private static let fileLimit = 10_000
+
+    /// Returns the images of a Kubernetes manifest, a compose file or a Dockerfile.
+    static func images(in text: String, _ kind: WorkloadFile.Kind, path: String) throws(CommandFailure)
+        -> [Line]
+    {
+        let name = path == "-" ? "standard input" : path
+        let environmentFile = (path.lastIndex(of: "/").map { String(path[...$0]) } ?? "") + ".env"
+        var variables = ProcessInfo.processInfo.environment
+        if kind == .yaml, text.contains("$"), access(environmentFile, R_OK) == 0 {
+            variables.merge(Variables.parse(environmentFile: try Self.text(of: environmentFile))) { own, _ in
+                own
+            }
+        }
+        return try WorkloadFile(text, kind: kind, named: name, variables: variables).images.map {
+            Line(name: "oci:\($0.name)", location: "\(name):\($0.line)")
+        }
+    }
+
+    /// Returns the images of all such files in a directory and below it. Hidden entries are skipped.
+    static func images(below directory: String) throws(CommandFailure) -> [Line] {
+        var (lines, failures, count) = ([Line](), [String](), 0)
+        var waiting = [directory.hasSuffix("/") ? directory : directory + "/"]
+        while let folder = waiting.popLast() {
+            guard let names = try? FileManager.default.contentsOfDirectory(atPath: folder) else {
+                throw CommandFailure(.noInput, "\(folder): the directory cannot be read")
+            }
+            count += names.count
+            guard count <= fileLimit else {
+                throw CommandFailure(
+                    .usage, "\(directory) has more than \(fileLimit) entries; name a smaller directory")
+            }
+            for name in names.sorted() where !name.hasPrefix(".") {
+                var status = stat()
+                if lstat(folder + name, &status) == 0, status.st_mode & S_IFMT == S_IFDIR {
+                    waiting.append(folder + name + "/")
+                } else if let kind = name.hasSuffix(".json") ? .yaml : WorkloadFile.kind(named: name) {
+                    do throws(CommandFailure) {
+                        let text = try text(of: folder + name)
+                        guard !name.hasSuffix(".json") || text.contains("\"apiVersion\"") else { continue }
+                        lines += try images(in: text, kind, path: folder + name)
+                    } catch { failures.append(error.message) }
+                }
+            }
+        }
+        guard failures.isEmpty else {
+            throw CommandFailure(.badData, failures.prefix(20).joined(separator: "\n"))
+        }
+        return lines
+    }
+
+    static func isDirectory(_ word: String) -> Bool {
+        var status = stat()
+        return stat(word, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
+    }
+}

@@ -1,0 +1,15 @@
+import Support
+import Workloads
+
+extension KeepSettings {
+    /// Reads the sources and returns the images that they name. Blocks.
+    func images(_ parser: PinPattern) throws(CommandFailure) -> [String] {
+        var request = WarmRequest(platforms: .all)
+        for source in sources { try request.add(source, parser) }
+        guard request.modules.items.isEmpty else {
+            throw CommandFailure(
+                .usage, "\(request.modules.items[0]) is a module; list modules in a [[warm]] with pin = true")
+        }
+        return request.imageNames.map(\.name)
+    }
+}

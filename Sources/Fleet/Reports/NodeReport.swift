@@ -1,0 +1,132 @@
+import Gossip
+import Support
+
+/// What a node regularly tells the head office about itself (docs/wire-formats.md).
+package struct NodeReport: Sendable, Equatable {
+    /// The byte counts since the node started, and its problems.
+    package struct Health: Codable, Sendable, Equatable {
+        package var version = ""
+        package var storeBytes: Int64?
+        /// How large the store can grow.
+        package var storeLimit: Int64?
+        package var servedBytes: Int64?
+        package var wanBytes: Int64?
+        package var deltaSavedBytes: Int64?
+        package var alarms = 0
+        /// The most important problem or alarm.
+        package var problem: String?
+
+        package init() {}
+    }
+
+    package struct Entry: Sendable, Equatable {
+        /// The serial of the signed list that `progress` refers to.
+        package var serial: UInt64
+        package var progress: RolloutProgress
+
+        package init(serial: UInt64, _ progress: RolloutProgress) {
+            (self.serial, self.progress) = (serial, progress)
+        }
+    }
+
+    /// Grows with every report, so that a recorded one cannot be replayed.
+    package var sequence: UInt64 = 0
+    package var name: String
+    package var site: SiteIdentity
+    /// The time until the next report, at most.
+    package var interval: Duration
+    /// Whether other nodes report to this one, so that it needs the lists of all rollouts.
+    package var isRelay = false
+    package var health = Health()
+    package var rollouts: [String: Entry] = [:]
+
+    package init(name: String, site: SiteIdentity, interval: Duration) {
+        (self.name, self.site, self.interval) = (name, site, interval)
+    }
+}
+
+/// A report with a valid signature of the node that it describes.
+package struct SignedReport: Sendable, Equatable {
+    /// A report travels in a URL, which proxies limit to about 8 KiB.
+    package static let byteLimit = 5600
+    private static let domain = Array("edgenode-report-v1\n".utf8)
+    private static let version: UInt8 = 1
+
+    package let report: NodeReport
+    package let node: NodeID
+    package let bytes: [UInt8]
+
+    package init(_ report: NodeReport, key: NodeKey) {
+        let encodings = [RolloutProgress.detailLimit, 80, 0].lazy.map { Self.encode(report, key.id, $0) }
+        let body =
+            encodings.first { $0.count + NodeKey.signatureByteCount <= Self.byteLimit } ?? encodings[2]
+        (self.report, node, bytes) = (report, key.id, body + key.sign(Self.domain + body))
+    }
+
+    private static func encode(_ report: NodeReport, _ node: NodeID, _ detailLimit: Int) -> [UInt8] {
+        var writer = WireWriter()
+        writer.write(version)
+        writer.write(node.bytes)
+        writer.writeNumber(report.sequence)
+        writer.writeNumber(Int(report.interval / .milliseconds(1)))
+        writer.write(UInt8(report.isRelay ? 1 : 0))
+        let health = report.health
+        for text in [report.name, report.site.name, health.version] { writer.writeTruncated(text, limit: 63) }
+        writer.writeNumber(report.site.labels.count)
+        for label in report.site.labels { writer.writeText(label) }
+        for number in [
+            health.storeBytes, health.storeLimit, health.servedBytes, health.wanBytes, health.deltaSavedBytes,
+        ] { writer.writeOptional(number) }
+        writer.writeNumber(health.alarms)
+        writer.writeTruncated(health.problem, limit: detailLimit)
+        let entries = report.rollouts.sorted { $0.key < $1.key }.prefix(2 * Rollout.countLimit)
+        writer.writeNumber(entries.count)
+        for (name, entry) in entries {
+            writer.writeText(name)
+            writer.writeNumber(entry.serial)
+            entry.progress.write(to: &writer, detailLimit: detailLimit)
+        }
+        return writer.bytes
+    }
+
+    /// Ignores bytes between the known fields and the signature, where later versions can add fields.
+    package init(parsing bytes: [UInt8]) throws(WireError) {
+        let body = Array(bytes.dropLast(NodeKey.signatureByteCount))
+        var reader = WireReader(body)
+        guard bytes.count <= 2 * Self.byteLimit, try reader.read(UInt8.self) == Self.version,
+            let node = NodeID(bytes: Array(try reader.readBytes(NodeID.byteCount)))
+        else { throw .malformed("not a report of this version") }
+        guard node.isValid(Array(bytes[body.count...]), of: Self.domain + body) else {
+            throw .malformed("the report's signature is invalid")
+        }
+        func name() throws(WireError) -> String {
+            let name = try reader.readText(limit: 63)
+            guard MemberRecord.isName(name) else { throw .malformed("the report has an invalid name") }
+            return name
+        }
+        let (sequence, interval) = (
+            try reader.readNumber(limit: 1 << 62), try reader.readCount(limit: 86_400_000)
+        )
+        let isRelay = try reader.read(UInt8.self) & 1 != 0
+        var report = NodeReport(
+            name: try name(), site: SiteIdentity(name: try name()), interval: .milliseconds(interval))
+        (report.sequence, report.isRelay) = (sequence, isRelay)
+        report.health.version = try reader.readText(limit: 63)
+        for _ in 0..<(try reader.readCount(limit: SiteIdentity.labelLimit)) {
+            report.site.labels.append(try reader.readText(limit: 63))
+        }
+        for field in [
+            \NodeReport.Health.storeBytes, \.storeLimit, \.servedBytes, \.wanBytes, \.deltaSavedBytes,
+        ] {
+            report.health[keyPath: field] = try reader.readOptional()
+        }
+        report.health.alarms = try reader.readCount(limit: 1 << 20)
+        report.health.problem = try reader.readTruncated()
+        for _ in 0..<(try reader.readCount(limit: 2 * Rollout.countLimit)) {
+            let name = try name()
+            report.rollouts[name] = NodeReport.Entry(
+                serial: try reader.readNumber(), try RolloutProgress(from: &reader))
+        }
+        (self.report, self.node, self.bytes) = (report, node, bytes)
+    }
+}

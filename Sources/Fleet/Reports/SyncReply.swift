@@ -1,0 +1,42 @@
+import Support
+
+/// The answer to a report: the rollouts of which the sender has a newer list than the reporting node.
+package struct SyncReply: Sendable, Equatable {
+    /// The highest sequence number received from the node. A node that has lost count continues from there.
+    package var sequence: UInt64
+    /// The serial of each rollout.
+    package var offers: [String: UInt64] = [:]
+
+    package init(to report: NodeReport, sequence: UInt64, rollouts: some Sequence<Rollout>) {
+        self.sequence = sequence
+        for rollout in rollouts {
+            let isNews =
+                report.rollouts[rollout.name].map { $0.serial < rollout.serial }
+                ?? (rollout.targets(report.site) || report.isRelay && !rollout.removed)
+            if isNews { offers[rollout.name] = rollout.serial }
+        }
+    }
+
+    package var encoded: [UInt8] {
+        var writer = WireWriter()
+        writer.writeNumber(sequence)
+        writer.writeNumber(offers.count)
+        for (name, serial) in offers.sorted(by: { $0.key < $1.key }) {
+            writer.writeText(name)
+            writer.writeNumber(serial)
+        }
+        return writer.bytes
+    }
+
+    package init(parsing bytes: [UInt8]) throws(WireError) {
+        var reader = WireReader(bytes)
+        sequence = try reader.readNumber(limit: 1 << 61)
+        for _ in 0..<(try reader.readCount(limit: 4 * Rollout.countLimit)) {
+            let name = try reader.readText(limit: 63)
+            guard !name.isEmpty, name.utf8.allSatisfy(SiteIdentity.isNameByte) else {
+                throw .malformed("a rollout has an invalid name")
+            }
+            offers[name] = try reader.readNumber()
+        }
+    }
+}

@@ -1,0 +1,147 @@
+import Bandwidth
+import Gossip
+import OCI
+import Support
+
+/// One revision of a named set of images and modules, and the sites that get it (docs/fleet.md).
+package struct Rollout: Codable, Sendable, Equatable {
+    /// An image or other OCI artifact.
+    package struct Image: Codable, Sendable, Hashable {
+        /// The registry and repository as clients name them, before aliases and rewrites.
+        package var repository: String
+        package var tag: String?
+        package var digest: String
+        package var isPrivate: Bool
+
+        package init(_ repository: Repository, tag: Tag?, digest: Digest, isPrivate: Bool) {
+            (self.repository, self.tag, self.digest) = ("\(repository)", tag?.text, "\(digest)")
+            self.isPrivate = isPrivate
+        }
+
+        /// Nil if a name is invalid.
+        package var reference: ImageReference? {
+            let parts = repository.split(separator: "/", maxSplits: 1)
+            guard parts.count == 2 else { return nil }
+            return try? ImageReference(
+                Repository(RegistryHost(parts[0]), RepositoryName(parts[1])), tag: tag.map { try Tag($0) },
+                digest: Digest(parsing: digest))
+        }
+
+        package var text: String { repository + (tag.map { ":\($0)" } ?? "") + "@\(digest)" }
+
+        private enum CodingKeys: String, CodingKey {
+            case repository, tag, digest
+            case isPrivate = "private"
+        }
+    }
+
+    /// A file of a module version.
+    package struct File: Codable, Sendable, Hashable {
+        /// The name in the store, such as `go/golang.org/x/net@v0.34.0.zip`.
+        package var name: String
+        package var size: Int64
+        /// The checksum that go.sum would list. An .info file has none.
+        package var h1: String?
+        package var isPrivate: Bool
+
+        package init(name: String, size: Int64, h1: String?, isPrivate: Bool) {
+            (self.name, self.size, self.h1, self.isPrivate) = (name, size, h1, isPrivate)
+        }
+
+        private enum CodingKeys: String, CodingKey {
+            case name, size, h1
+            case isPrivate = "private"
+        }
+    }
+
+    package struct Content: Codable, Sendable, Equatable {
+        package var images: [Image] = []
+        package var files: [File] = []
+        /// Policy rules and bandwidth limits, in the syntax of the configuration file.
+        package var settings: String?
+
+        package init() {}
+    }
+
+    /// Who gets the content, and when.
+    package struct Delivery: Codable, Sendable, Equatable {
+        package var targets: [SiteSelector] = []
+        /// The targets that go first.
+        package var canaries: [SiteSelector] = []
+        /// The hours in which sites fetch, in their local time.
+        package var window: String?
+        /// The number of nodes at each site that store the content; nil for all.
+        package var replicas: Int?
+
+        package init() {}
+
+        package var hours: WeekHours? { window.flatMap { try? WeekHours(parsing: $0) } }
+    }
+
+    package static let countLimit = 32
+    package static let (imageLimit, fileLimit) = (1000, 20_000)
+
+    package var name: String
+    /// The number that users see.
+    package var revision: Int
+    /// Grows with every signature. A node accepts only a higher one.
+    package var serial: UInt64
+    /// The serial with which this revision was first signed.
+    package var id: UInt64
+    /// Seconds since 1970.
+    package var created: Int64
+    package var content: Content
+    package var delivery: Delivery
+    /// Whether sites other than the canaries may proceed.
+    package var promoted: Bool
+    package var removed = false
+    /// For a rollback, the revision whose content this is.
+    package var restores: Int?
+
+    /// Creates the revision that follows `last`. Serials follow the clock where possible, so that they keep growing
+    /// after the signer has lost its data.
+    package init(_ name: String, after last: Rollout?, _ content: Content, _ delivery: Delivery, now: Int64) {
+        (self.name, self.content, self.delivery, created) = (name, content, delivery, now)
+        revision = (last?.revision ?? 0) + 1
+        serial = max((last?.serial ?? 0) + 1, UInt64(clamping: now))
+        (id, promoted) = (serial, delivery.canaries.isEmpty)
+    }
+
+    package func targets(_ site: SiteIdentity) -> Bool {
+        !removed && delivery.targets.contains { $0.matches(site) }
+    }
+
+    package func isCanary(_ site: SiteIdentity) -> Bool {
+        targets(site) && delivery.canaries.contains { $0.matches(site) }
+    }
+
+    /// The reason why this rollout is invalid, or nil.
+    package var defect: String? {
+        if !MemberRecord.isName(name) || name.hasPrefix(".") {
+            return "a rollout's name must be 1 to 63 letters, digits, dots and dashes, such as till"
+        }
+        if !(1...1 << 31).contains(revision) || id > serial || serial > 1 << 53 {
+            return "the revision or serial is out of range"
+        }
+        if content.images.count > Self.imageLimit || content.files.count > Self.fileLimit {
+            return
+                "a rollout has at most \(Self.imageLimit) images and \(Self.fileLimit) module files; split it"
+        }
+        if let image = content.images.first(where: { $0.reference == nil }) {
+            return "invalid image \(image.text.prefix(300))"
+        }
+        var tags: Set<String> = []
+        for image in content.images {
+            guard let tag = image.tag, !tags.insert("\(image.repository):\(tag)").inserted else { continue }
+            return "\(image.repository):\(tag) is listed with two different digests; keep one"
+        }
+        if content.files.contains(where: { !(0...1 << 40).contains($0.size) || !$0.name.hasPrefix("go/") }) {
+            return "a module file is invalid"
+        }
+        if let window = delivery.window {
+            do { _ = try WeekHours(parsing: window) } catch { return "invalid window: \(error)" }
+        }
+        if delivery.replicas.map({ $0 < 1 }) == true { return "the number of replicas must be at least 1" }
+        return (delivery.targets + delivery.canaries).lazy.compactMap(\.defect).first
+    }
+}

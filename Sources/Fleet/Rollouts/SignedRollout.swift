@@ -1,0 +1,44 @@
+import Gossip
+import Support
+
+import struct FoundationEssentials.Data
+import class FoundationEssentials.JSONDecoder
+import class FoundationEssentials.JSONEncoder
+
+/// A rollout with a valid signature (docs/wire-formats.md). Whether its signer is trusted is a separate question.
+package struct SignedRollout: Sendable, Equatable {
+    package static let byteLimit = 8 << 20
+    private static let magic = Array("edgenode-rollout-v1\n".utf8)
+
+    package let rollout: Rollout
+    package let signer: NodeID
+    package let bytes: [UInt8]
+
+    /// - Throws: `CommandFailure.usage` if the rollout is invalid.
+    package init(_ rollout: Rollout, key: NodeKey) throws {
+        if let defect = rollout.defect { throw CommandFailure(.usage, defect) }
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        let signed = Self.magic + key.id.bytes + (try encoder.encode(rollout))
+        (self.rollout, signer, bytes) = (rollout, key.id, signed + key.sign(signed))
+        guard bytes.count <= Self.byteLimit else {
+            throw CommandFailure(.usage, "the rollout's list is larger than 8 MiB; split it")
+        }
+    }
+
+    package init(parsing bytes: [UInt8]) throws(WireError) {
+        let start = Self.magic.count + NodeID.byteCount
+        guard (start + NodeKey.signatureByteCount...Self.byteLimit).contains(bytes.count),
+            bytes.starts(with: Self.magic), let signer = NodeID(bytes: Array(bytes[Self.magic.count..<start]))
+        else { throw .malformed("not a signed rollout of this version") }
+        let signed = Array(bytes.dropLast(NodeKey.signatureByteCount))
+        guard signer.isValid(Array(bytes[signed.count...]), of: signed) else {
+            throw .malformed("the rollout's signature is invalid")
+        }
+        guard let rollout = try? JSONDecoder().decode(Rollout.self, from: Data(signed[start...])) else {
+            throw .malformed("the rollout cannot be parsed")
+        }
+        if let defect = rollout.defect { throw .malformed(defect) }
+        (self.rollout, self.signer, self.bytes) = (rollout, signer, bytes)
+    }
+}

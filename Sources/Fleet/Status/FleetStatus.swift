@@ -1,0 +1,90 @@
+/// The sites and rollouts as the head office sees them: the JSON of `GET /api/v1/fleet`.
+package struct FleetStatus: Codable, Sendable, Equatable {
+    package enum State: String, Codable, Sendable, CaseIterable {
+        /// No report has arrived for four intervals.
+        case offline
+        case problem
+        /// A cluster member that has never reported, such as one of an earlier release.
+        case unknown
+        case ok
+    }
+
+    package struct Node: Codable, Sendable, Equatable {
+        package var key: String
+        package var name: String
+        package var state: State
+        package var lastSeenSeconds: Int?
+        package var health: NodeReport.Health?
+    }
+
+    package struct Site: Codable, Sendable, Equatable {
+        package var name: String
+        package var labels: [String]
+        package var state: State
+        package var lastSeenSeconds: Int?
+        package var nodes: [Node]
+        /// The progress of each rollout that targets the site.
+        package var rollouts: [String: RolloutProgress]
+
+        package var versions: [String] { Set(nodes.compactMap(\.health?.version)).sorted() }
+        package var alarms: Int { nodes.reduce(0) { $0 + ($1.health?.alarms ?? 0) } }
+
+        /// Sums a figure over the nodes. Returns nil if none reports it.
+        package func total(_ figure: KeyPath<NodeReport.Health, Int64?>) -> Int64? {
+            let known = nodes.compactMap { $0.health?[keyPath: figure] }
+            return known.isEmpty ? nil : known.reduce(0, +)
+        }
+
+        /// The bytes that did not have to cross the WAN. Before clients have pulled, only deltas have saved any.
+        package var savedBytes: Int64? {
+            total(\.wanBytes).map { max((total(\.servedBytes) ?? 0) - $0, total(\.deltaSavedBytes) ?? 0) }
+        }
+
+        /// The reasons for the state `problem`.
+        package var problems: [String] {
+            nodes.compactMap { node in
+                if node.state == .offline { return "node \(node.name) is offline" }
+                return node.health?.problem.map { nodes.count > 1 ? "\(node.name): \($0)" : $0 }
+            }
+                + rollouts.filter { $0.value.state == .failed }.sorted { $0.key < $1.key }.map {
+                    "rollout \($0.key) failed: \($0.value.detail ?? "see the node's log")"
+                }
+        }
+    }
+
+    package struct Summary: Codable, Sendable, Equatable {
+        package var name: String
+        package var revision: Int
+        /// Seconds since 1970.
+        package var created: Int64
+        package var restores: Int?
+        package var delivery: Rollout.Delivery
+        package var promoted: Bool
+        /// Each with its digest. Nil for callers that may not read all names.
+        package var images: [String]?
+        package var modules: Int
+        /// The number of targeted sites, and of those in each state.
+        package var sites: Int
+        package var states: [String: Int]
+
+        package var complete: Int { states[RolloutProgress.State.complete.rawValue] ?? 0 }
+    }
+
+    package var sites: [Site] = []
+    package var rollouts: [Summary] = []
+
+    package init() {}
+
+    /// The status without text that can name content.
+    package func hidingMessages(behind placeholder: String) -> FleetStatus {
+        var view = self
+        for index in rollouts.indices { view.rollouts[index].images = nil }
+        for (index, site) in sites.enumerated() {
+            for (number, node) in site.nodes.enumerated() where node.health?.problem != nil {
+                view.sites[index].nodes[number].health?.problem = placeholder
+            }
+            view.sites[index].rollouts = site.rollouts.mapValues { $0.hidingFailure(behind: placeholder) }
+        }
+        return view
+    }
+}

@@ -1,0 +1,273 @@
+import ChunkStore
+import Fleet
+import Gossip
+import Logging
+import OCI
+import Prefetch
+import Support
+import Workloads
+
+import struct FoundationEssentials.Date
+
+/// Creates and signs the revisions of this node's own rollouts, and keeps their content pinned.
+actor RolloutPublisher {
+    private struct Record: Codable, Sendable {
+        var draft: RolloutDraft
+        /// The revisions to which a rollback can return, oldest first, and then the current one.
+        var history: [Rollout]
+        /// The revisions in `history` that were rolled back, or replaced before they had passed their canaries.
+        var withdrawn: Set<Int> = []
+    }
+
+    private static let historyLimit = 3
+
+    /// The reason why the last scheduled resolution of each rollout failed.
+    private(set) var refreshFailures: [String: String] = [:]
+    private let key: NodeKey
+    private let library: RolloutLibrary
+    private let pins: ManagedPins
+    private let environment: Watched<FleetEnvironment>
+    private let file: DataFile
+    private let logger: Logger
+    private let lock = AsyncMutex()
+    private var records: [String: Record] = [:]
+    private var refreshed: [String: ContinuousClock.Instant] = [:]
+    private var canariesComplete: [String: (id: UInt64, since: ContinuousClock.Instant)] = [:]
+
+    /// Blocks.
+    init(
+        key: NodeKey, directory: String, library: RolloutLibrary, pins: ManagedPins,
+        environment: Watched<FleetEnvironment>, logger: Logger
+    ) {
+        (self.key, self.library, self.pins, self.environment, self.logger) = (
+            key, library, pins, environment, logger
+        )
+        file = DataFile("\(directory)/drafts.json")
+        do { records = try file.read([String: Record].self) ?? [:] } catch {
+            logger.critical("\(directory)/drafts.json is corrupt; create the rollouts again: \(error)")
+        }
+    }
+
+    private var now: Int64 { Int64(Date.now.timeIntervalSince1970) }
+
+    /// Returns the rollout if this node has signed it and it is not removed.
+    nonisolated func own(_ name: String) -> Rollout? {
+        library.lists.value[name].flatMap { $0.signer == key.id && !$0.rollout.removed ? $0.rollout : nil }
+    }
+
+    private func existing(_ name: String) throws -> Rollout {
+        if let rollout = own(name) { return rollout }
+        throw CommandFailure(
+            .usage, "this node has created no rollout named \(name); see edgenode rollout list")
+    }
+
+    // MARK: changes
+
+    func create(_ name: String, _ draft: RolloutDraft) async throws -> RolloutChange {
+        try await lock.locked { @Sendable in try await self.publish(name, draft) }
+    }
+
+    private func publish(_ name: String, _ draft: RolloutDraft) async throws -> RolloutChange {
+        let last = library.lists.value[name]
+        if let last, last.signer != key.id, !last.rollout.removed {
+            throw CommandFailure(
+                .usage, "\(name) is a rollout of \(last.signer); change it there, or use another name")
+        }
+        var next = Rollout(name, after: last?.rollout, Rollout.Content(), draft.delivery, now: now)
+        if let defect = next.defect ?? draft.settings.flatMap(environment.value.settingsDefect) {
+            throw CommandFailure(.usage, defect)
+        }
+        guard !draft.delivery.targets.isEmpty, (1...1 << 30).contains(draft.refreshSeconds ?? 1) else {
+            throw CommandFailure(.usage, "a rollout needs a target, and a refresh interval must be positive")
+        }
+        var notes: [String] = []
+        next.content = try await resolve(draft, notes: &notes)
+        refreshed[name] = .now
+        refreshFailures[name] = nil
+        if let current = own(name), (current.content, current.delivery) == (next.content, next.delivery) {
+            var record = records[name] ?? Record(draft: draft, history: [current])
+            record.draft = draft
+            try await save(record, for: name)
+            return RolloutChange(name: name, revision: current.revision, changed: false, notes: notes)
+        }
+        try await sign(next, draft: draft)
+        return RolloutChange(name: name, revision: next.revision, notes: notes)
+    }
+
+    /// Creates a revision with the content of an earlier one. It has no window and no canaries.
+    func rollBack(_ name: String, to revision: Int?) async throws -> RolloutChange {
+        try await lock.locked { @Sendable in try await self.restore(name, revision) }
+    }
+
+    private func restore(_ name: String, _ revision: Int?) async throws -> RolloutChange {
+        let current = try existing(name)
+        let earlier = (records[name]?.history ?? []).filter { $0.restores == nil && $0.id != current.id }
+        let withdrawn = records[name]?.withdrawn ?? []
+        let found = earlier.last { old in
+            revision.map { $0 == old.revision }
+                ?? (!withdrawn.contains(old.revision) && old.content != current.content)
+        }
+        guard let found, var draft = records[name]?.draft else {
+            let known = earlier.map { "\($0.revision)" }.joined(separator: ", ")
+            throw CommandFailure(
+                .usage,
+                "\(name) has no \(revision.map { "earlier revision \($0)" } ?? "earlier revision that all sites were given")"
+                    + (known.isEmpty ? "" : "; choose one with --revision: \(known)"))
+        }
+        var delivery = current.delivery
+        (delivery.window, delivery.canaries) = (nil, [])
+        var next = Rollout(name, after: current, found.content, delivery, now: now)
+        next.restores = found.revision
+        let notes =
+            draft.refreshSeconds == nil
+            ? [] : ["the scheduled refresh is off until you create the rollout again"]
+        draft.refreshSeconds = nil
+        try await sign(next, draft: draft)
+        return RolloutChange(name: name, revision: next.revision, notes: notes)
+    }
+
+    /// Lets all targets proceed.
+    /// - Parameter id: the revision to promote, if it must be a certain one.
+    func promote(_ name: String, id: UInt64? = nil) async throws -> RolloutChange {
+        try await lock.locked { @Sendable in
+            var rollout = try await self.existing(name)
+            let changed = !rollout.promoted && rollout.id == id ?? rollout.id
+            (rollout.promoted, rollout.serial) = (true, rollout.serial + 1)
+            if changed { try await self.library.add(try SignedRollout(rollout, key: self.key)) }
+            return RolloutChange(name: name, revision: rollout.revision, changed: changed)
+        }
+    }
+
+    /// - Parameter isReported: whether a site has the rollout. It can then be removed even if this node has lost it.
+    func remove(_ name: String, isReported: Bool) async throws -> RolloutChange {
+        try await lock.locked { @Sendable in
+            let last =
+                isReported && self.library.lists.value[name] == nil ? nil : try await self.existing(name)
+            var removal = Rollout(
+                name, after: last, Rollout.Content(), Rollout.Delivery(), now: await self.now)
+            (removal.removed, removal.revision) = (true, last?.revision ?? 1)
+            try await self.library.add(try SignedRollout(removal, key: self.key))
+            try await self.save(nil, for: name)
+            return RolloutChange(name: name, revision: removal.revision)
+        }
+    }
+
+    private func sign(_ rollout: Rollout, draft: RolloutDraft) async throws {
+        let signed = try SignedRollout(rollout, key: key)
+        let before = records[rollout.name]
+        // Of the rollbacks only the current one is kept, since the revisions that they restore have the same content.
+        var (history, withdrawn) = (
+            (before?.history ?? []).filter { $0.restores == nil }, before?.withdrawn ?? []
+        )
+        if let current = own(rollout.name), !current.promoted { withdrawn.insert(current.revision) }
+        if let restored = rollout.restores {
+            withdrawn.formUnion(history.map(\.revision).filter { $0 > restored })
+            withdrawn.remove(restored)
+        }
+        while history.count > Self.historyLimit - (rollout.restores == nil ? 1 : 0) {
+            history.remove(at: history.firstIndex { withdrawn.contains($0.revision) } ?? 0)
+        }
+        withdrawn.formIntersection(history.map(\.revision))
+        try await save(
+            Record(draft: draft, history: history + [rollout], withdrawn: withdrawn), for: rollout.name)
+        do { try await library.add(signed) } catch {
+            try await save(before, for: rollout.name)
+            throw error
+        }
+        logger.notice("signed revision \(rollout.revision) of rollout \(rollout.name)")
+    }
+
+    private func save(_ record: Record?, for name: String) async throws {
+        let prefetcher = environment.value.prefetcher
+        let patterns = try (record?.history ?? []).flatMap { try $0.content.pins(prefetcher) }
+        try await pins.set(Set(patterns), for: "published rollout \(name)")
+        var next = records
+        next[name] = record
+        try await file.write(json: next)
+        records = next
+        if record == nil { refreshFailures[name] = nil }
+    }
+
+    // MARK: resolving
+
+    private func resolve(_ draft: RolloutDraft, notes: inout [String]) async throws -> Rollout.Content {
+        let prefetcher = environment.value.prefetcher
+        var (content, failures) = (Rollout.Content(), [String]())
+        var images: Set<Rollout.Image> = []
+        for entry in draft.images.prefix(Rollout.imageLimit + 1) where failures.count < 20 {
+            do {
+                for named in try await prefetcher.images(selectedBy: entry.name) {
+                    let (image, warning) = try await prefetcher.resolve(named, revalidates: true)
+                    if warning != nil {
+                        notes.append("\(named) was resolved from the cache and may be outdated")
+                    }
+                    guard let digest = image.digest else { continue }
+                    let link = try await prefetcher.store.reference(ReferenceName(prefetcher.pin(of: image)))
+                    images.insert(
+                        Rollout.Image(
+                            image.repository, tag: image.tag, digest: digest,
+                            isPrivate: link?.access != .public))
+                }
+            } catch {
+                try Task.checkCancellation()
+                failures.append((entry.location.map { "\($0): " } ?? "") + "\(entry.name): \(error)")
+            }
+        }
+        for name in Set(draft.files).sorted() where failures.count < 20 {
+            guard let file = try await prefetcher.store.reference(ReferenceName(name)) else {
+                failures.append("\(name) is not in the store; raise store.capacity and try again")
+                continue
+            }
+            content.files.append(
+                Rollout.File(name: name, size: file.size, h1: file.h1, isPrivate: file.access != .public))
+        }
+        guard failures.isEmpty else { throw CommandFailure(.incomplete, failures.joined(separator: "\n")) }
+        (content.images, content.settings) = (images.sorted { $0.text < $1.text }, draft.settings)
+        guard content != Rollout.Content() else {
+            throw CommandFailure(.usage, "the sources name no image or module")
+        }
+        return content
+    }
+
+    // MARK: schedules
+
+    /// Promotes the rollouts whose canaries are complete.
+    func promoteCanaries(_ status: @Sendable () -> FleetStatus) async {
+        for (name, record) in records {
+            guard let rollout = own(name), !rollout.promoted else { continue }
+            let canaries = status().sites.filter {
+                rollout.isCanary(SiteIdentity(name: $0.name, labels: $0.labels))
+            }
+            guard !canaries.isEmpty,
+                canaries.allSatisfy({ $0.rollouts[name]?.state == .complete && $0.state != .offline })
+            else {
+                canariesComplete[name] = nil
+                continue
+            }
+            if canariesComplete[name]?.id != rollout.id { canariesComplete[name] = (rollout.id, .now) }
+            guard let since = canariesComplete[name]?.since,
+                .now - since >= .seconds(record.draft.canarySeconds)
+            else { continue }
+            do { _ = try await promote(name, id: rollout.id) } catch {
+                logger.error("failed to promote rollout \(name): \(error)")
+            }
+        }
+    }
+
+    /// Resolves the images of the rollouts that are due, and creates revisions for those that have changed.
+    func refresh() async {
+        for name in records.keys {
+            await lock.locked { @Sendable in await self.refresh(name) }
+        }
+    }
+
+    private func refresh(_ name: String) async {
+        guard let draft = records[name]?.draft, let seconds = draft.refreshSeconds, own(name) != nil,
+            refreshed[name].map({ .now - $0 >= .seconds(seconds) }) ?? true
+        else { return }
+        do { _ = try await publish(name, draft) } catch {
+            if refreshFailures[name] == nil { logger.warning("failed to refresh rollout \(name): \(error)") }
+            (refreshed[name], refreshFailures[name]) = (.now, "\(error)")
+        }
+    }
+}

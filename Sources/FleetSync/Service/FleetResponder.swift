@@ -1,0 +1,147 @@
+import Access
+import Fleet
+import HTTPFront
+import NIOCore
+import PullThrough
+import StatusReport
+import Support
+import Upstream
+
+import struct FoundationEssentials.Data
+import class FoundationEssentials.JSONDecoder
+import class FoundationEssentials.JSONEncoder
+
+/// Serves the API for operators: the state of the fleet, and changes to rollouts (docs/http.md).
+package struct FleetResponder: Responder {
+    package static let statusPath = "/api/v1/fleet"
+    package static let rolloutsPath = "/api/v1/rollouts/"
+
+    private let fleet: FleetService
+    private let audit: any AuditLog
+
+    package static func routes(_ fleet: FleetService, audit: any AuditLog) -> [Router.Route] {
+        let responder = FleetResponder(fleet: fleet, audit: audit)
+        return [
+            Router.Route(
+                .exact(statusPath), about: "sites and rollouts as JSON; DELETE forgets a site", responder),
+            Router.Route(
+                .prefix(rolloutsPath), about: "POST creates a rollout, DELETE removes it", responder),
+            Router.Route(
+                .exact(SyncResponder.path), about: "reports of sites",
+                SyncResponder(fleet, isForMembers: false)),
+        ]
+    }
+
+    package static func encoder() -> JSONEncoder {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        encoder.keyEncodingStrategy = .convertToSnakeCase
+        return encoder
+    }
+
+    package static func decoder() -> JSONDecoder {
+        let decoder = JSONDecoder()
+        decoder.keyDecodingStrategy = .convertFromSnakeCase
+        return decoder
+    }
+
+    package func takesUpload(_ method: HTTPMethod, _ target: String) -> Bool { method == .post }
+
+    package func respond(to request: Request) -> Answer {
+        let allowed: [HTTPMethod] =
+            request.target == Self.statusPath ? [.get, .head, .delete] : [.post, .delete]
+        guard allowed.contains(request.method) else {
+            let names = allowed.map { "\($0)".uppercased() }.joined(separator: ", ")
+            return .now(
+                .text(.methodNotAllowed, "Method not allowed; use \(names).", headers: ["Allow": names]))
+        }
+        return .later {
+            do {
+                let viewer = try await StatusViewer(request, fleet.environment.value.access)
+                guard request.method == .get || request.method == .head else {
+                    try viewer.admission.demand(.admin, "to change rollouts and sites", request)
+                    // Browsers send stored credentials with forms of other sites.
+                    guard request.headers["Origin"] == nil else {
+                        return .text(.forbidden, "not allowed from a web page")
+                    }
+                    return try await change(request, by: viewer.admission.user)
+                }
+                return try Self.json(viewer.view(of: fleet.status))
+            } catch let denial as AccessDenial {
+                return .text(denial.status, denial.reason, headers: denial.headers)
+            } catch let failure as CommandFailure {
+                return .text(failure.status == .usage ? .badRequest : Status(422), failure.message)
+            } catch let refusal as RolloutLibrary.Refusal {
+                return .text(Status(422), "\(refusal)")
+            } catch {
+                return .text(.internalServerError, "\(error)")
+            }
+        }
+    }
+
+    private func change(_ request: Request, by user: String?) async throws -> Response {
+        let fields = QueryFields(request.query)
+        guard request.target != Self.statusPath else {
+            let site = fields.values("site").first ?? ""
+            let count = fleet.table.update { $0.forget(site) }
+            guard count > 0 else {
+                throw CommandFailure(.usage, "no site or node named \(QuotedText(site)) has reported")
+            }
+            await fleet.saveTable()
+            return try Self.json(["nodes": count])
+        }
+        let parts = request.target.dropFirst(Self.rolloutsPath.count).split(separator: "/").map {
+            String(decoding: PercentEncoding.decode($0) ?? [], as: UTF8.self)
+        }
+        let (name, verb) = (
+            parts.first ?? "", request.method == .delete ? "remove" : parts.dropFirst().first ?? "create"
+        )
+        let change: RolloutChange
+        switch (verb, parts.count) {
+        case ("create", 1): change = try await fleet.publisher.create(name, try await draft(request))
+        case ("remove", 1):
+            if fleet.publisher.own(name) == nil, let other = fleet.list(named: name)?.rollout, !other.removed
+            {
+                try await fleet.agent.release(other)
+                change = RolloutChange(name: name, revision: other.revision, local: true)
+                break
+            }
+            let isReported = fleet.table.value.rows.values.contains { $0.signed.report.rollouts[name] != nil }
+            change = try await fleet.publisher.remove(name, isReported: isReported)
+        case ("promote", 2): change = try await fleet.publisher.promote(name)
+        case ("rollback", 2):
+            let revision = fields.values("revision").first.map { Int($0) ?? 0 }
+            if fleet.publisher.own(name) != nil || revision != nil || fleet.list(named: name) == nil {
+                change = try await fleet.publisher.rollBack(name, to: revision)
+            } else {
+                change = RolloutChange(
+                    name: name, revision: try await fleet.agent.rollBack(name), local: true)
+            }
+        default: return .text(.notFound, "expected \(Self.rolloutsPath)NAME, NAME/promote or NAME/rollback")
+        }
+        audit.record(
+            AuditEvent(
+                .rollout, name, client: request.client,
+                reason: "\(verb) by \(user ?? "an anonymous client"): revision \(change.revision)"))
+        return try Self.json(change)
+    }
+
+    private func draft(_ request: Request) async throws -> RolloutDraft {
+        var data = request.body.map { Data($0.readableBytesView) } ?? Data()
+        while let part = try await request.upload?.next() {
+            data.append(contentsOf: part.readableBytesView)
+            guard data.count <= SignedRollout.byteLimit else {
+                throw CommandFailure(.usage, "the body exceeds 8 MiB")
+            }
+        }
+        do { return try Self.decoder().decode(RolloutDraft.self, from: data) } catch {
+            throw CommandFailure(.usage, "the body is not a valid rollout; use edgenode rollout create")
+        }
+    }
+
+    private static func json(_ value: some Encodable) throws -> Response {
+        Response(
+            status: .ok, headers: ["Content-Type": "application/json", "Cache-Control": "no-store"],
+            body: .array(Array(try encoder().encode(value)) + [UInt8(ascii: "\n")]))
+    }
+}

@@ -1,0 +1,178 @@
+import Fleet
+import Gossip
+import Logging
+import Prefetch
+import Support
+import Upstream
+
+import struct FoundationEssentials.Date
+
+/// A node's part in the fleet (docs/fleet.md). Any node can be a site, a head office, or both in a chain of parents.
+package final class FleetService: Sendable {
+    let environment: Watched<FleetEnvironment>
+    let library: RolloutLibrary
+    let table: Watched<FleetTable>
+    let publisher: RolloutPublisher
+    let agent: SiteAgent
+    private let node: NodeID
+    private let records: SiteRecords
+    private let reporter: Reporter
+    private let tableFile: DataFile
+    private let logger: Logger
+
+    /// Blocks.
+    package init(
+        directory: String, key: NodeKey, records: SiteRecords, pins: ManagedPins, _ initial: FleetEnvironment,
+        logger: Logger
+    ) {
+        (node, self.records, self.logger, environment) = (key.id, records, logger, Watched(initial))
+        library = RolloutLibrary(directory: directory, logger: logger)
+        tableFile = DataFile("\(directory)/reports")
+        do { table = Watched(try tableFile.read().map { try FleetTable(parsing: $0) } ?? FleetTable()) } catch
+        {
+            logger.error(
+                "failed to read \(directory)/reports; sites are listed again when they report: \(error)")
+            table = Watched(FleetTable())
+        }
+        agent = SiteAgent(
+            node: node, library: library, records: records, pins: pins, environment: environment,
+            logger: logger)
+        publisher = RolloutPublisher(
+            key: key, directory: directory, library: library, pins: pins, environment: environment,
+            logger: logger)
+        reporter = Reporter(
+            key: key, library: library, agent: agent, table: table, environment: environment, logger: logger)
+    }
+
+    static var now: Int64 { Int64(Date.now.timeIntervalSince1970 * 1000) }
+
+    package func configure(_ next: FleetEnvironment) {
+        environment.update { $0 = next }
+        agent.wake()
+        Task { await reporter.forgetRejections() }
+    }
+
+    /// Runs until the task is cancelled.
+    /// - Parameter apply: applies the settings of the active rollouts.
+    package func run(
+        health: @escaping @Sendable () async -> NodeReport.Health,
+        apply: @escaping @Sendable ([String]) async throws -> Void
+    ) async {
+        await withDiscardingTaskGroup { group in
+            group.addTask { await self.agent.run() }
+            group.addTask { await self.reporter.run(health: health) }
+            group.addTask {
+                await self.every(.seconds(1)) { await self.publisher.promoteCanaries { self.status } }
+            }
+            group.addTask { await self.every(.seconds(1)) { await self.publisher.refresh() } }
+            group.addTask { await self.keepTableSaved() }
+            group.addTask { await self.followSettings(apply) }
+        }
+    }
+
+    private func every(_ interval: Duration, _ work: () async -> Void) async {
+        while (try? await Task.sleep(for: interval)) != nil { await work() }
+    }
+
+    private func followSettings(_ apply: ([String]) async throws -> Void) async {
+        while !Task.isCancelled {
+            let settings = records.settings
+            do {
+                try await apply(settings)
+                try await records.records.wait { _ in records.settings != settings }
+            } catch {
+                if Task.isCancelled { return }
+                logger.critical("failed to apply the settings of a rollout; retrying in a minute: \(error)")
+                try? await Task.sleep(for: .seconds(60))
+            }
+        }
+    }
+
+    /// Saves new nodes soon, so that a crash does not hide a site that then stays offline.
+    private func keepTableSaved() async {
+        var saved = (count: table.value.rows.count, time: ContinuousClock.now)
+        await every(.seconds(2)) {
+            let count = table.value.rows.count
+            guard count != saved.count || count > 0 && .now - saved.time >= .seconds(60) else { return }
+            await saveTable()
+            saved = (count, .now)
+        }
+        if !table.value.rows.isEmpty { await saveTable() }
+    }
+
+    func saveTable() async {
+        do { try await tableFile.write(table.value.encoded) } catch {
+            logger.error("failed to save the reports of sites: \(error)")
+        }
+    }
+
+    // MARK: status
+
+    /// The sites that report to this node, and the cluster members that should.
+    package var status: FleetStatus {
+        let (lists, table) = (library.lists.value.values, table.value)
+        let isOffice = environment.value.cluster.map {
+            $0.isParent || $0.gossip.credentials.roles.contains(.rollout)
+        }
+        let hasOwn = lists.contains { $0.signer == node && !$0.rollout.removed }
+        let members = (isOffice == true || hasOwn ? environment.value.cluster?.gossip.members ?? [] : []).map
+        { member in
+            let name = member.name ?? String("\(member.node)".dropFirst(NodeID.prefix.count).prefix(12))
+            return FleetTable.Member(
+                member.node, name: name, site: FleetEnvironment.defaultSite(zone: member.zone, node: name))
+        }
+        // A site that no node reports to knows only its own progress.
+        let rollouts = lists.filter { $0.signer == node || !table.rows.isEmpty }.map(\.rollout)
+        return table.status(of: rollouts, expecting: members, now: Self.now)
+    }
+
+    package var siteName: String { environment.value.site.name }
+
+    /// This node's own progress with each rollout that targets it, or of which it keeps a revision.
+    package var progress: [String: RolloutProgress] {
+        get async {
+            await reporter.entries.mapValues(\.progress).filter {
+                $1.state != .untargeted || $1.activeRevision != nil
+            }
+        }
+    }
+
+    /// The problems of this node's part in the fleet, apart from failed rollouts.
+    package var problems: [String] {
+        get async {
+            let refusals = reporter.contacts.value.compactMap { parent, contact in
+                contact.refusal.map { "the parent \(parent.name) refuses this node's reports: \($0)" }
+            }
+            let unrelayed = (table.value.rows.isEmpty ? [:] : await reporter.rejectionReasons).map {
+                "rollout \($0) is not passed on to this node's sites: \($1)"
+            }
+            return
+                (refusals + unrelayed
+                + (await publisher.refreshFailures.map { "failed to refresh rollout \($0): \($1)" }))
+                .sorted()
+        }
+    }
+
+    /// The outcome of the last report to each parent: why it was unreachable, or nil if it responded.
+    package var parentOutages: [String: String?] {
+        Dictionary(reporter.contacts.value.map { ($0.name, $1.outage) }) { $1 }
+    }
+
+    // MARK: bundles
+
+    /// Returns the signed list of a rollout.
+    package func list(named name: String) -> SignedRollout? { library.lists.value[name] }
+
+    /// Accepts a signed list from a bundle, and returns a note for the operator.
+    package func accept(_ bytes: [UInt8]) async throws -> String {
+        let signed = try SignedRollout(parsing: bytes)
+        let isNew = try await reporter.accept(signed)
+        agent.wake()
+        let (rollout, site) = (signed.rollout, environment.value.site)
+        if rollout.removed { return "rollout \(rollout.name) is removed" }
+        return
+            "rollout \(rollout.name), revision \(rollout.revision), \(isNew ? "is accepted" : "was already accepted")"
+            + (rollout.targets(site)
+                ? "; see edgenode status" : ", but does not target this node's site \(site.name)")
+    }
+}

@@ -1,0 +1,92 @@
+import Access
+import Fleet
+import GoModule
+import Gossip
+import HTTPFront
+import Support
+import Upstream
+
+/// Serves `GET /api/v1/fleet/sync`, where sites hand in reports and fetch signed lists.
+package struct SyncResponder: Responder {
+    package static let path = Uplink.path
+
+    private let fleet: FleetService
+    private let isForMembers: Bool
+
+    /// - Parameter isForMembers: whether the cluster has authenticated the callers.
+    package init(_ fleet: FleetService, isForMembers: Bool) {
+        (self.fleet, self.isForMembers) = (fleet, isForMembers)
+    }
+
+    package func respond(to request: Request) -> Answer {
+        guard request.method == .get else {
+            return .now(.text(.methodNotAllowed, "only GET is allowed", headers: ["Allow": "GET"]))
+        }
+        return .later {
+            let (fields, environment) = (QueryFields(request.query), fleet.environment.value)
+            do {
+                if !isForMembers {
+                    _ = try await environment.access.scope(of: request).get()
+                    if environment.requiresLogin {
+                        try await environment.access.admit(request, to: .node).verdict().get()
+                            .demand(.viewer, "to report to this node", request)
+                    }
+                }
+                if let name = fields.values("rollout").first {
+                    return try await list(name, request, environment.access)
+                }
+                return try take(Base64URL.decode(fields.values("report").first ?? "") ?? [])
+            } catch let denial as AccessDenial {
+                return .text(denial.status, denial.reason, headers: denial.headers)
+            } catch {
+                return .text(Status(422), "invalid report: \(error)")
+            }
+        }
+    }
+
+    private func take(_ bytes: [UInt8]) throws -> Response {
+        let signed = try SignedReport(parsing: bytes)
+        let (outcome, sequence) = fleet.table.update {
+            ($0.record(signed, now: FleetService.now), $0.rows[signed.node]?.signed.report.sequence)
+        }
+        guard outcome != .full else {
+            return .text(
+                .forbidden,
+                "this node lists \(FleetTable.nodeLimit) nodes; remove retired ones with edgenode fleet forget"
+            )
+        }
+        let reply = SyncReply(to: signed.report, sequence: sequence ?? 0, rollouts: fleet.library.rollouts)
+        return Self.binary(reply.encoded)
+    }
+
+    /// A list names its content, so the caller must be allowed to pull all of it.
+    private func list(_ name: String, _ request: Request, _ access: AccessRules) async throws -> Response {
+        guard let signed = fleet.list(named: name) else { return .text(.notFound, "no such rollout") }
+        let (content, prefetcher) = (signed.rollout.content, fleet.environment.value.prefetcher)
+        var resources: [AccessResource: Bool] = [:]
+        for image in content.images {
+            guard let reference = image.reference else { continue }
+            let resource = AccessResource.repository(
+                (try? prefetcher.storedRepository(of: reference)) ?? reference.repository)
+            resources[resource] = resources[resource] == true || image.isPrivate
+        }
+        for (entry, file) in zip(content.files, try content.moduleFiles()) {
+            let resource = AccessResource.module(file.file.module.path)
+            resources[resource] = resources[resource] == true || entry.isPrivate
+        }
+        for (resource, isPrivate) in resources {
+            let admission = try? await access.admit(request, to: resource).verdict().get()
+            guard let admission, !isPrivate || admission.includesPrivate else {
+                let remedy =
+                    isForMembers
+                    ? "grant it the cluster role private" : "grant it to the site's upstream.parent_user"
+                return .text(.forbidden, "this site may not pull all of the rollout's content; \(remedy)")
+            }
+        }
+        return Self.binary(signed.bytes)
+    }
+
+    private static func binary(_ bytes: [UInt8]) -> Response {
+        Response(status: .ok, headers: ["Cache-Control": "no-store"], body: .array(bytes))
+    }
+}

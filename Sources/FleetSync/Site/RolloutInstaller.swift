@@ -1,0 +1,281 @@
+import Access
+import Bandwidth
+import ChunkStore
+import Fleet
+import Gossip
+import Prefetch
+import Support
+import Synchronization
+
+import struct FoundationEssentials.Date
+
+/// One attempt to bring a rollout onto this node: it pins, fetches and checks the content, and then switches the tags.
+/// An attempt may be canceled or killed at any point and repeated.
+struct RolloutInstaller: Sendable {
+    /// The newest signed revision.
+    let rollout: Rollout
+    let node: NodeID
+    let environment: FleetEnvironment
+    let library: RolloutLibrary
+    let records: SiteRecords
+    let pins: ManagedPins
+    let report: @Sendable (RolloutProgress) -> Void
+
+    private var prefetcher: Prefetcher { environment.prefetcher }
+    private var store: ChunkStore { prefetcher.store }
+    private var record: SiteRecords.Record? { records.records.value[rollout.name] }
+    private var owner: String { "rollout \(rollout.name)" }
+
+    func run() async throws -> RolloutProgress {
+        if rollout.removed {
+            try await release()
+            return RolloutProgress(.untargeted)
+        }
+        let reasonToStay: RolloutProgress? =
+            if !rollout.targets(environment.site) {
+                RolloutProgress(
+                    .untargeted, "release its content with `edgenode rollout remove` on this node")
+            } else if record?.rejected == rollout.content {
+                RolloutProgress(
+                    .rolledBack, "an operator ran `edgenode rollout rollback` on \(environment.name)")
+            } else if !rollout.promoted, !rollout.isCanary(environment.site) {
+                RolloutProgress(.waiting, "for the canary sites")
+            } else { nil }
+        if let reasonToStay {
+            report(reasonToStay)
+            try await restoreActive()
+            return reasonToStay
+        }
+        do { return try await install(rollout, report: report) } catch let failure as Prefetcher.Failure {
+            // The new revision may lift the distributed rule that denies its content.
+            let settings = rollout.content.settings ?? ""
+            guard failure.isDenial, environment.acceptsSettings, var next = record,
+                settings != next.earlySettings ?? next.active.content.settings ?? ""
+            else { throw failure }
+            guard isDue(rollout) else { return waitingForWindow }
+            next.earlySettings = settings
+            try await records.set(next, for: rollout.name)
+            return RolloutProgress(.waiting, "for the new settings to apply")
+        }
+    }
+
+    /// Makes the active revision complete, and points the tags at it.
+    func restoreActive() async throws {
+        guard let active = record?.active else { return try await release() }
+        _ = try await install(active) { _ in }
+    }
+
+    func release() async throws {
+        try await records.set(nil, for: rollout.name)
+        try await pins.set([], for: owner)
+    }
+
+    private var waitingForWindow: RolloutProgress {
+        RolloutProgress(.waiting, "for the window \(rollout.delivery.window ?? "")")
+    }
+
+    /// Whether the window allows a revision to be activated now.
+    private func isDue(_ revision: Rollout) -> Bool {
+        record?.active.content == revision.content || revision.delivery.hours?.contains(.now) ?? true
+    }
+
+    private func install(_ revision: Rollout, report: @escaping @Sendable (RolloutProgress) -> Void)
+        async throws
+        -> RolloutProgress
+    {
+        let content = revision.content
+        try await checkTags(of: content)
+        if environment.acceptsSettings, let defect = content.settings.flatMap(environment.settingsDefect) {
+            throw Prefetcher.Failure("the settings are invalid on this node: \(defect)")
+        }
+        if revision == rollout { try await checkPolicy(of: content) }
+        try await pin(pending: content)
+        let files = try content.moduleFiles()
+        var survey = try await prefetcher.survey(content.imageReferences, files: files)
+        if !survey.missing.isEmpty, isReplica(of: revision) {
+            try await checkSpace(for: survey, of: content)
+            guard try await fetch(survey, during: revision.delivery.hours, report: report) else {
+                return Self.progress(.waiting, survey, waitingForWindow.detail)
+            }
+            survey = try await prefetcher.survey(content.imageReferences, files: files)
+            if let part = survey.missing.first { throw Prefetcher.notStored(part, store) }
+        } else if await !neighborsHave(survey.missing) {
+            return RolloutProgress(.waiting, "for the nodes of this site that store the content")
+        }
+        try await checkSums(of: content)
+        guard isDue(revision) else { return Self.progress(.waiting, survey, waitingForWindow.detail) }
+        try await activate(revision)
+        var progress = Self.progress(.complete, survey)
+        progress.bytes = survey.totalBytes
+        if content.settings != nil, !environment.acceptsSettings {
+            progress.detail = "the settings are ignored: fleet.accept_settings is false"
+        }
+        return progress
+    }
+
+    private static func progress(
+        _ state: RolloutProgress.State, _ survey: Prefetcher.Survey, _ detail: String? = nil
+    )
+        -> RolloutProgress
+    {
+        var progress = RolloutProgress(state, detail)
+        (progress.bytes, progress.totalBytes) = (survey.totalBytes - survey.missingBytes, survey.totalBytes)
+        return progress
+    }
+
+    // MARK: checks
+
+    private func checkTags(of content: Rollout.Content) async throws {
+        let others = library.lists.value.values.map(\.rollout).filter {
+            $0.name != rollout.name && records.records.value[$0.name] != nil
+        }
+        let claims = others.map { (name: $0.name, tags: (try? $0.content.tags(prefetcher)) ?? [:]) }
+        for (tag, target) in try content.tags(prefetcher) {
+            guard try await store.reference(tag)?.digest ?? target.digest != target.digest else { continue }
+            if let rival = claims.first(where: { $0.tags[tag]?.digest ?? target.digest != target.digest }) {
+                throw Prefetcher.Failure(
+                    "rollout \(rival.name) has \(tag) at another digest; create both again at the head office"
+                )
+            }
+            if let pin = try await pins.operatorPin(matching: tag) {
+                throw Prefetcher.Failure(
+                    "the pin \(pin) keeps \(tag) at another digest; unpin it on this node")
+            }
+        }
+    }
+
+    /// Content is fetched by digest, so rules for tags would otherwise go unnoticed.
+    private func checkPolicy(of content: Rollout.Content) async throws {
+        for image in content.imageReferences {
+            let subject = PolicySubject.image(
+                try prefetcher.storedRepository(of: image), tag: image.tag, digest: image.digest)
+            let verdict =
+                switch environment.policy.verdict(on: subject) {
+                case .now(let verdict): verdict
+                case .later(let ask): await ask()
+                }
+            guard case .deny(let reason) = verdict else { continue }
+            throw Prefetcher.Failure("this node's policy denies \(image): \(reason)", isDenial: true)
+        }
+    }
+
+    /// Gives up the previous revision if only that makes room.
+    private func checkSpace(for survey: Prefetcher.Survey, of content: Rollout.Content) async throws {
+        func room() async throws -> Int64 { max(0, try await store.sizeLimit() - store.pinnedBytes()) }
+        var available = try await room()
+        guard survey.neededBytes > available else { return }
+        if var next = record, next.previous != nil {
+            try await pin(pending: content, withPrevious: false)
+            available = try await room()
+            next.previous = nil
+            if survey.neededBytes <= available { return try await records.set(next, for: rollout.name) }
+        }
+        try await pin(pending: nil)
+        throw Prefetcher.Failure(
+            "not enough space: needs \((survey.neededBytes >> 20) + 1) MiB, has \(available >> 20) MiB; "
+                + "raise store.capacity or free disk space")
+    }
+
+    private func checkSums(of content: Rollout.Content) async throws {
+        for file in content.files {
+            guard let wanted = file.h1, let found = try await store.reference(ReferenceName(file.name))?.h1,
+                found != wanted
+            else { continue }
+            throw Prefetcher.Failure(
+                "\(file.name) has the checksum \(found) here, but \(wanted) at the head office")
+        }
+    }
+
+    // MARK: replicas
+
+    /// The nodes of a zone agree on the replicas by ranking those that are up.
+    private func isReplica(of revision: Rollout) -> Bool {
+        guard let count = revision.delivery.replicas, let neighbors = environment.cluster?.neighbors else {
+            return true
+        }
+        func rank(_ node: NodeID) -> Digest { Digest(of: node.bytes + revision.name.utf8) }
+        return neighbors.count { rank($0) < rank(node) } < count
+    }
+
+    private func neighborsHave(_ parts: [Prefetcher.Part]) async -> Bool {
+        let neighbors = Set(environment.cluster?.neighbors ?? [])
+        for part in parts where neighbors.isDisjoint(with: await environment.cluster?.holders(part) ?? []) {
+            return false
+        }
+        return true
+    }
+
+    // MARK: fetching
+
+    /// - Returns: false if the window is closed, or closed before the end.
+    private func fetch(
+        _ survey: Prefetcher.Survey, during hours: WeekHours?,
+        report: @escaping @Sendable (RolloutProgress) -> Void
+    ) async throws -> Bool {
+        guard hours?.contains(.now) ?? true else { return false }
+        let received = Watched(Int64(0))
+        return try await withThrowingTaskGroup(of: Bool.self) { group in
+            group.addTask {
+                try await prefetcher.fetch(survey.missing) { count in received.update { $0 += count } }
+                return true
+            }
+            group.addTask {
+                var estimator = RateEstimator()
+                repeat {
+                    var progress = Self.progress(.fetching, survey)
+                    let count = received.value
+                    progress.bytes += count
+                    estimator.note(count, at: .now)
+                    progress.secondsLeft = estimator.seconds(for: max(0, survey.missingBytes - count))
+                    report(progress)
+                    try await Task.sleep(for: .milliseconds(500))
+                } while hours?.contains(.now) ?? true
+                return false
+            }
+            defer { group.cancelAll() }
+            return try await group.next() ?? false
+        }
+    }
+
+    // MARK: switching
+
+    /// Pins the active and the previous revision with their tags, and the content of a revision that is not active yet.
+    private func pin(pending: Rollout.Content?, withTags: Bool = false, withPrevious: Bool = true)
+        async throws
+    {
+        let installed = [record?.active.content, withPrevious ? record?.previous?.content : nil].compactMap(
+            \.self)
+        var patterns: Set<String> = []
+        for content in installed + (withTags ? [pending].compactMap(\.self) : []) {
+            patterns.formUnion(try content.tags(prefetcher).keys.map(\.text))
+        }
+        for content in installed + [pending].compactMap(\.self) {
+            patterns.formUnion(try content.pins(prefetcher))
+        }
+        try await pins.set(patterns, for: owner)
+    }
+
+    /// A pinned tag is never revalidated, so it keeps the digest that is set here.
+    private func activate(_ revision: Rollout) async throws {
+        try await pin(pending: revision.content, withTags: true)
+        var moved: [Reference] = []
+        for (tag, target) in try revision.content.tags(prefetcher) {
+            guard var reference = try await store.reference(target.link) else {
+                throw Prefetcher.Failure("\(target.link) is no longer stored")
+            }
+            let current = try await store.reference(tag)
+            guard current?.digest != reference.digest || current?.access != reference.access else { continue }
+            // This origin keeps the node from telling its peers that the upstream has this tag.
+            (reference.name, reference.origin, reference.verified) = (tag, .imported, .notApplicable)
+            (reference.learned, reference.checked) = (.now, .now)
+            moved.append(reference)
+        }
+        if !moved.isEmpty { try await store.setReferences(moved) }
+        var next = record ?? SiteRecords.Record(active: revision)
+        if next.active.content != revision.content { next.previous = next.active }
+        (next.active, next.earlySettings) = (revision, nil)
+        if revision == rollout, next.rejected != revision.content { next.rejected = nil }
+        try await records.set(next, for: rollout.name)
+        try await pin(pending: nil)
+    }
+}

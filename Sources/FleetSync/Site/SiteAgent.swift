@@ -1,0 +1,159 @@
+import Fleet
+import Gossip
+import Logging
+import Prefetch
+import Support
+
+/// Installs the rollouts that other nodes have signed, and keeps checking that they are still complete.
+actor SiteAgent {
+    nonisolated let entries = Watched<[String: NodeReport.Entry]>([:])
+    private let node: NodeID
+    private let library: RolloutLibrary
+    private let records: SiteRecords
+    private let pins: ManagedPins
+    private let environment: Watched<FleetEnvironment>
+    private let logger: Logger
+    /// Counts the events after which a failed attempt is worth repeating at once.
+    private nonisolated let wakeUps = Watched(0)
+    private var workers: [String: (serial: UInt64, task: Task<Void, Never>)] = [:]
+    private let lock = AsyncMutex()
+
+    init(
+        node: NodeID, library: RolloutLibrary, records: SiteRecords, pins: ManagedPins,
+        environment: Watched<FleetEnvironment>, logger: Logger
+    ) {
+        (self.node, self.library, self.records, self.pins) = (node, library, records, pins)
+        (self.environment, self.logger) = (environment, logger)
+    }
+
+    nonisolated func wake() { wakeUps.update { $0 += 1 } }
+
+    func run() async {
+        while !Task.isCancelled {
+            let lists = library.lists.value
+            for signed in lists.values where signed.signer != node {
+                guard workers[signed.rollout.name]?.serial != signed.rollout.serial else { continue }
+                await restart(signed.rollout.name) {}
+            }
+            let serials = lists.mapValues(\.rollout.serial)
+            _ = try? await library.lists.wait { $0.mapValues(\.rollout.serial) != serials }
+        }
+        for worker in workers.values { worker.task.cancel() }
+        for worker in workers.values { await worker.task.value }
+    }
+
+    /// Returns to the last revision that was complete on this node, until one with other content is signed.
+    /// - Returns: the revision that is now active.
+    func rollBack(_ name: String) async throws -> Int {
+        let restored = try await restart(name) { [records, library] in
+            guard var record = records.records.value[name], let newest = library.lists.value[name]?.rollout
+            else {
+                throw CommandFailure(.usage, "no revision of \(name) has been complete on this node")
+            }
+            let isUndo = record.rejected == newest.content
+            if isUndo ? record.previous?.content == newest.content : record.active.content == newest.content {
+                guard let previous = record.previous else {
+                    throw CommandFailure(.usage, "this node has no earlier revision of \(name)")
+                }
+                (record.active, record.previous) = (previous, record.active)
+            }
+            record.rejected = isUndo ? nil : newest.content
+            try await records.set(record, for: name)
+            return record.active
+        }
+        // The tags are switched before this returns.
+        if let newest = library.lists.value[name]?.rollout {
+            try await restart(name) { try await self.installer(for: newest).restoreActive() }
+        }
+        return restored.revision
+    }
+
+    /// Releases what this node keeps of a rollout that no longer targets it.
+    func release(_ rollout: Rollout) async throws {
+        guard !rollout.targets(environment.value.site) else {
+            throw CommandFailure(.usage, "\(rollout.name) targets this site; remove it at the head office")
+        }
+        try await restart(rollout.name) { try await self.installer(for: rollout).release() }
+    }
+
+    /// Runs `change` while no worker for the rollout is running.
+    private func restart<Result: Sendable>(_ name: String, _ change: @Sendable () async throws -> Result)
+        async rethrows
+        -> Result
+    {
+        try await lock.locked { @Sendable in
+            await self.stop(name)
+            do {
+                let result = try await change()
+                await self.start(name)
+                return result
+            } catch {
+                await self.start(name)
+                throw error
+            }
+        }
+    }
+
+    private func stop(_ name: String) async {
+        let task = workers.removeValue(forKey: name)?.task
+        task?.cancel()
+        await task?.value
+    }
+
+    private func start(_ name: String) {
+        guard let signed = library.lists.value[name], signed.signer != node else { return }
+        workers[name] = (signed.rollout.serial, Task { await work(on: signed.rollout) })
+    }
+
+    private nonisolated func installer(for rollout: Rollout) -> RolloutInstaller {
+        RolloutInstaller(
+            rollout: rollout, node: node, environment: environment.value, library: library, records: records,
+            pins: pins
+        ) {
+            self.publish($0, of: rollout)
+        }
+    }
+
+    private nonisolated func work(on rollout: Rollout) async {
+        var (failures, last) = (0, RolloutProgress?.none)
+        while !Task.isCancelled {
+            let (interval, seen) = (environment.value.interval, wakeUps.value)
+            let progress: RolloutProgress
+            do {
+                progress = try await installer(for: rollout).run()
+                failures = 0
+            } catch {
+                if Task.isCancelled { return }
+                progress = RolloutProgress(.failed, "\(error)")
+                failures += 1
+            }
+            publish(progress, of: rollout)
+            if rollout.removed, failures == 0 { return }
+            if (progress.state, progress.detail) != (last?.state, last?.detail), progress.state != .untargeted
+            {
+                logger.log(
+                    level: progress.state == .failed ? .warning : .notice,
+                    "rollout \(rollout.name), revision \(rollout.revision): \(progress.label)",
+                    metadata: progress.detail.map { ["reason": "\($0)"] })
+            }
+            last = progress
+            let pause =
+                switch progress.state {
+                case .failed: min(interval, .seconds(2)) * (1 << min(failures - 1, 7))
+                case .waiting where progress.totalBytes == nil && rollout.promoted: min(interval, .seconds(3))
+                case .waiting: interval
+                default: interval * 4
+                }
+            _ = try? await wakeUps.wait(within: pause) { $0 != seen }
+        }
+    }
+
+    private nonisolated func publish(_ progress: RolloutProgress, of rollout: Rollout) {
+        var progress = progress
+        progress.activeRevision = records.records.value[rollout.name]?.active.revision
+        let entry =
+            rollout.removed && progress.state != .failed
+            ? nil : NodeReport.Entry(serial: rollout.serial, progress)
+        if entries.value[rollout.name] != entry { entries.update { $0[rollout.name] = entry } }
+    }
+}

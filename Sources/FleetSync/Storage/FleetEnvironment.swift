@@ -1,0 +1,67 @@
+import Access
+import Fleet
+import Gossip
+import PeerExchange
+import Prefetch
+import Upstream
+
+/// What the fleet's components need from one version of the node's configuration.
+package struct FleetEnvironment: Sendable {
+    /// The cluster as this node sees it.
+    package struct Cluster: Sendable {
+        package let gossip: GossipService
+        package let network: PeerNetwork
+        /// Returns the peers whose inventories list a part.
+        package let holders: @Sendable (Prefetcher.Part) async -> [NodeID]
+        /// Whether members that set `cluster.parent` are this node's parents.
+        package var usesParents = false
+        package var isParent = false
+
+        package init(
+            gossip: GossipService, network: PeerNetwork,
+            holders: @escaping @Sendable (Prefetcher.Part) async -> [NodeID]
+        ) { (self.gossip, self.network, self.holders) = (gossip, network, holders) }
+
+        /// The other members of this node's zone that are up.
+        var neighbors: [NodeID] {
+            let zone = gossip.credentials.zone
+            return gossip.members.filter { $0.zone == zone && [.alive, .suspect].contains($0.state) }.map(
+                \.node)
+        }
+    }
+
+    package let name: String
+    package let site: SiteIdentity
+    package let prefetcher: Prefetcher
+    package let access: AccessRules
+    package let transport: any UpstreamTransport
+    /// The parents that have a URL.
+    package var parents: [Upstream] = []
+    package var cluster: Cluster?
+    package var policy: any PolicyControl = NoPolicy()
+    package var trustedKeys: [NodeID] = []
+    package var interval = Duration.seconds(30)
+    package var reports = true
+    package var requiresLogin = false
+    package var acceptsSettings = true
+    /// Returns why distributed settings are invalid, or nil.
+    package var settingsDefect: @Sendable (String) -> String? = { _ in nil }
+
+    package init(
+        name: String, site: SiteIdentity, prefetcher: Prefetcher, access: AccessRules,
+        transport: any UpstreamTransport
+    ) {
+        (self.name, self.site, self.prefetcher) = (name, site, prefetcher)
+        (self.access, self.transport) = (access, transport)
+    }
+
+    /// Returns the site of a node that does not name one.
+    package static func defaultSite(zone: Zone?, node: String) -> String {
+        zone.flatMap { $0 == .standard ? nil : $0.text } ?? node
+    }
+
+    func trusts(_ signer: NodeID) -> Bool {
+        trustedKeys.contains(signer)
+            || cluster?.gossip.members.contains { $0.node == signer && $0.roles.contains(.rollout) } == true
+    }
+}

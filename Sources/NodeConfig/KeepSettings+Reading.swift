@@ -1,0 +1,39 @@
+import Workloads
+
+extension KeepSettings: KeyedSection {
+    static let tableName = "keep"
+
+    static var keys: [SectionKey<Self>] {
+        [
+            SectionKey("images", \.sources, .sources, on: .reload),
+            SectionKey("kubernetes", \.watchesKubernetes, .flag, on: .reload),
+            SectionKey("after_last_use", \.retention, .anyDuration, on: .reload),
+            SectionKey("interval", \.interval, .duration(.milliseconds(100)...Duration.decade), on: .reload),
+            SectionKey("api_server", \.kubernetes.server, .string, on: .reload),
+            SectionKey("token_file", \.kubernetes.tokenFile, on: .reload) {
+                $0.read($1, .path, or: nil) ?? $2
+            },
+            SectionKey("ca_file", \.kubernetes.caFile, on: .reload) { $0.read($1, .path, or: nil) ?? $2 },
+        ]
+    }
+
+    init(_ section: SectionReader, environment: [String: String]) {
+        self.init()
+        read(section)
+        guard watchesKubernetes else {
+            if !kubernetes.server.isEmpty {
+                section.warn("api_server", "has no effect without keep.kubernetes = true")
+            }
+            return
+        }
+        if kubernetes.server.isEmpty, let host = environment["KUBERNETES_SERVICE_HOST"] {
+            let port = environment["KUBERNETES_SERVICE_PORT"] ?? "443"
+            kubernetes.server = "https://\(host.contains(":") ? "[\(host)]" : host):\(port)"
+        }
+        if kubernetes.server.hasSuffix("/") { kubernetes.server.removeLast() }
+        if !kubernetes.server.hasPrefix("https://") {
+            section.refuse(
+                "api_server", "must be the https:// URL of the Kubernetes API, unless the node runs in a pod")
+        }
+    }
+}

@@ -1,0 +1,72 @@
+import ChunkStore
+import Logging
+import Support
+
+/// The pins that the node creates itself, for rollouts and running images. Each has one or more owners, and is removed
+/// with its last owner. A pin that an operator made is never removed.
+package actor ManagedPins {
+    private struct Ledger: Codable, Equatable {
+        var owners: [String: Set<String>] = [:]
+        /// The pins that no operator has made.
+        var created: Set<String> = []
+    }
+
+    private let store: ChunkStore
+    private let file: DataFile
+    private let lock = AsyncMutex()
+    private var ledger = Ledger()
+
+    /// Blocks.
+    package init(_ store: ChunkStore, file: String, logger: Logger) {
+        (self.store, self.file) = (store, DataFile(file))
+        do { ledger = try self.file.read(Ledger.self) ?? Ledger() } catch {
+            logger.error(
+                "failed to read \(file); the pins of earlier rollouts stay until you run edgenode unpin: \(error)"
+            )
+        }
+    }
+
+    /// Makes `patterns` the only pins of an owner, and restores any that are missing.
+    package func set(_ patterns: Set<String>, for owner: String) async throws {
+        try await lock.locked { @Sendable in try await self.update(patterns, owner) }
+    }
+
+    private func update(_ patterns: Set<String>, _ owner: String) async throws {
+        if patterns.isEmpty, ledger.owners[owner] == nil { return }
+        let added = patterns.subtracting(try await store.pins())
+        var next = ledger
+        next.owners[owner] = patterns
+        next.created.formUnion(added)
+        // A pin is in the ledger before it exists and until it is gone, so that a crash leaves no orphan.
+        try await save(next)
+        let unused = next.owners.values.reduce(next.created) { $0.subtracting($1) }
+        if !added.isEmpty || !unused.isEmpty { try await store.changePins(adding: added, removing: unused) }
+        next.created.subtract(unused)
+        if patterns.isEmpty { next.owners[owner] = nil }
+        try await save(next)
+    }
+
+    /// Records that an operator has made this pin too.
+    package func adopt(_ pattern: String) async throws {
+        try await lock.locked { @Sendable in try await self.disown(pattern) }
+    }
+
+    private func disown(_ pattern: String) async throws {
+        var next = ledger
+        next.created.remove(pattern)
+        try await save(next)
+    }
+
+    /// The pins that no operator has made.
+    package var created: Set<String> { ledger.created }
+
+    package func operatorPin(matching name: ReferenceName) async throws -> String? {
+        try await store.pins().first { !ledger.created.contains($0) && TextPattern($0).matches(name.text) }
+    }
+
+    private func save(_ next: Ledger) async throws {
+        guard next != ledger else { return }
+        try await file.write(json: next)
+        ledger = next
+    }
+}

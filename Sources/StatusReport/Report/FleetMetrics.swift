@@ -1,0 +1,61 @@
+import Fleet
+import Support
+import Synchronization
+
+/// The metrics of the sites that report to this node, and of the images that it keeps.
+public final class FleetMetricsFamily: Metric {
+    private let state = Mutex<(fleet: FleetStatus, keep: NodeStatus.Keep?)>((FleetStatus(), nil))
+
+    public init() {}
+
+    package func take(_ fleet: FleetStatus, keep: NodeStatus.Keep?) { state.withLock { $0 = (fleet, keep) } }
+
+    public func render(into text: inout String) {
+        let (fleet, keep) = state.withLock { $0 }
+        func gauge(_ name: String, _ help: String, _ series: [(labels: [(String, String)], value: Int64?)]) {
+            guard series.contains(where: { $0.value != nil }) else { return }
+            MetricText.head("edgenode_\(name)", help, kind: "gauge", into: &text)
+            for case (let labels, let value?) in series {
+                let pairs = labels.map { "\($0)=\"\(MetricText.escaped($1))\"" }.joined(separator: ",")
+                text += "edgenode_\(name)\(pairs.isEmpty ? "" : "{\(pairs)}") \(value)\n"
+            }
+        }
+        func bySite(_ name: String, _ help: String, _ value: (FleetStatus.Site) -> Int64?) {
+            gauge("site_\(name)", help, fleet.sites.map { ([("site", $0.name)], value($0)) })
+        }
+        bySite("up", "1 if the site reports, 0 if it is offline; absent if it has never reported.") {
+            $0.lastSeenSeconds == nil ? nil : $0.state == .offline ? 0 : 1
+        }
+        bySite("last_seen_seconds", "Seconds since the site's last report.") {
+            $0.lastSeenSeconds.map(Int64.init)
+        }
+        bySite("problems", "Problems that the site reports.") {
+            $0.lastSeenSeconds == nil ? nil : Int64($0.problems.count)
+        }
+        bySite("store_bytes", "Disk space used by the site's stores.") { $0.total(\.storeBytes) }
+        bySite("store_limit_bytes", "How large the site's stores can grow.") { $0.total(\.storeLimit) }
+        bySite("wan_bytes", "Bytes that the site has received over the WAN since its nodes started.") {
+            $0.total(\.wanBytes)
+        }
+        bySite("saved_bytes", "WAN bytes that the site has saved since its nodes started.", \.savedBytes)
+        gauge(
+            "rollout_revision", "The current revision.",
+            fleet.rollouts.map { ([("rollout", $0.name)], Int64($0.revision)) })
+        gauge(
+            "rollout_sites", "Targeted sites, by their state with the current revision.",
+            fleet.rollouts.flatMap { rollout in
+                RolloutProgress.State.allCases.filter { $0 != .untargeted }.map {
+                    (
+                        [("rollout", rollout.name), ("state", $0.rawValue)],
+                        Int64(rollout.states[$0.rawValue] ?? 0)
+                    )
+                }
+            })
+        gauge(
+            "keep_images", "Images in use; absent while a source cannot be read.",
+            [([], keep?.inUse.map(Int64.init))])
+        gauge(
+            "keep_stored_images", "Images in use that are completely stored.",
+            [([], keep.map { Int64($0.stored) })])
+    }
+}

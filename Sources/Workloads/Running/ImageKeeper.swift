@@ -1,0 +1,173 @@
+import Logging
+import OCI
+import Prefetch
+import Support
+
+import struct FoundationEssentials.Date
+
+/// Fetches and pins the images that are in use, until some time after their last use (docs/fleet.md).
+package actor ImageKeeper {
+    package struct Plan: Sendable {
+        let settings: KeepSettings
+        let prefetcher: Prefetcher
+        /// Returns the images that the configured sources name now. Blocks.
+        let listed: @Sendable () throws -> [String]
+
+        package init(
+            _ settings: KeepSettings, prefetcher: Prefetcher,
+            listed: @escaping @Sendable () throws -> [String]
+        ) {
+            (self.settings, self.prefetcher, self.listed) = (settings, prefetcher, listed)
+        }
+    }
+
+    package struct Status: Sendable {
+        package var inUse = 0
+        /// The images in use that are completely stored.
+        package var stored = 0
+        /// Nil until all sources have been read, and while there is no problem.
+        package var problem: String?
+        package var isKnown = false
+    }
+
+    private struct Entry: Codable, Equatable {
+        /// The names that resolved to this image when they were last resolved.
+        var names: Set<String> = []
+        /// Seconds since 1970.
+        var lastUse: Int64 = 0
+    }
+
+    private static let owner = "[keep]"
+
+    /// Nil while the feature is off.
+    package nonisolated let status = Watched(Status?.none)
+    private let pins: ManagedPins
+    private let file: DataFile
+    private let logger: Logger
+    /// By pin.
+    private var entries: [String: Entry] = [:]
+    private var results: [String: (failure: String?, due: ContinuousClock.Instant)] = [:]
+
+    /// Blocks.
+    package init(pins: ManagedPins, file: String, logger: Logger) {
+        (self.pins, self.file, self.logger) = (pins, DataFile(file), logger)
+        do { entries = try self.file.read([String: Entry].self) ?? [:] } catch {
+            logger.error(
+                "failed to read \(file); images that are no longer in use are released early: \(error)")
+        }
+    }
+
+    /// Runs until the task is cancelled.
+    package func run(_ plan: Plan) async {
+        results = [:]
+        guard plan.settings.isEnabled else {
+            status.update { $0 = nil }
+            do { try await save([:]) } catch {
+                logger.error("failed to release the images of [keep]: \(error)")
+            }
+            return
+        }
+        status.update { $0 = $0 ?? Status() }
+        let watcher = plan.settings.watchesKubernetes ? KubernetesWatcher(plan.settings.kubernetes) : nil
+        async let watching: Void? = watcher?.run()
+        while !Task.isCancelled {
+            let cluster = watcher?.state.value
+            await update(plan, cluster)
+            let (images, isComplete) = (cluster?.images, cluster?.isComplete)
+            let pause = min(plan.settings.interval, .seconds(60))
+            try? await Task.sleep(for: watcher == nil ? pause : min(pause, .seconds(1)))
+            _ = try? await watcher?.state.wait(within: pause) {
+                $0.images != images || $0.isComplete != isComplete
+            }
+        }
+        await watching
+    }
+
+    private func update(_ plan: Plan, _ cluster: KubernetesWatcher.State?) async {
+        var (names, problem) = (cluster?.images ?? [], cluster?.failures.values.min())
+        do { names.formUnion(try await DataFile.onThread(plan.listed)) } catch { problem = "\(error)" }
+        let isKnown = problem == nil && cluster?.isComplete != false
+        results = results.filter { names.contains($0.key) }
+        do {
+            func fail(_ name: String, _ error: any Error) {
+                let retry = ContinuousClock.now + min(plan.settings.interval, .seconds(60))
+                results[name] = ("\(name) is in use but not stored: \(error)", retry)
+            }
+            // All images are pinned before any is downloaded, so that no download evicts another.
+            var pinned: [(name: String, images: [ImageReference])] = []
+            for name in names.sorted() where results[name].map({ $0.due <= .now }) ?? true {
+                do { pinned.append((name, try await pin(name, plan.prefetcher))) } catch {
+                    if Task.isCancelled { return }
+                    fail(name, error)
+                }
+            }
+            for (name, images) in pinned {
+                do {
+                    try await fetch(images, of: name, plan.prefetcher)
+                    results[name] = (nil, .now + plan.settings.interval)
+                } catch {
+                    if Task.isCancelled { return }
+                    fail(name, error)
+                }
+            }
+            try await release(allBut: names, after: plan.settings.retention, isKnown: isKnown)
+        } catch { problem = problem ?? "\(error)" }
+        problem = problem ?? results.values.compactMap(\.failure).min()
+        if let problem, problem != status.value?.problem { logger.warning("keep: \(problem)") }
+        let next = Status(
+            inUse: names.count, stored: results.values.count { $0.failure == nil }, problem: problem,
+            isKnown: isKnown)
+        status.update { $0 = next }
+    }
+
+    private func pin(_ name: String, _ prefetcher: Prefetcher) async throws -> [ImageReference] {
+        var resolved: [ImageReference] = []
+        for image in try await prefetcher.images(selectedBy: name) {
+            resolved.append(try await prefetcher.resolve(image, revalidates: false).0)
+        }
+        let patterns = Set(try resolved.map(prefetcher.pin))
+        var next = entries
+        for pattern in patterns { next[pattern, default: Entry(lastUse: Self.now)].names.insert(name) }
+        try await save(next)
+        return resolved
+    }
+
+    private func fetch(_ resolved: [ImageReference], of name: String, _ prefetcher: Prefetcher) async throws {
+        try await prefetcher.fetch(try await prefetcher.survey(resolved).missing) { _ in }
+        if let part = try await prefetcher.survey(resolved).missing.first {
+            throw Prefetcher.notStored(part, prefetcher.store)
+        }
+        var next = entries
+        let patterns = Set(try resolved.map(prefetcher.pin))
+        // The image that a tag has left counts as used until its successor is complete.
+        for pattern in entries.keys where !patterns.contains(pattern) { next[pattern]?.names.remove(name) }
+        try await save(next)
+    }
+
+    private static var now: Int64 { Int64(Date.now.timeIntervalSince1970) }
+
+    /// - Parameter isKnown: whether `names` is complete. If not, every image counts as used.
+    private func release(allBut names: Set<String>, after retention: Duration, isKnown: Bool) async throws {
+        let (now, seconds) = (Self.now, retention.components.seconds)
+        // The time of use is coarse, so that the file is rarely written.
+        let step = min(3600, seconds / 10)
+        var next = entries
+        for (pattern, entry) in entries {
+            if isKnown { next[pattern]?.names.formIntersection(names) }
+            if !entry.names.isEmpty || entry.lastUse > now {
+                if abs(now - entry.lastUse) >= step || next[pattern]?.names.isEmpty == true {
+                    next[pattern]?.lastUse = now
+                }
+            } else if isKnown, now - entry.lastUse >= seconds + step {
+                next[pattern] = nil
+            }
+        }
+        try await save(next)
+    }
+
+    private func save(_ next: [String: Entry]) async throws {
+        if next != entries { try await file.write(json: next) }
+        entries = next
+        try await pins.set(Set(next.keys), for: Self.owner)
+    }
+}

@@ -1,0 +1,21 @@
+/// The `[keep]` section: where the node learns which images are in use.
+package struct KeepSettings: Sendable, Equatable {
+    package struct Kubernetes: Sendable, Equatable {
+        package var server = ""
+        package var tokenFile = "/var/run/secrets/kubernetes.io/serviceaccount/token"
+        package var caFile = "/var/run/secrets/kubernetes.io/serviceaccount/ca.crt"
+    }
+
+    /// Images, and files that name them.
+    package var sources: [String] = []
+    package var watchesKubernetes = false
+    package var kubernetes = Kubernetes()
+    /// How long an image stays pinned after its last use.
+    package var retention = Duration.seconds(7 * 86_400)
+    /// The interval at which files are read and tags are resolved again.
+    package var interval = Duration.seconds(600)
+
+    package init() {}
+
+    package var isEnabled: Bool { watchesKubernetes || !sources.isEmpty }
+}

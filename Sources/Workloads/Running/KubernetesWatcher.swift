@@ -1,0 +1,123 @@
+import AsyncHTTPClient
+import NIOCore
+import NIOSSL
+import Prefetch
+import Support
+
+import struct FoundationEssentials.Data
+import class FoundationEssentials.JSONDecoder
+
+/// Lists and watches the pods, workloads and nodes of a Kubernetes cluster for the images that they use.
+final class KubernetesWatcher: Sendable {
+    struct State: Sendable {
+        /// The images of each object, by resource and UID. A failed list leaves the last ones in place.
+        var objects: [String: [String: Set<String>]] = [:]
+        var failures: [String: String] = [:]
+
+        var images: Set<String> {
+            objects.values.lazy.flatMap(\.values).reduce(into: []) { $0.formUnion($1) }
+        }
+        var isComplete: Bool { failures.isEmpty && objects.count == KubernetesWatcher.resources.count }
+    }
+
+    private static let resources = [
+        "api/v1/pods", "api/v1/nodes", "apis/apps/v1/deployments", "apis/apps/v1/statefulsets",
+        "apis/apps/v1/daemonsets",
+        "apis/batch/v1/cronjobs",
+    ]
+    private static let (pageLimit, eventLimit) = (64 << 20, 8 << 20)
+    private static let watchSeconds: Int64 = 600
+
+    let state = Watched(State())
+    private let api: KeepSettings.Kubernetes
+
+    init(_ api: KeepSettings.Kubernetes) { self.api = api }
+
+    /// Runs until the task is cancelled.
+    func run() async {
+        var configuration = HTTPClient.Configuration(
+            timeout: .init(connect: .seconds(10), read: .seconds(Self.watchSeconds + 30)))
+        configuration.connectionPool.retryConnectionEstablishment = false
+        configuration.redirectConfiguration = .disallow
+        configuration.tlsConfiguration = .makeClientConfiguration()
+        configuration.tlsConfiguration?.trustRoots = .file(api.caFile)
+        let client = HTTPClient(eventLoopGroupProvider: .singleton, configuration: configuration)
+        await withDiscardingTaskGroup { group in
+            for resource in Self.resources { group.addTask { await self.follow(resource, client) } }
+        }
+        try? await client.shutdown()
+    }
+
+    private func follow(_ resource: String, _ client: HTTPClient) async {
+        var pause = Duration.seconds(1)
+        repeat {
+            do {
+                let version = try await list(resource, client)
+                pause = .seconds(1)
+                try await watch(resource, from: version, client)
+            } catch {
+                state.update { $0.failures[resource] = "cannot read \(api.server)/\(resource): \(error)" }
+                pause = min(pause * 2, .seconds(30))
+            }
+        } while (try? await Task.sleep(for: pause)) != nil
+    }
+
+    private func get(_ target: String, _ client: HTTPClient) async throws -> HTTPClientResponse.Body {
+        // The kubelet renews the token.
+        let token = try await DataFile(api.tokenFile).firstLine()
+        var request = HTTPClientRequest(url: "\(api.server)/\(target)")
+        request.headers.add(name: "Authorization", value: "Bearer \(token)")
+        let response = try await client.execute(request, timeout: .seconds(60))
+        guard response.status == .ok else {
+            let advice =
+                response.status == .forbidden ? "; allow the service account to list and watch it" : ""
+            throw Prefetcher.Failure("status \(response.status.code)\(advice)")
+        }
+        return response.body
+    }
+
+    /// - Returns: the list's resource version.
+    private func list(_ resource: String, _ client: HTTPClient) async throws -> String {
+        struct Page: Decodable {
+            var metadata: KubernetesObject.Metadata
+            var items: [KubernetesObject]
+        }
+        var (objects, next) = ([String: Set<String>](), "")
+        while true {
+            let body = try await get("\(resource)?limit=250&continue=\(next)", client).collect(
+                upTo: Self.pageLimit)
+            let page = try JSONDecoder().decode(Page.self, from: Data(body.readableBytesView))
+            for item in page.items { objects[item.metadata?.uid ?? "", default: []].formUnion(item.images) }
+            next = page.metadata.continue ?? ""
+            guard next.isEmpty else { continue }
+            state.update { [objects] in ($0.objects[resource], $0.failures[resource]) = (objects, nil) }
+            return page.metadata.resourceVersion ?? ""
+        }
+    }
+
+    /// Returns when the server ends the watch.
+    private func watch(_ resource: String, from version: String, _ client: HTTPClient) async throws {
+        struct Event: Decodable { var type: String }
+        struct Change: Decodable { var object: KubernetesObject }
+        var rest: [UInt8] = []
+        let target = "\(resource)?watch=1&resourceVersion=\(version)&timeoutSeconds=\(Self.watchSeconds)"
+        for try await part in try await get(target, client) {
+            rest += part.readableBytesView
+            guard rest.count <= Self.eventLimit else {
+                throw Prefetcher.Failure("an event is larger than 8 MiB")
+            }
+            guard part.readableBytesView.contains(UInt8(ascii: "\n")),
+                let end = rest.lastIndex(of: UInt8(ascii: "\n"))
+            else { continue }
+            for line in rest[..<end].split(separator: UInt8(ascii: "\n")).map({ Data($0) }) {
+                let type = try JSONDecoder().decode(Event.self, from: line).type
+                guard type != "ERROR" else { return }
+                let object = try JSONDecoder().decode(Change.self, from: line).object
+                guard let uid = object.metadata?.uid else { continue }
+                let images = type == "DELETED" ? nil : object.images
+                state.update { $0.objects[resource]?[uid] = images }
+            }
+            rest.removeSubrange(...end)
+        }
+    }
+}

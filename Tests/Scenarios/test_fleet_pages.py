@@ -1,0 +1,86 @@
+"""The fleet's pages in Chromium. With the variable SCREENSHOTS, images of them are written to that directory."""
+
+import html
+import json
+import os
+import random
+import re
+import subprocess
+import sys
+
+from harness import ROOT, wait_until
+from layer_updates import APP
+from rollouts import RolloutScenario, site_of
+from upstreams import Image, Server
+
+sys.path.insert(0, str(ROOT / "scripts"))
+from bench.simulated_site import Progress, SimulatedSite, offers
+
+# The pages allow neither scripts nor frames, so a stand-in server shows their HTML in a frame of the wanted width.
+FRAME = """<body style="margin:0"><iframe src="/page" style="border:0;width:%dpx;height:1500px" onload="
+const page = contentDocument, all = selector => [...page.querySelectorAll(selector)];
+document.title = JSON.stringify({
+  overflow: page.documentElement.scrollWidth - page.documentElement.clientWidth,
+  rows: all('#sites tbody tr').map(row => row.cells[0].innerText),
+  tables: all('table').length, resources: contentWindow.performance.getEntriesByType('resource').length,
+  banner: all('.banner').map(e => ({top: e.offsetTop, text: e.innerText, color: getComputedStyle(e).color}))[0]
+})"></iframe>"""
+
+
+class Pages(RolloutScenario):
+    def add_sites(self, numbers):
+        for number in numbers:
+            chance = random.Random(number)
+            figures = [chance.randrange(low << 28, high << 28) for low, high in ((8, 40), (80, 81), (90, 300), (4, 20), (1, 9))]
+            site = SimulatedSite(f"shop-{number:03}", 100 if number == 7 else 86_000_000, ["region=north"], figures=figures)
+            for name, serial in offers(self.expect(self.hq.ask("GET", site.report()), 200).body).items():
+                site.rollouts[name] = Progress(serial)
+                if name == "till" and number % 6 in (2, 3):
+                    site.rollouts[name] = Progress(serial, "fetching", chance.randrange(250 << 20))
+            if number == 12:
+                site.rollouts["till"].state, site.rollouts["till"].detail = "failed", "<script>no space</script>"
+            self.expect(self.hq.ask("GET", site.report()), 200)
+
+    def view(self, name, path, width):
+        page = self.expect(self.hq.ask("GET", path), 200).body
+        self.frames.answer = lambda request: (
+            200, {"Content-Type": "text/html; charset=utf-8"}, page if request.path == "/page" else (FRAME % width).encode()
+        )
+        words = [
+            "/usr/bin/chromium", "--headless", "--no-sandbox", "--disable-gpu", f"--user-data-dir={self.hq.folder}/chromium",
+            "--disable-background-networking", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--no-proxy-server",
+            "--hide-scrollbars", f"--window-size={width},1000", "--dump-dom", self.frames.url,
+        ]
+        if folder := os.environ.get("SCREENSHOTS"):
+            words.append(f"--screenshot={folder}/{name}-{width}.png")
+        dom = subprocess.run(words, capture_output=True, text=True, timeout=200, check=True).stdout
+        seen = json.loads(html.unescape(re.search("<title>(.*)</title>", dom)[1]))
+        self.assertEqual((seen["overflow"], seen["resources"]), (0, 0), f"{name} at {width} pixels")
+        return seen
+
+    def test_pages(self):
+        self.office(Image("a"), Image("b"), more='[node]\nname = "head-office"\n')
+        self.frames = self.serve(Server())
+        self.create()
+        self.create(source=f"{APP}:v2", name="base-images", to="*")
+        self.pull(self.hq, "v1", Image("a"))
+        before = 1
+        for count in 1, 40, 1000:
+            self.add_sites(range(before, count + 1))
+            before = count + 1
+            wait_until(lambda count=count: count == 1 or site_of(self.hq, "shop-007")["state"] == "offline", "one is offline")
+            for width in 1280, 390:
+                seen = self.view(f"status-{count}", "/", width)
+                self.assertEqual(len(seen["rows"]), min(count, 50))
+                self.assertLess(seen["banner"]["top"], 200)
+                if count > 1:
+                    self.assertEqual(seen["rows"][:2], ["shop-007", "shop-012"])
+                    self.assertIn("Offline: shop-007", seen["banner"]["text"])
+                    self.assertEqual(seen["banner"]["color"], "rgb(160, 21, 21)")
+        rows = self.view("fleet", "/?fleet&sort=sites.0r", 1280)["rows"]
+        self.assertEqual((len(rows), rows[0]), (1000, "shop-999"))
+        self.assertEqual(self.view("site", "/?site=shop-012", 390)["tables"], 2)
+        self.assertEqual(self.view("image", f"/?image={APP}", 390)["tables"], 1)
+        page = self.hq.ask("GET", f"/?image={APP}").body.decode()
+        for text in Image("a").digest, "linux/amd64", f"docker pull 127.0.0.1:{self.hq.port}/{APP}":
+            self.assertIn(text, page)
