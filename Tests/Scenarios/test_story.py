@@ -1,0 +1,19 @@
+"""The journey of `make demo` with real clients, TLS, logins and private content."""
+
+import re
+import subprocess
+import unittest
+
+from harness import PROGRAM, ROOT
+
+
+class Story(unittest.TestCase):
+    def test_secure(self):
+        # Real clients get a network that has only loopback.
+        words = ["unshare", "--net", "sh", "-c", "ip link set lo up && exec /usr/bin/python3 -B -m demo.story --secure"]
+        environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "PYTHONPATH": str(ROOT / "scripts"), "EDGENODE": PROGRAM}
+        result = subprocess.run(words, env=environment, capture_output=True, text=True, timeout=800, check=False)
+        self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
+        self.assertIn("till, revision 2: 2 of 2 sites complete", result.stdout)
+        self.assertEqual(result.stdout.count("shop-oslo runs till 4.2"), 2)
+        self.assertGreater(int(re.search(r"(\d+)% saved", result.stdout)[1]), 70, result.stdout)
