@@ -1,0 +1,76 @@
+"""A site that only reports: the signed report of docs/wire-formats.md, written a second time."""
+
+import base64
+import ctypes
+import hashlib
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+SODIUM = ctypes.CDLL("libsodium.so")
+SODIUM.sodium_init()
+STATES = ["failed", "rolled_back", "pending", "fetching", "waiting", "complete", "untargeted"]
+SYNC = "/api/v1/fleet/sync"
+
+
+def number(value: int) -> bytes:
+    return bytes([value]) if value < 128 else bytes([value & 127 | 128]) + number(value >> 7)
+
+
+def optional(value: int | None) -> bytes:
+    return number(0 if value is None else value + 1)
+
+
+def text(value: str) -> bytes:
+    return number(len(value.encode())) + value.encode()
+
+
+def offers(reply: bytes) -> dict[str, int]:
+    """Returns the serial of each rollout that a reply offers."""
+    rest = iter(reply)
+
+    def read() -> int:
+        byte = next(rest)
+        return byte if byte < 128 else byte & 127 | read() << 7
+
+    read()
+    return {bytes(next(rest) for _ in range(read())).decode(): read() for _ in range(read())}
+
+
+@dataclass
+class Progress:
+    serial: int
+    state: str = "complete"
+    done: int = 250 << 20
+    total: int = 250 << 20
+    detail: str = ""
+
+    def encoded(self) -> bytes:
+        figures = [1 if self.state == "complete" else None, self.done, self.total, 300 if self.state == "fetching" else None]
+        return number(self.serial) + number(STATES.index(self.state)) + b"".join(map(optional, figures)) + text(self.detail)
+
+
+@dataclass
+class SimulatedSite:
+    name: str
+    interval_ms: int = 30_000
+    labels: Sequence[str] = ()
+    problem: str = ""
+    # Store, its limit, served, WAN, and saved by deltas.
+    figures: Sequence[int] = (3 << 30, 20 << 30, 40 << 30, 2 << 30, 1 << 30)
+    rollouts: dict[str, Progress] = field(default_factory=dict)
+    sequence: int = 0
+
+    def __post_init__(self) -> None:
+        self.public, self.secret = ctypes.create_string_buffer(32), ctypes.create_string_buffer(64)
+        SODIUM.crypto_sign_seed_keypair(self.public, self.secret, hashlib.sha256(self.name.encode()).digest())
+
+    def report(self) -> str:
+        """Returns the request target of the next report."""
+        self.sequence += 1
+        body = b"\1" + self.public.raw + number(self.sequence) + number(self.interval_ms) + b"\0"
+        body += text(self.name) * 2 + text("0.2.0") + number(len(self.labels)) + b"".join(map(text, self.labels))
+        body += b"".join(map(optional, self.figures)) + number(bool(self.problem)) + text(self.problem)
+        body += number(len(self.rollouts)) + b"".join(text(name) + entry.encoded() for name, entry in self.rollouts.items())
+        message, signature = b"edgenode-report-v1\n" + body, ctypes.create_string_buffer(64)
+        SODIUM.crypto_sign_detached(signature, None, message, ctypes.c_ulonglong(len(message)), self.secret)
+        return f"{SYNC}?report={base64.urlsafe_b64encode(body + signature.raw).decode().rstrip('=')}"
