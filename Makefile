@@ -52,7 +52,7 @@ deb: ## Build a package for Debian and Ubuntu in dist/
 	@scripts/setup.sh packaging
 	@packaging/build-deb.sh $(options)
 
-image: ## Build a container image for this machine's architecture in dist/
+image: ## Build a container image for this machine's architecture in dist/ (options=--git adds git and ssh)
 	@scripts/setup.sh packaging
 	@packaging/build-program.sh >/dev/null
 	@packaging/build-image.py --binary .build/release/edgenode $(options)

@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
 """Builds a container image of the node, without Docker and without root.
 
-    packaging/build-image.py [--binary FILE] [--output FOLDER] [--fast]
+    packaging/build-image.py [--binary FILE] [--output FOLDER] [--fast] [--git]
 
 Without --binary the program is built first. --fast compresses little. The image holds the program, the libraries that it loads, certificate
 authorities and time zones, all as they are on this machine, for whose processor it is. It has no shell and runs as a user
-without rights. The same files make the same image, to the last byte.
+without rights. The same files make the same image, to the last byte. --git builds the variant that also has git, ssh
+and the shell that git needs.
 
 The archive's path is printed. `podman load`, `docker load`, `ctr images import` and K3s's folder of images take it: it is an
 OCI layout whose manifest is Docker's, since only that one has a health check.
@@ -122,13 +123,28 @@ def note_packages(tree, files):
         tree.copy(f"/usr/share/common-licenses/{name}")
 
 
-def file_tree(program, moment):
+def add_git(tree: Tree) -> dict[str, str]:
+    """Adds the programs that git needs for https, ssh and file URLs, and returns their files and libraries."""
+    helpers = run("git", "--exec-path")
+    programs = {path: path for path in ("/usr/bin/git", "/usr/bin/ssh", f"{helpers}/git-remote-https")}
+    programs["/bin/sh"] = "/bin/dash"
+    found = dict(programs)
+    for source in programs.values():
+        if not os.path.exists(source):
+            fail(f"{source} is missing; install the Debian packages git and openssh-client")
+        found.update(libraries(source))
+    for name in ("git", "git-upload-pack"):
+        tree.add(f"{helpers}/{name}", link="/usr/bin/git")
+    return {path: os.path.realpath(source) for path, source in found.items()}
+
+
+def file_tree(program, moment, with_git=False):
     tree = Tree(moment)
     with tempfile.TemporaryDirectory() as folder:
         stripped = folder + "/edgenode"
         run("strip", "--strip-unneeded", "--remove-section=.comment", "-o", stripped, program)
         tree.copy(stripped, "/usr/bin/edgenode", 0o755)
-    found = libraries(program)
+    found = libraries(program) | (add_git(tree) if with_git else {})
     for path, source in found.items():
         tree.copy(source, path, 0o755)
     for file in (AUTHORITIES, "/etc/os-release"):
@@ -252,7 +268,9 @@ def main():
     parser.add_argument("--binary", help="the edgenode binary (default: build it)")
     parser.add_argument("--output", default=ROOT + "/dist", help="the directory for the archive")
     parser.add_argument("--fast", action="store_true", help="use the fastest compression")
+    parser.add_argument("--git", action="store_true", help="include git and ssh, for [[go.git]]")
     options = parser.parse_args()
+    variant = "-git" if options.git else ""
 
     program = options.binary or run(ROOT + "/packaging/build-program.sh")
     processor = PROCESSORS.get(os.uname().machine, os.uname().machine)
@@ -263,9 +281,9 @@ def main():
     moment = source_date()
     created = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(moment))
 
-    layer = file_tree(program, moment).archive()
+    layer = file_tree(program, moment, options.git).archive()
     # A tag may have no +. The second one is what the manifests for Kubernetes name.
-    tags = sorted({f"localhost/edgenode:{tag}" for tag in (version.replace("+", "-"), version.split("+")[0])})
+    tags = sorted({f"localhost/edgenode:{tag}{variant}" for tag in (version.replace("+", "-"), version.split("+")[0])})
     files = image(settings(processor, version, revision, created, layer), layer, tags, 1 if options.fast else 6)
 
     entries = []
@@ -274,7 +292,7 @@ def main():
         entry.size, entry.mode, entry.mtime = len(content), 0o644, moment
         entries.append((entry, content))
     os.makedirs(options.output, exist_ok=True)
-    target = f"{options.output}/edgenode-image_{version}_{processor}.tar"
+    target = f"{options.output}/edgenode{variant}-image_{version}_{processor}.tar"
     with open(target + ".part", "wb") as file:
         file.write(pack(entries))
     os.replace(target + ".part", target)

@@ -108,7 +108,7 @@ spec:
           image: localhost/edgenode:0.2.0
           imagePullPolicy: IfNotPresent
           env:
-            - {name: EDGENODE_NODE_LISTEN, value: "0.0.0.0:4890"}
+            - {name: EDGENODE_NODE_LISTEN, value: "[::]:4890"}
             - {name: EDGENODE_CLUSTER_JOIN_TOKEN_FILE, value: /run/secrets/join/token}
             - {name: EDGENODE_KEEP_KUBERNETES, value: "true"}
           ports:

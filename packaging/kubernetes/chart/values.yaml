@@ -5,7 +5,7 @@ imagePullSecrets: []
 # The data directory on each host.
 folder: /var/lib/edgenode
 
-# The host port for clients. Set scheme to HTTPS if the configuration has a [tls] section.
+# The host port for clients. Set scheme to HTTPS if the configuration turns plain HTTP off.
 port: 4890
 scheme: HTTP
 

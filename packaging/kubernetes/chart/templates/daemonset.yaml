@@ -52,7 +52,7 @@ spec:
           image: {{ .Values.image }}
           imagePullPolicy: IfNotPresent
           env:
-            - {name: EDGENODE_NODE_LISTEN, value: "0.0.0.0:{{ .Values.port }}"}
+            - {name: EDGENODE_NODE_LISTEN, value: "[::]:{{ .Values.port }}"}
             - {name: EDGENODE_CLUSTER_JOIN_TOKEN_FILE, value: /run/secrets/join/token}
             {{- if .Values.keepRunningImages }}
             - {name: EDGENODE_KEEP_KUBERNETES, value: "true"}
