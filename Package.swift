@@ -92,11 +92,13 @@ let package = Package(
         library("Bandwidth", ["Support"], optimized),
         library("Deflate", ["Support", "CDeflate"], optimized),
         library("LayerDelta", ["Support", "Deflate", "CZstd"], optimized),
+        library("Certificates", ["Support", "CCipher"], compact),
         library("HTTPFront", ["Support", "CLinux", "DequeModule", "NIOCore", "NIOPosix", "NIOSSL"]),
         library(
             "Upstream",
             [
-                "Support", "Bandwidth", "CDeflate", "CPSL", "AsyncHTTPClient", "DequeModule", "Logging",
+                "Support", "Bandwidth", "Certificates", "CDeflate", "CPSL", "AsyncHTTPClient", "DequeModule",
+                "Logging",
                 "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL",
             ]),
         library("Gossip", ["Support", "CSodium", "Logging", "NIOCore", "NIOPosix"], optimized),
@@ -115,6 +117,10 @@ let package = Package(
                 "Support", "Bandwidth", "Deflate", "HTTPFront", "Upstream", "Gossip", "ChunkStore",
                 "PeerExchange", "CLinux", "DequeModule", "Logging", "NIOCore", "NIOPosix",
             ]),
+        library(
+            "AutoTLS",
+            ["Support", "Certificates", "HTTPFront", "Gossip", "PeerExchange", "Logging", "NIOPosix"], compact
+        ),
         library("OCI", ["Support", "Upstream"]),
         library("GoModule", ["Support", "Deflate", "CSodium", "CDeflate"]),
         library(
@@ -142,7 +148,7 @@ let package = Package(
             "GoGit",
             [
                 "Support", "Bandwidth", "Upstream", "ChunkStore", "PullThrough", "GoModule", "GoProxyCore",
-                "Logging", "NIOCore", "NIOPosix",
+                "Certificates", "Logging", "NIOCore", "NIOPosix",
             ], compact),
         library(
             "OCIClient",
@@ -228,7 +234,7 @@ let package = Package(
             [
                 "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "OCI", "GoModule", "Access",
                 "Routing", "GoProxyCore", "GoGit", "OCIClient", "NIOCore", "NIOPosix", "TOMLKit",
-                "Webhooks", "Fleet", "Workloads",
+                "Webhooks", "Fleet", "Workloads", "Certificates",
             ], compact),
         program(
             "EdgeNode",
@@ -238,7 +244,7 @@ let package = Package(
                 "OCIClient", "DeltaTransfer", "HostedLog", "Retention", "Replication", "Hosting",
                 "ProxyFront", "StatusUI",
                 "Bundles", "NodeConfig", "Webhooks", "Backup", "Fleet", "FleetSync", "Prefetch", "Workloads",
-                "RegistryCore", "CHeap", "CVersion",
+                "RegistryCore", "Certificates", "AutoTLS", "CHeap", "CVersion",
                 "ArgumentParser", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix",
             ], compact),
 

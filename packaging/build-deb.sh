@@ -63,7 +63,6 @@ mkdir "$tree/DEBIAN"
 size=$(du -k -s "$tree" | cut -f 1)
 sed -e "s|@VERSION@|$version|" -e "s|@ARCHITECTURE@|$architecture|" -e "s|@SIZE@|$size|" \
     -e "s|@DEPENDS@|$depends|" "$here/debian/control.in" >"$tree/DEBIAN/control"
-printf '/etc/edgenode/cluster.toml\n' >"$tree/DEBIAN/conffiles"
 for script in postinst prerm postrm; do install -m 755 "$here/debian/$script" "$tree/DEBIAN/$script"; done
 (cd "$tree" && find usr -type f -exec md5sum {} + | sort -k 2 >DEBIAN/md5sums)
 

@@ -30,10 +30,7 @@ install -d "$target/lib/systemd/system" "$target/lib/sysusers.d"
 sed "s|/usr/bin/edgenode|$prefix/bin/edgenode|" "$here/edgenode.service" >"$target/lib/systemd/system/edgenode.service"
 install -m 644 "$here/edgenode.sysusers" "$target/lib/sysusers.d/edgenode.conf"
 
-# Commands run by hand read the same file as the service, so the data folder is written out in it.
-configuration=$root/etc/edgenode/cluster.toml
-[ ! -e "$configuration" ] || exit 0
-install -d "$(dirname "$configuration")"
-sed 's|^#data_dir = .*|data_dir = "/var/lib/edgenode"|' "$project/cluster.example.toml" >"$configuration"
-grep -q '^data_dir = "/var/lib/edgenode"$' "$configuration" ||
-    { echo "error: cluster.example.toml has no #data_dir line for this script to replace" >&2; exit 1; }
+# debian/postinst copies the first configuration to /etc, so that no upgrade touches the operator's file.
+install -D -m 644 "$here/cluster.toml" "$target/share/edgenode/cluster.toml"
+install -D -m 644 "$project/cluster.example.toml" "$target/share/doc/edgenode/cluster.example.toml"
+[ "$prefix" = /usr ] || sed -i "s|/usr/share/|$prefix/share/|" "$target/share/edgenode/cluster.toml"

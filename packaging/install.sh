@@ -18,6 +18,8 @@ else
     program=$("$root/packaging/build-program.sh")
 fi
 "$root/packaging/install-files.sh" "$program" "$prefix" "${DESTDIR:-}"
+first=${DESTDIR:-}$prefix/share/edgenode/cluster.toml configuration=${DESTDIR:-}/etc/edgenode/cluster.toml
+[ ! -e "$first" ] || [ -e "$configuration" ] || install -D -m 644 "$first" "$configuration"
 if [ -n "${DESTDIR:-}" ] || [ ! -e "$prefix/lib/systemd/system/edgenode.service" ]; then exit 0; fi
 # What the package does after it was installed: makes the user and its folder, and tells systemd.
 "$root/packaging/debian/postinst" configure ""

@@ -106,7 +106,7 @@ final class GitClone: Sendable {
                 (result, _) = try await updates.run(0, within: max(deadline - .now, .zero)) { [self] in
                     do throws(GitFailure) {
                         return .success(
-                            try await program.onThread(.remote) { () throws(GitFailure) in
+                            try await program.contacting(remote) { () throws(GitFailure) in
                                 try self.update(pace)
                             }
                         )

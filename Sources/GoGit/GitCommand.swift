@@ -17,6 +17,8 @@ struct GitCommand: Sendable {
     /// The subcommand, for messages.
     let name: String
     let arguments: [String]
+    /// The server that the command contacts.
+    let remote: GitRemote?
 
     /// - Parameters:
     ///   - settings: passed with `-c`.
@@ -24,9 +26,9 @@ struct GitCommand: Sendable {
     ///   - operands: follow `--`.
     private init(
         _ scope: Scope, _ name: String, settings: [String] = [], _ options: [String] = [],
-        objects: [GitObjectID] = [], operands: [String]? = nil
+        objects: [GitObjectID] = [], operands: [String]? = nil, remote: GitRemote? = nil
     ) {
-        (self.scope, self.name) = (scope, name)
+        (self.scope, self.name, self.remote) = (scope, name, remote)
         var arguments = settings.flatMap { ["-c", $0] }
         arguments += [name] + options
         arguments += objects.map(\.text)
@@ -58,7 +60,7 @@ struct GitCommand: Sendable {
     }
 
     static func listRefs(of remote: GitRemote) -> Self {
-        Self(.remote, "ls-remote", ["-q"], operands: [remote.text])
+        Self(.remote, "ls-remote", ["-q"], operands: [remote.text], remote: remote)
     }
 
     /// - Parameter commitsOnly: whether to omit trees and blobs, which are fetched later.
@@ -66,7 +68,7 @@ struct GitCommand: Sendable {
         Self(
             .remote, "fetch", settings: fetchSettings,
             ["--force", "--no-tags", "--prune", "--progress"] + (commitsOnly ? ["--filter=tree:0"] : []),
-            operands: [remote.text] + refspecs.flatMap(\.words))
+            operands: [remote.text] + refspecs.flatMap(\.words), remote: remote)
     }
 
     /// Fetches blobs, and trees with their subtrees.
@@ -76,7 +78,7 @@ struct GitCommand: Sendable {
             [
                 "--no-tags", "--no-write-fetch-head", "--recurse-submodules=no", "--filter=blob:none",
                 "--progress",
-            ], operands: [remote.text] + objects.map(\.text))
+            ], operands: [remote.text] + objects.map(\.text), remote: remote)
     }
 
     // MARK: content

@@ -81,7 +81,7 @@ final class GitContents: Sendable {
 
     private func fetch(_ need: Need, _ pace: GitThrottle?) async -> Result<Void, GitFailure> {
         do throws(GitFailure) {
-            try await program.onThread(.remote) { [self] () throws(GitFailure) in
+            try await program.contacting(remote) { [self] () throws(GitFailure) in
                 guard isPartial else { return }
                 try fetchFolders(of: need.commits, pace)
                 try fetchFiles(of: need, pace)

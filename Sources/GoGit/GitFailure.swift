@@ -24,7 +24,18 @@ package enum GitFailure: Error, Sendable, Equatable, CustomStringConvertible {
         }
     }
 
-    static let notInstalled = GitFailure.unable("git is not installed on the node (apt install git)")
+    /// Whether a server that is up has dropped the connection or returned an error, so that a retry may succeed.
+    var isTransient: Bool {
+        guard case .unreachable(let reason) = self else { return false }
+        return ![
+            "Could not resolve", "onnect to", "refused", "unreachable", "No route", "timed out", "too slow",
+            "certificate",
+        ]
+        .contains { reason.split(separator: ": ", maxSplits: 1).last?.contains($0) == true }
+    }
+
+    static let notInstalled = GitFailure.unable(
+        "git is not installed on the node (apt install git, or use the container image with git)")
 
     // Git and servers echo the names of repositories, branches and tags. Each phrase therefore contains a space or a
     // parenthesis, so that no such name can spell it.
@@ -58,6 +69,15 @@ package enum GitFailure: Error, Sendable, Equatable, CustomStringConvertible {
     static func ofRemote(_ errors: [UInt8], _ remote: GitRemote) -> GitFailure {
         let reason = "\(remote): \(words(String(decoding: errors, as: UTF8.self)))"
         if says(lacks, in: errors) { return .unable(reason) }
+        if says(["Host key verification failed"], in: errors) {
+            return .unable(
+                "\(remote): ssh does not know the host's key; add it to /etc/ssh/ssh_known_hosts on the node")
+        }
+        if says(["dubious ownership"], in: errors) {
+            return .unable(
+                "\(remote) belongs to another user; on the node, run: git config --system --add safe.directory PATH"
+            )
+        }
         if says(absences, in: errors) { return .unreachable(reason) }
         return says(refusals, in: errors) ? .refused(reason) : .unable(reason)
     }

@@ -25,6 +25,7 @@ package final class GitModules: UpstreamTransport {
         package var timeout: Duration
         /// Whether bandwidth is limited. If so, git is throttled and nothing is prefetched.
         package var isThrifty: Bool
+        package var connection = GitConnection()
 
         package init(
             sources: [GitSource], folder: String, capacity: Int64, timeout: Duration, isThrifty: Bool = false
@@ -53,7 +54,9 @@ package final class GitModules: UpstreamTransport {
     package init(_ configuration: Configuration, http: any UpstreamTransport, logger: Logger) {
         (self.configuration, self.http, self.logger) = (configuration, http, logger)
         mkdir(configuration.folder, 0o700)
-        program = GitProgram()
+        var connection = configuration.connection
+        connection.prepare(in: configuration.folder)
+        program = GitProgram(connection: connection)
         clones = GitClones(
             folder: configuration.folder, capacity: configuration.capacity, program: program, logger: logger)
         discovery = GitDiscovery(
@@ -78,6 +81,13 @@ package final class GitModules: UpstreamTransport {
         outcomes.withLock {
             if $0.count < 256 || $0[remote.server] != nil { $0[remote.server] = .some(reason) }
         }
+    }
+
+    /// Fetches the current tags of a module's repository, if it comes from one.
+    package func refresh(_ module: ModulePath) async throws(GitFailure) {
+        guard let source = configuration.sources.first(where: { $0.modules.matches(module) }) else { return }
+        let clone = clones.clone(of: try await discovery.location(of: module, in: source).remote)
+        _ = try await clone.refs(asOf: .now, pace: nil, within: configuration.timeout)
     }
 
     /// Stops all running git commands.
@@ -195,13 +205,14 @@ package final class GitModules: UpstreamTransport {
                 known == nil ? configuration.timeout : min(configuration.timeout, Self.refreshTimeout)
             let refs = try await clone.refs(asOf: .now, pace: pace, within: timeout)
             note(nil, of: clone.remote)
+            backingOff.noteSuccess(of: host)
             if refs != known { await clones.trim(keeping: clone) }
             return refs
         } catch {
             note(error, of: clone.remote)
             switch error {
-            case .unreachable(let reason):
-                backingOff.add(host, reason, for: Self.backOffFor)
+            case .unreachable:
+                backingOff.note(error, of: clone.remote, pause: Self.backOffFor)
                 fallthrough
             case .slow, .unable:
                 guard let known else { throw error }

@@ -17,14 +17,23 @@ final class GitProgram: Sendable {
         case remote
     }
 
+    /// By default, sshd drops connections while ten are not yet authenticated.
+    private static let connectionsPerHost = 6
+    private static let retryDelays: [Duration] = [.milliseconds(250), .seconds(1)]
+
     private let environment: GitEnvironment
+    private let connection: GitConnection
+    private let hosts = Mutex<[String: (slots: AsyncSemaphore, users: Int)]>([:])
     private let clones = NIOThreadPool(numberOfThreads: 8)
     private let remotes = NIOThreadPool(numberOfThreads: 16)
     private let isClosed = Mutex(false)
 
     /// - Parameter environment: the environment of the node's process.
-    init(environment: [String: String] = ProcessInfo.processInfo.environment) {
-        self.environment = GitEnvironment(environment)
+    init(
+        environment: [String: String] = ProcessInfo.processInfo.environment,
+        connection: GitConnection = GitConnection()
+    ) {
+        (self.environment, self.connection) = (GitEnvironment(environment), connection)
         clones.start()
         remotes.start()
     }
@@ -51,6 +60,30 @@ final class GitProgram: Sendable {
             throw failure
         } catch {
             throw .unable("the node is shutting down")
+        }
+    }
+
+    /// Runs work that contacts a server, within the limit of its host, and again after a failure that may pass.
+    func contacting<Result: Sendable>(
+        _ remote: GitRemote, _ work: @escaping @Sendable () throws(GitFailure) -> Result
+    ) async throws(GitFailure) -> Result {
+        let slots = hosts.withLock { hosts in
+            let entry = hosts[remote.host] ?? (AsyncSemaphore(Self.connectionsPerHost), 0)
+            hosts[remote.host] = (entry.slots, entry.users + 1)
+            return entry.slots
+        }
+        defer {
+            hosts.withLock {
+                $0[remote.host] = $0[remote.host].flatMap { $0.users > 1 ? ($0.slots, $0.users - 1) : nil }
+            }
+        }
+        var delays = Self.retryDelays[...]
+        while true {
+            do { return try await slots.withPermit { try await onThread(.remote, work) } } catch {
+                let failure = error as? GitFailure ?? .unable("the request was canceled")
+                guard failure.isTransient, let delay = delays.popFirst() else { throw failure }
+                try? await Task.sleep(for: delay * Double.random(in: 1...1.5))
+            }
         }
     }
 
@@ -91,7 +124,9 @@ final class GitProgram: Sendable {
         let (checkout, repository) = command.scope == .checkout ? (folder, String?.none) : (nil, folder)
         return ChildProcess.Order(
             program: "git", arguments: (checkout.map { ["-C", $0] } ?? []) + command.arguments,
-            environment: environment.variables(for: command.scope, repository: repository), time: time,
+            environment: environment.variables(for: command.scope, repository: repository).merging(
+                command.remote.map(connection.variables) ?? [:]
+            ) { $1 }, time: time,
             silence: silence, hasNoTerminal: true, isUnwanted: { [self] in isClosed.withLock { $0 } })
     }
 

@@ -16,6 +16,16 @@ package struct AcceptedConnection: Sendable {
         case end
     }
 
+    enum Transport {
+        /// The server offers TLS, and no byte has arrived yet.
+        case unknown
+        case tls
+        case plain
+        /// Plain HTTP although the server offers TLS.
+        case plainByChoice
+    }
+
+    var transport = Transport.plain
     let descriptor: CInt
     let address: SocketAddress?
     let verdict: ConnectionCounter.Verdict

@@ -94,11 +94,13 @@ final class Acceptor {
             listen()
         }
         for (descriptor, arrival) in waiting {
-            if now - arrival.came >= timeout {
+            let isSilent = arrival.transport == .unknown
+            let deadline = arrival.came + (isSilent ? serverContext.timeout[.request] : timeout)
+            if now >= deadline {
                 waiting[descriptor] = nil
-                handOver(arrival, isWatched: true)
+                if isSilent { end(arrival) } else { handOver(arrival, isWatched: true) }
             } else {
-                nextLook = min(nextLook, arrival.came + timeout)
+                nextLook = min(nextLook, deadline)
             }
         }
     }
@@ -118,13 +120,14 @@ final class Acceptor {
         let address = SocketAddress(storage)
         serverContext.metrics.connections.add()
         serverContext.metrics.accepted.add()
-        let arrival = AcceptedConnection(
+        var arrival = AcceptedConnection(
             descriptor: descriptor, address: address, verdict: serverContext.counter.enter(address),
             came: .now(),
             reader: answers.reader(port: listener.port))
         switch arrival.verdict {
-        case .admitted where !loops.isSecure: receive(arrival, isWatched: false)
-        case .admitted, .refusedConnections: handOver(arrival, isWatched: false)
+        case .admitted, .refusedConnections:
+            if serverContext.offersTLS.load(ordering: .acquiring) { arrival.transport = .unknown }
+            receive(arrival, isWatched: false)
         case .dropped:
             serverContext.metrics.refusedConnections.add()
             end(arrival)
@@ -133,6 +136,18 @@ final class Acceptor {
 
     /// - Parameter isWatched: Whether the connection is registered with `poll`.
     private func receive(_ arrival: consuming AcceptedConnection, isWatched: Bool) {
+        if arrival.transport == .unknown {
+            guard let transport = transport(of: arrival.descriptor) else { return end(arrival) }
+            if transport == .unknown { return wait(arrival, isWatched: isWatched) }
+            arrival.transport = transport
+            if transport == .plainByChoice {
+                serverContext.plainClients.count(1, of: arrival.address)
+                if serverContext.refusesPlain.load(ordering: .relaxed) { return refusePlain(arrival) }
+            }
+        }
+        guard arrival.transport != .tls, arrival.verdict == .admitted else {
+            return handOver(arrival, isWatched: isWatched)
+        }
         received.clear()
         let descriptor = arrival.descriptor
         var count = 0
@@ -155,9 +170,30 @@ final class Acceptor {
         }
     }
 
+    /// Tells TLS from HTTP by the first byte, without consuming it. Returns nil if the client has disconnected.
+    private func transport(of descriptor: CInt) -> AcceptedConnection.Transport? {
+        let handshakeRecord: UInt8 = 22
+        var byte: UInt8 = 0
+        let count = recv(descriptor, &byte, 1, CInt(MSG_PEEK))
+        guard count > 0 else { return count < 0 && (errno == EAGAIN || errno == EINTR) ? .unknown : nil }
+        return byte == handshakeRecord ? .tls : .plainByChoice
+    }
+
+    private func refusePlain(_ arrival: AcceptedConnection) {
+        // Closing a socket with unread data would discard the response.
+        var request = [UInt8](repeating: 0, count: 4 * Self.input)
+        _ = recv(arrival.descriptor, &request, request.count, 0)
+        let body = "This node accepts only HTTPS: use https://, or set tls.allow_http = true on the node.\n"
+        let response =
+            "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\n"
+            + "Content-Length: \(body.utf8.count)\r\n\r\n\(body)"
+        _ = send(arrival.descriptor, response, response.utf8.count, CInt(MSG_NOSIGNAL))
+        end(arrival)
+    }
+
     private func wait(_ arrival: AcceptedConnection, isWatched: Bool) {
         if !isWatched, linux_watch(poll, arrival.descriptor, 0) != 0 {
-            return handOver(arrival, isWatched: false)
+            return arrival.transport == .unknown ? end(arrival) : handOver(arrival, isWatched: false)
         }
         nextLook = min(nextLook, arrival.came + timeout)
         waiting[arrival.descriptor] = arrival
@@ -170,6 +206,7 @@ final class Acceptor {
 
     private func end(_ arrival: AcceptedConnection) {
         close(arrival.descriptor)
+        if arrival.transport == .plainByChoice { serverContext.plainClients.count(-1, of: arrival.address) }
         serverContext.metrics.connections.subtract()
         serverContext.counter.leave(arrival.address, arrival.verdict)
     }

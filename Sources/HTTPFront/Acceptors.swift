@@ -48,14 +48,13 @@ final class Acceptors: Sendable {
 
 /// Distributes connections among the server's event loops in round-robin order.
 final class EventLoops: Sendable {
-    let isSecure: Bool
     /// The context shared by new connections.
     let serverContext: HTTPServerContext
     private let loops: [NIOLoopBound<LoopState>]
     private let next = Atomic(0)
 
-    init(_ loops: [NIOLoopBound<LoopState>], _ serverContext: HTTPServerContext, isSecure: Bool) {
-        (self.loops, self.isSecure, self.serverContext) = (loops, isSecure, serverContext)
+    init(_ loops: [NIOLoopBound<LoopState>], _ serverContext: HTTPServerContext) {
+        (self.loops, self.serverContext) = (loops, serverContext)
     }
 
     var count: Int { loops.count }
@@ -72,7 +71,9 @@ final class EventLoops: Sendable {
             .channelOption(.writeBufferWaterMark, value: .init(low: 256 << 10, high: 1 << 20))
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
-                    let secure = loop.value.tls.map { NIOSSLServerHandler(context: $0) }
+                    let secure = (arrival.transport == .tls ? loop.value.tls : nil).map {
+                        NIOSSLServerHandler(context: $0)
+                    }
                     if let secure { try channel.pipeline.syncOperations.addHandler(secure) }
                     try channel.pipeline.syncOperations.addHandler(
                         HTTPConnection(serverContext: serverContext, loop: loop.value, tls: secure, arrival))

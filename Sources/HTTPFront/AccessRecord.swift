@@ -34,7 +34,7 @@ public struct AccessRecord: Sendable {
         self.bytes = bytes
         duration = .nanoseconds(started == 0 ? 0 : NIODeadline.now().uptimeNanoseconds - started)
         servedFrom = exchange.servedFrom
-        client = request.remoteAddress
+        client = exchange.forwardedClient ?? request.remoteAddress
         userAgent = request.headers["User-Agent"]
         self.outcome = outcome
     }

@@ -23,6 +23,8 @@ package struct Exchange {
     /// The response status, or 0 until there is a response.
     var status = 0
     var servedFrom: Response.Source?
+    /// For the access log.
+    var forwardedClient: SocketAddress?
     /// When the request was complete. It is 0 if the response is immediate and there is no access log.
     var started = NIODeadline.uptimeNanoseconds(0)
 

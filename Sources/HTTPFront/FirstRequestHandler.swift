@@ -74,7 +74,10 @@ final class FirstRequestHandler {
         exchange.request.remoteAddress = arrival.address
         exchange.request.isLoopback = isLoopback
         exchange.request.wantsReuse = again != nil
-        if serverContext.accessLog != nil { exchange.started = .now() }
+        if serverContext.accessLog != nil {
+            exchange.started = .now()
+            exchange.forwardedClient = serverContext.responder.value.forwardedClient(of: exchange.request)
+        }
         return answer(&exchange, &arrival, again: again)
     }
 

@@ -31,6 +31,8 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
     /// The work that an acceptor started.
     var begun: AcceptedConnection.Begun?
     let wasAccepted: Bool
+    /// Whether the connection counts in `PlainClients`.
+    private var isPlainByChoice = false
 
     package init(serverContext: HTTPServerContext, loop: LoopState, tls: NIOSSLServerHandler?) {
         self.serverContext = serverContext
@@ -50,7 +52,7 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
         client = ClientChannel(loop: loop, tls: tls)
         (reader, address, verdict) = (arrival.reader, arrival.address, arrival.verdict)
         (served, begun) = (arrival.served, arrival.begun)
-        wasAccepted = true
+        (wasAccepted, isPlainByChoice) = (true, arrival.transport == .plainByChoice)
     }
 
     package func handlerAdded(context: ChannelHandlerContext) {
@@ -162,6 +164,7 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
         loop.remove(self)
         serverContext.metrics.connections.subtract()
         serverContext.counter.leave(address, verdict)
+        if isPlainByChoice { serverContext.plainClients.count(-1, of: address) }
     }
 
     // MARK: request handling
@@ -246,7 +249,10 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
         exchange.request.isLoopback = isLoopback
         exchange.request.isSecure = client.isSecure
         exchange.request.id = loop.nextRequestID()
-        if serverContext.accessLog != nil { exchange.started = .now() }
+        if serverContext.accessLog != nil {
+            exchange.started = .now()
+            exchange.forwardedClient = serverContext.responder.value.forwardedClient(of: exchange.request)
+        }
         let answer =
             if let responder = loop.responder { responder.respond(to: exchange.request) } else {
                 serverContext.responder.value.respond(to: exchange.request)

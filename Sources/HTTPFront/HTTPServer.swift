@@ -14,6 +14,8 @@ public final class HTTPServer: Sendable {
         public var listen: [Listen]
         /// The TLS settings, or nil for plain HTTP.
         public var tls: TLSSettings?
+        /// Whether a server with TLS also serves plain HTTP, on the same ports.
+        public var allowsPlain = false
         public var limits = HTTPServerLimits()
         public var timeouts = HTTPServerTimeouts()
         /// Event loops, one thread each.
@@ -52,16 +54,13 @@ public final class HTTPServer: Sendable {
     private let disk: NIOThreadPool
     private let loops: [NIOLoopBound<LoopState>]
     private let serverContext: HTTPServerContext
-    private let isSecure: Bool
 
     private init(
         listeners: [any Channel], acceptors: Acceptors, group: MultiThreadedEventLoopGroup,
-        disk: NIOThreadPool, loops: [NIOLoopBound<LoopState>], serverContext: HTTPServerContext,
-        isSecure: Bool
+        disk: NIOThreadPool, loops: [NIOLoopBound<LoopState>], serverContext: HTTPServerContext
     ) {
         self.acceptors = acceptors
         self.serverContext = serverContext
-        self.isSecure = isSecure
         self.listeners = listeners
         self.group = group
         self.disk = disk
@@ -88,6 +87,8 @@ public final class HTTPServer: Sendable {
             let serverContext = HTTPServerContext(
                 responder: responder, limits: configuration.limits, timeouts: configuration.timeouts,
                 metrics: metrics, accessLog: accessLog, disk: disk)
+            serverContext.offersTLS.store(tls != nil, ordering: .releasing)
+            serverContext.refusesPlain.store(!configuration.allowsPlain, ordering: .relaxed)
             for (index, eventLoop) in group.makeIterator().enumerated() {
                 let resolution = configuration.timeouts.resolution
                 let room = configuration.limits.answerBytes * 2 / 3 / max(1, configuration.eventLoops)
@@ -128,11 +129,11 @@ public final class HTTPServer: Sendable {
             var sockets: [Acceptor.Listener] = []
             for listener in listeners { sockets.append(try await Self.socket(of: listener)) }
             let acceptors = Acceptors(
-                sockets, to: EventLoops(loops, serverContext, isSecure: tls != nil),
+                sockets, to: EventLoops(loops, serverContext),
                 timeout: configuration.timeouts.resolution)
             return HTTPServer(
                 listeners: listeners, acceptors: acceptors, group: group, disk: disk, loops: loops,
-                serverContext: serverContext, isSecure: tls != nil)
+                serverContext: serverContext)
         } catch {
             for listener in listeners { try? await listener.close() }
             await Self.stop(loops, group, disk)
@@ -173,14 +174,17 @@ public final class HTTPServer: Sendable {
     /// Applies new connection limits. Existing connections stay open.
     public func limitConnections(by limits: HTTPServerLimits) { serverContext.counter.limit(limits) }
 
-    /// Reloads the certificate and key for new connections. Open connections are not affected.
+    public var plainClients: PlainClients { serverContext.plainClients }
+
+    /// Loads the certificate and key for new connections, and turns TLS on if it is off. Open connections are not
+    /// affected.
     ///
     /// - Throws: `TLSSettingsError`, naming the file and the fix. The previous certificate stays in use.
-    /// - Precondition: The server uses HTTPS.
-    public func renew(_ tls: TLSSettings) async throws {
-        precondition(isSecure, "only an HTTPS server can reload its certificate")
+    public func renew(_ tls: TLSSettings, allowsPlain: Bool = false) async throws {
         let context = try await disk.runIfActive { try tls.context() }
         for bound in loops { bound.eventLoop.execute { bound.value.replace(context) } }
+        serverContext.refusesPlain.store(!allowsPlain, ordering: .relaxed)
+        serverContext.offersTLS.store(true, ordering: .releasing)
     }
 
     /// Stops listening, closes idle connections immediately, and lets responses in progress finish.

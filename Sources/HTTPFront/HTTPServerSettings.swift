@@ -93,6 +93,9 @@ package final class HTTPServerContext: Sendable {
     let boundary: String
     let timeout: ClientTimeouts
     let parserLimits: RequestParser.Limits
+    let offersTLS = Atomic(false)
+    let refusesPlain = Atomic(false)
+    let plainClients = PlainClients()
 
     package init(
         responder: any Responder, limits: HTTPServerLimits, timeouts: HTTPServerTimeouts,

@@ -18,7 +18,7 @@ public struct Request: Sendable {
     /// The client's address, or nil if the transport has none (tests, Unix sockets).
     public var remoteAddress: SocketAddress?
     /// The client's address as text, if the server has already formatted it.
-    var remoteName: String?
+    package var remoteName: String?
     /// The client's IP address, for logs.
     package var client: String? { remoteName ?? remoteAddress.flatMap(\.ipAddress) }
     /// Whether the request has an `Authorization` header.

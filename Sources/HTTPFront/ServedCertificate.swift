@@ -9,7 +9,13 @@ public struct ServedCertificate: Sendable, Equatable {
     /// The DER encoding, for comparing certificates.
     public let der: [UInt8]
 
-    private init(_ certificate: NIOSSLCertificate) throws {
+    /// The DER encodings of the CA certificates that the server sent with it.
+    public let issuers: [[UInt8]]
+
+    public static func == (left: Self, right: Self) -> Bool { left.der == right.der }
+
+    private init(_ certificate: NIOSSLCertificate, issuers: [NIOSSLCertificate] = []) throws {
+        self.issuers = try issuers.map { try $0.toDERBytes() }
         expiry = Int(certificate.notValidAfter)
         der = try certificate.toDERBytes()
     }
@@ -18,7 +24,7 @@ public struct ServedCertificate: Sendable, Equatable {
     public init(of host: String, port: Int, timeout: Duration = .seconds(5)) async throws {
         let context = try NIOSSLContext(configuration: .makeClientConfiguration())
         let loop = MultiThreadedEventLoopGroup.singleton.next()
-        let shown = loop.makePromise(of: NIOSSLCertificate.self)
+        let shown = loop.makePromise(of: (NIOSSLCertificate, [NIOSSLCertificate]).self)
         let wait = TimeAmount(timeout)
         let late = loop.scheduleTask(in: wait) { shown.fail(ChannelError.connectTimeout(wait)) }
         ClientBootstrap(group: loop).connectTimeout(wait)
@@ -28,7 +34,9 @@ public struct ServedCertificate: Sendable, Equatable {
                 return channel.eventLoop.makeCompletedFuture {
                     let handler = try NIOSSLClientHandler(context: context, serverHostname: nil) {
                         certificates, verdict in
-                        if let own = certificates.first { shown.succeed(own) }
+                        if let own = certificates.first {
+                            shown.succeed((own, Array(certificates.dropFirst())))
+                        }
                         verdict.succeed(.certificateVerified)
                     }
                     try channel.pipeline.syncOperations.addHandler(handler)
@@ -42,9 +50,9 @@ public struct ServedCertificate: Sendable, Equatable {
                     shown.futureResult.whenComplete { _ in channel.close(promise: nil) }
                 }
             }
-        let certificate = try await shown.futureResult.get()
+        let (certificate, issuers) = try await shown.futureResult.get()
         late.cancel()
-        try self.init(certificate)
+        try self.init(certificate, issuers: issuers)
     }
 
     /// Reads the certificate from the configured file.

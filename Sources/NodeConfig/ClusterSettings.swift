@@ -33,17 +33,11 @@ package struct ClusterSettings: Sendable, Equatable {
     /// The numeric address to bind to.
     package var host: String {
         switch listen.host {
-        case "::": Self.hasIPv6 ? "::" : "0.0.0.0"
+        case "::": NetworkInterfaces.hasIPv6 ? "::" : "0.0.0.0"
         case "localhost": "127.0.0.1"
         default: listen.host
         }
     }
-
-    private static let hasIPv6: Bool = {
-        let descriptor = socket(AF_INET6, Int32(SOCK_DGRAM.rawValue), 0)
-        if descriptor >= 0 { close(descriptor) }
-        return descriptor >= 0
-    }()
 }
 
 extension ClusterSettings: ConfigurationSection {

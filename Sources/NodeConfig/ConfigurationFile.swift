@@ -6,35 +6,95 @@ package enum ConfigurationFile {
     /// The system-wide configuration file.
     package static let systemWide = "/etc/edgenode/cluster.toml"
 
-    /// Loads the file at `path`, else the file in `EDGENODE_CONFIG`, else the user's file, else the
-    /// system-wide file. Without any file, the defaults apply. The environment overrides the file.
+    private static let systemWideData = "/var/lib/edgenode"
+
+    /// Loads the file at `path`, else the file in `EDGENODE_CONFIG`, else the user's file, else the system-wide file,
+    /// and then its drop-in files. Without any file, the defaults apply. The environment overrides the files.
     /// - Throws: `ConfigurationError`, also if an explicitly named file does not exist.
     package static func load(
         _ path: String?, environment: [String: String] = ProcessInfo.processInfo.environment
     ) throws(ConfigurationError) -> (parsed: NodeConfiguration.Parsed, file: String?) {
-        let named = path ?? environment["EDGENODE_CONFIG"].map { TextDecoding.word($0) }?.nilIfEmpty
-        guard
-            let file = named
-                ?? candidates(environment).first(where: { FileManager.default.fileExists(atPath: $0) })
-        else {
+        guard let file = find(path, environment) else {
             return (try NodeConfiguration.parse("", environment: environment), nil)
         }
-        let text: String
-        do throws(TextFileError) { text = try TextFile(file).text } catch {
+        let main = try text(of: file)
+        var dropIns: [(file: String, text: String)] = []
+        for name in try dropInFiles(of: file) { dropIns.append((name, try text(of: name))) }
+        return (
+            try NodeConfiguration.parse(
+                main, environment: completing(environment, for: file), file: file, dropIns: dropIns), file
+        )
+    }
+
+    /// Returns a configuration with only the data directory, which it finds even in files that are not valid.
+    package static func salvage(
+        _ path: String?, environment: [String: String] = ProcessInfo.processInfo.environment
+    ) -> NodeConfiguration? {
+        guard let file = find(path, environment), let main = try? text(of: file) else { return nil }
+        let texts = [main] + ((try? dropInFiles(of: file)) ?? []).compactMap { try? text(of: $0) }
+        let line = texts.compactMap { text -> String? in
+            if let document = try? TOMLNode.parse(text) {
+                guard case .string(let path)? = document.node(at: ["node", "data_dir"])?.value else {
+                    return nil
+                }
+                return "data_dir = " + StringLiteral.quoted(path)
+            }
+            return text.split(whereSeparator: \.isNewline)
+                .map { TextDecoding.trimmed($0).replacing("node.data_dir", with: "data_dir") }
+                .last { $0.hasPrefix("data_dir") }
+        }.last
+        let variables = completing(environment, for: file).filter {
+            !$0.key.hasPrefix(ConfigurationReader.prefix) || $0.key == "EDGENODE_NODE_DATA_DIR"
+        }
+        return try? NodeConfiguration.parse("[node]\n" + (line ?? ""), environment: variables).configuration
+    }
+
+    /// Returns nil unless the file is named cluster.toml, because a conf.d beside another file may be another program's.
+    package static func dropInDirectory(of file: String) -> String? {
+        let name = "cluster.toml"
+        return file == name || file.hasSuffix("/" + name) ? file.dropLast(name.count) + "conf.d" : nil
+    }
+
+    package static func userFile(_ environment: [String: String] = ProcessInfo.processInfo.environment)
+        -> String?
+    {
+        if let folder = environment["XDG_CONFIG_HOME"], folder.hasPrefix("/") {
+            return folder + "/edgenode/cluster.toml"
+        }
+        return environment["HOME"].flatMap { $0.hasPrefix("/") ? $0 + "/.config/edgenode/cluster.toml" : nil }
+    }
+
+    private static func find(_ path: String?, _ environment: [String: String]) -> String? {
+        path ?? environment["EDGENODE_CONFIG"].map { TextDecoding.word($0) }?.nilIfEmpty
+            ?? [userFile(environment), systemWide].compactMap(\.self).first {
+                FileManager.default.fileExists(atPath: $0)
+            }
+    }
+
+    private static func text(of file: String) throws(ConfigurationError) -> String {
+        do throws(TextFileError) { return try TextFile(file).text } catch {
             let location = error.line.map { ConfigurationIssue.Source.line($0) } ?? .document
             throw ConfigurationError(
                 file: file, issues: [ConfigurationIssue(location, key: "", error.reason)])
         }
-        return (try NodeConfiguration.parse(text, environment: environment, file: file), file)
     }
 
-    private static func candidates(_ environment: [String: String]) -> [String] {
-        var paths: [String] = []
-        if let folder = environment["XDG_CONFIG_HOME"], folder.hasPrefix("/") {
-            paths.append(folder + "/edgenode/cluster.toml")
-        } else if let home = environment["HOME"], home.hasPrefix("/") {
-            paths.append(home + "/.config/edgenode/cluster.toml")
+    private static func dropInFiles(of file: String) throws(ConfigurationError) -> [String] {
+        guard let folder = dropInDirectory(of: file), access(folder, F_OK) == 0 else { return [] }
+        guard let names = try? FileManager.default.contentsOfDirectory(atPath: folder) else {
+            throw ConfigurationError(
+                file: folder,
+                issues: [ConfigurationIssue(.document, key: "", "is not a directory that this user can read")]
+            )
         }
-        return paths + [systemWide]
+        return names.filter { $0.hasSuffix(".toml") && !$0.hasPrefix(".") }.sorted().map { "\(folder)/\($0)" }
+    }
+
+    /// With the system-wide file, commands default to the service's data directory, unless this user has a node of their own.
+    private static func completing(_ environment: [String: String], for file: String) -> [String: String] {
+        guard file == systemWide, environment["STATE_DIRECTORY"] == nil, access(systemWideData, F_OK) == 0,
+            DefaultDataDirectory.standard(environment).map({ access($0 + "/store", F_OK) != 0 }) ?? true
+        else { return environment }
+        return environment.merging(["STATE_DIRECTORY": systemWideData]) { $1 }
     }
 }

@@ -13,6 +13,8 @@ package struct ConfigurationIssue: Error, Equatable, Sendable, CustomStringConve
     }
 
     package var source: Source
+    /// The drop-in file that the line is in; nil for the main file.
+    package var dropIn: String?
     /// The full key as the user wrote it, such as `store.capacity`; empty for a syntax error.
     package var key: String
     /// The problem and its remedy.
@@ -53,7 +55,7 @@ package struct ConfigurationError: Error, Equatable, Sendable, CustomStringConve
     /// One line of text per issue.
     package var lines: [String] {
         issues.map { issue in
-            guard let file else { return issue.description }
+            guard let file = issue.dropIn ?? file else { return issue.description }
             return switch issue.source {
             case .line(let line):
                 "\(file):\(line): \(issue.key.isEmpty ? "" : issue.key + ": ")\(issue.message)"

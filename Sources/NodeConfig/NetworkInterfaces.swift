@@ -1,7 +1,14 @@
+import Glibc
 import NIOCore
 
 /// The network interfaces of this machine.
 package enum NetworkInterfaces {
+    package static let hasIPv6: Bool = {
+        let descriptor = socket(AF_INET6, Int32(SOCK_DGRAM.rawValue), 0)
+        if descriptor >= 0 { close(descriptor) }
+        return descriptor >= 0
+    }()
+
     /// The addresses that other machines may be able to reach.
     package static func outward(_ interfaces: [String]) -> [String] {
         interfaces.filter {

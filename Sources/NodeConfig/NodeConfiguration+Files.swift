@@ -1,8 +1,5 @@
 extension NodeConfiguration {
-    /// The TLS certificate and key that the node presents to clients.
-    package var certificateFiles: [String] { tls.map { [$0.certificateFile, $0.keyFile] } ?? [] }
-
-    /// All other files that the node watches: credentials, CA certificates and client certificates.
+    /// The files that the node watches, apart from its own certificate: credentials, CA certificates and client certificates.
     package var secretFiles: [String] {
         var files = [
             access.credentialsFile, upstream.proxyPasswordFile, upstream.netrcFile,

@@ -9,7 +9,12 @@ import Workloads
 /// `cluster.example.toml` documents every key.
 package struct NodeConfiguration: Sendable, Equatable {
     package var node: NodeSettings
-    package var tls: TLSSettings?
+    package var https = TLSSection()
+    /// The operator's own certificate.
+    package var tls: TLSSettings? {
+        get { https.files }
+        set { (https.files, https.allowsHTTP) = (newValue, newValue == nil) }
+    }
     package var limits = LimitSettings()
     package var store = StoreSettings()
     package var upstream = UpstreamSettings()
@@ -43,37 +48,45 @@ extension NodeConfiguration {
         package var variables: [String]
         /// Settings that are accepted but are probably mistakes.
         package var warnings: [ConfigurationIssue]
+        /// Returns the settings of the files and the environment as TOML.
+        package var text: @Sendable () -> String
+        /// Returns whether a file has the key with this path.
+        package var isSet: @Sendable ([String]) -> Bool
     }
 
     /// Parses a TOML document and applies the overrides in `environment`. An empty text yields the defaults.
     ///
     /// Reads neither files nor the environment of the process.
-    /// - Parameter file: The path of the document, used only in messages.
+    /// - Parameters:
+    ///   - file: The path of the document, used only in messages.
+    ///   - dropIns: More documents, which take precedence in their order.
     /// - Throws: `ConfigurationError` with every error and its line.
     package static func parse(
-        _ text: String, environment: [String: String], file: String? = nil
+        _ text: String, environment: [String: String], file: String? = nil,
+        dropIns: [(file: String, text: String)] = []
     ) throws(ConfigurationError) -> Parsed {
-        let document: TOMLNode
-        do {
-            document = try TOMLNode.parse(text)
-        } catch {
-            throw ConfigurationError(file: file, issues: [error])
-        }
-        let reader = ConfigurationReader(document, environment: environment)
+        let document = try ConfigurationDocument(text, file: file, dropIns: dropIns)
+        let reader = ConfigurationReader(document.root, environment: environment)
         let configuration = NodeConfiguration(reader, environment: environment)
         reader.reportUnknown()
         guard reader.issues.isEmpty else {
-            throw ConfigurationError(file: file, issues: reader.issues, access: configuration.access)
+            throw ConfigurationError(
+                file: file, issues: reader.issues.map(document.locate), access: configuration.access)
         }
+        let variables = reader.variables
         return Parsed(
             configuration: configuration, keys: reader.keys, variables: reader.variables,
-            warnings: reader.warnings)
+            warnings: reader.warnings.map(document.locate),
+            text: {
+                document.lines(file: file ?? "", overrides: environment.filter { variables.contains($0.key) })
+                    .joined(separator: "\n")
+            }, isSet: { document.root.node(at: $0) != nil })
     }
 
     /// Reads the sections in dependency order: a section is validated against earlier ones.
     private init(_ reader: ConfigurationReader, environment: [String: String]) {
         node = NodeSettings(reader.section(NodeSettings.self), environment: environment)
-        tls = TLSSection(reader.section(TLSSection.self)).settings
+        https = TLSSection(reader.section(TLSSection.self))
         limits = LimitSettings(reader.section(LimitSettings.self))
         store = StoreSettings(reader.section(StoreSettings.self))
         upstream = UpstreamSettings(
@@ -124,9 +137,8 @@ extension NodeConfiguration {
         reload(\.log)
         reload(\.audit)
         // The released order of the report has TLS first among applied changes and last among restarts.
-        var (section, tlsReport) = (TLSSection(settings: running.tls), ReloadReport())
-        section.reload(TLSSection(settings: tls), report: &tlsReport)
-        next.tls = section.settings
+        var tlsReport = ReloadReport()
+        next.https.reload(https, report: &tlsReport)
         report.taken = tlsReport.taken + report.taken
         report.needRestart += tlsReport.needRestart
         next.inherited = inherited

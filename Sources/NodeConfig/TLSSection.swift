@@ -1,15 +1,20 @@
+import Certificates
 import HTTPFront
 
 /// The `[tls]` section.
-struct TLSSection: ConfigurationSection {
+package struct TLSSection: ConfigurationSection, Sendable {
     static let tableName = "tls"
 
-    /// Nil if the node serves plain HTTP.
-    var settings: TLSSettings?
+    /// The operator's own certificate; nil if the node has none, or one of the built-in CA.
+    var files: TLSSettings?
+    /// Whether plain HTTP is served beside HTTPS.
+    package var allowsHTTP = true
+    /// More names for a certificate of the built-in CA.
+    package var names: [HostName] = []
 
-    /// A reload can replace the certificate. Turning TLS on or off requires a restart.
+    /// Turning the operator's certificate on or off requires a restart. Anything else applies at once.
     mutating func reload(_ new: Self, report: inout ReloadReport) {
-        if (settings == nil) != (new.settings == nil) {
+        if (files == nil) != (new.files == nil) {
             report.needRestart.append(Self.reportName)
         } else if self != new {
             report.taken.append(Self.reportName)
@@ -23,13 +28,21 @@ extension TLSSection {
         let certificate = section.read("certificate_file", .path, or: nil)
         let key = section.read("private_key_file", .path, or: nil)
         switch (certificate, key) {
-        case (let certificate?, let key?):
-            settings = TLSSettings(certificateFile: certificate, keyFile: key)
-        case (nil, nil): settings = nil
+        case (let certificate?, let key?): files = TLSSettings(certificateFile: certificate, keyFile: key)
+        case (nil, nil): files = nil
         case (nil, _): section.refuse("private_key_file", "requires tls.certificate_file to be set as well")
         case (_, nil): section.refuse("certificate_file", "requires tls.private_key_file to be set as well")
         }
+        allowsHTTP = section.read("allow_http", .flag, or: files == nil)
+        for text in section.read("names", SettingKind<String>.string.list(), or: []) {
+            if let name = HostName(text) {
+                names.append(name)
+            } else {
+                section.refuse(
+                    "names", "\"\(text)\" is not a host name or IP address; omit the scheme and the port")
+            }
+        }
+        if files != nil, !names.isEmpty { section.warn("names", "has no effect with tls.certificate_file") }
         section.finish()
     }
-
 }

@@ -8,7 +8,7 @@ import Synchronization
 /// gateways really compress everything they forward. The digest distinguishes the two cases; without a
 /// digest, the first bytes do.
 enum GzipLabeledBody {
-    /// The maximum number of bytes buffered for the decision. Bodies that gateways compress are not larger.
+    /// The maximum number of bytes buffered for the decision.
     private static let heldAtMost = 16 << 20
     /// The number of bytes needed to identify the compressed content.
     private static let beginning = 4096
@@ -17,10 +17,10 @@ enum GzipLabeledBody {
     /// - Parameters:
     ///   - expected: The digest that the body must have, if known.
     ///   - limit: The maximum size of the body in bytes.
-    /// - Returns: The body, and its length if that differs from the announced length.
+    /// - Returns: The body, and the length to use instead of the announced one, which may be unknown.
     static func meant(
         _ body: any UpstreamBody, expecting expected: Digest?, limit: Int64, upstream: String
-    ) async throws(UpstreamFailure) -> (body: any UpstreamBody, length: Int64?) {
+    ) async throws(UpstreamFailure) -> (body: any UpstreamBody, length: Int64??) {
         var (parts, bytes) = ([ByteBuffer](), [UInt8]())
         var isLayer = false
         while true {
@@ -30,7 +30,11 @@ enum GzipLabeledBody {
             if bytes.count - part.readableBytes < beginning, bytes.count >= beginning {
                 isLayer = !bytes.starts(with: Gzip.magic) || expected != nil && Gzip.startsArchive(bytes)
             }
-            if isLayer || bytes.count > heldAtMost { return (ResumedBody(parts, body), nil) }
+            if isLayer { return (ResumedBody(parts, body), nil) }
+            guard bytes.count > heldAtMost else { continue }
+            // With a digest, only a layer that is compressed twice is certainly a gateway's work.
+            guard expected == nil || Gzip.startsGzip(bytes) else { return (ResumedBody(parts, body), nil) }
+            return (InflatedBody(ResumedBody(parts, body), limit: limit, upstream: upstream), .some(nil))
         }
         let isMeant = expected.map { Digest($0.algorithm, of: bytes) == $0 } ?? false
         guard !isMeant, bytes.starts(with: Gzip.magic) else { return (ResumedBody(parts, body), nil) }
@@ -74,6 +78,10 @@ private enum Gzip {
     static func startsArchive(_ bytes: [UInt8]) -> Bool {
         guard let start = inflate(bytes, limit: 512, isWhole: false) else { return false }
         return start.count >= 262 && start[257..<262].elementsEqual("ustar".utf8)
+    }
+
+    static func startsGzip(_ bytes: [UInt8]) -> Bool {
+        inflate(bytes, limit: 512, isWhole: false)?.starts(with: magic) == true
     }
 
     /// Decompresses `bytes`. Returns nil if they are corrupt or the result is longer than `limit`.

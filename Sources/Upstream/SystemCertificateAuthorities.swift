@@ -1,4 +1,6 @@
+import Certificates
 import FoundationEssentials
+import Glibc
 import NIOSSL
 import Support
 
@@ -8,7 +10,18 @@ package struct SystemCertificateAuthorities: Sendable {
     /// A TLS client configuration that trusts these CAs.
     package static let tls: TLSConfiguration = {
         var tls = TLSConfiguration.makeClientConfiguration()
-        if !named.certificates.isEmpty { tls.additionalTrustRoots = [.certificates(named.certificates)] }
+        if !named.certificates.isEmpty {
+            tls.additionalTrustRoots = [.certificates(named.certificates.map(\.asTrustAnchor))]
+        }
+        // The script for clients adds a built-in CA to the system's.
+        let added =
+            (try? FileManager.default.contentsOfDirectory(atPath: "/usr/local/share/ca-certificates")) ?? []
+        if added.contains(where: { $0.hasPrefix("edgenode-") }),
+            let all = try? NIOSSLCertificate.fromPEMFile(
+                access(systemFile, R_OK) == 0 ? systemFile : "/etc/pki/tls/certs/ca-bundle.crt")
+        {
+            tls.trustRoots = .certificates(all.map(\.asTrustAnchor))
+        }
         return tls
     }()
 
@@ -48,5 +61,13 @@ package struct SystemCertificateAuthorities: Sendable {
                     "ignoring certificate \(index + 1) in \(file): \(PEMFileError.reason(error))")
             }
         }
+    }
+}
+
+extension NIOSSLCertificate {
+    var asTrustAnchor: NIOSSLCertificate {
+        (try? toDERBytes()).flatMap(CertificateAuthority.boringSSLAnchor).flatMap {
+            try? NIOSSLCertificate(bytes: $0, format: .der)
+        } ?? self
     }
 }

@@ -21,7 +21,7 @@ public struct UpstreamTLS: Sendable, Hashable {
         files = [clientCertificateFile, clientKeyFile] + caFiles
         var authorities: [NIOSSLCertificate] = []
         for file in caFiles { authorities += try Self.certificates(in: file) }
-        self.authorities = authorities
+        self.authorities = authorities.map(\.asTrustAnchor)
         guard let clientCertificateFile else {
             (chain, key) = ([], nil)
             return

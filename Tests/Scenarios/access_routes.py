@@ -95,6 +95,9 @@ NODE_ROWS = [
     Row('"/v2/"', "/v2/token?scope=repository:a/b:pull", reading("nothing"), {200}),
     Row("catalog", "/v2/_catalog", reading("status"), {200}),
     Row('"/sumdb/"', "/sumdb/sum.test/latest", reading("nothing"), {404}),
+    # Only the connections between members have these.
+    Row("CertificateService.path", "/api/v1/tls/certificate", {}, set()),
+    Row("RotationService.path", "/api/v1/cluster/rotation", {}, set()),
     # Only the control socket has these, for the token in the run file.
     Row("AdminProtocol.prefix", "/api/v1/admin/reload", {}, set()),
 ]

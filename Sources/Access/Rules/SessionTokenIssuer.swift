@@ -26,13 +26,24 @@ public struct SessionTokenIssuer: Sendable {
     private static let nonceCount = 24
     private static let tagCount = 16
 
-    private let key: [UInt8]
+    /// The key for new tokens, followed by earlier ones. Never empty.
+    private let keys: @Sendable () -> [[UInt8]]
 
     /// - Parameter key: 32 bytes shared by all nodes that this node's clients may reach. If nil, a random key
     ///   is used and tokens are valid only for this process.
     public init(key: [UInt8]? = nil) {
-        self.key = key ?? Blake2b.random(32)
-        precondition(self.key.count == 32, "a key has 32 bytes")
+        let key = key ?? Blake2b.random(32)
+        precondition(key.count == 32, "a key has 32 bytes")
+        keys = { [key] }
+    }
+
+    /// Follows the rotations of a cluster's secret.
+    package init(_ keyring: Watched<ClusterKeyring>) {
+        keys = {
+            keyring.value.secrets.suffix(2).reversed().map {
+                $0.keyedHash("edgenode logins v1", [], count: 32)
+            }
+        }
     }
 
     /// - Parameters:
@@ -46,7 +57,7 @@ public struct SessionTokenIssuer: Sendable {
         let nonce = mark + Blake2b.random(Self.nonceCount - mark.count)
         var sealed = [UInt8](repeating: 0, count: writer.bytes.count + Self.tagCount)
         _ = crypto_aead_xchacha20poly1305_ietf_encrypt(
-            &sealed, nil, writer.bytes, UInt64(writer.bytes.count), nil, 0, nil, nonce, key)
+            &sealed, nil, writer.bytes, UInt64(writer.bytes.count), nil, 0, nil, nonce, keys()[0])
         return Self.prefix + Base64.encode(nonce + sealed)
     }
 
@@ -57,10 +68,12 @@ public struct SessionTokenIssuer: Sendable {
         else { return nil }
         let sealed = Array(bytes[Self.nonceCount...])
         var opened = [UInt8](repeating: 0, count: sealed.count - Self.tagCount)
-        let result = crypto_aead_xchacha20poly1305_ietf_decrypt(
-            &opened, nil, nil, sealed, UInt64(sealed.count), nil, 0, bytes, key)
+        let isOpen = keys().contains { key in
+            crypto_aead_xchacha20poly1305_ietf_decrypt(
+                &opened, nil, nil, sealed, UInt64(sealed.count), nil, 0, bytes, key) == 0
+        }
         var reader = WireReader(opened)
-        guard result == 0, let end = try? reader.read(Int64.self), now < end else { return nil }
+        guard isOpen, let end = try? reader.read(Int64.self), now < end else { return nil }
         return String(decoding: reader.rest, as: UTF8.self)
     }
 }

@@ -2,8 +2,8 @@ import HTTPFront
 import NIOCore
 import Upstream
 
-/// Treats a request as having arrived over TLS if a proxy in `access.trusted_proxies` says so in
-/// `X-Forwarded-Proto` (docs/access.md).
+/// Takes the scheme and the client's address from `X-Forwarded-Proto` and `X-Forwarded-For` if the request comes from a
+/// proxy in `access.trusted_proxies` (docs/tls.md).
 ///
 /// The response cache does not distinguish client addresses. That is safe here, because it holds only
 /// content for requests without credentials, which is the same with and without TLS.
@@ -20,13 +20,33 @@ package struct TrustedProxyResponder: Responder {
     }
 
     package func respond(to request: Request) -> Answer {
-        guard !request.isSecure, request.claimsTLS,
-            let address = request.remoteAddress.flatMap({ NetworkAddress($0) }),
-            proxies.contains(where: { $0.contains(address) })
-        else { return inner.respond(to: request) }
+        guard request.remoteAddress.map(isProxy) == true else { return inner.respond(to: request) }
         var request = request
-        request.isSecure = true
+        if request.claimsTLS { request.isSecure = true }
+        if let client = forwardedClient(of: request) {
+            (request.remoteAddress, request.remoteName, request.wantsReuse) = (client, nil, false)
+        }
         return inner.respond(to: request)
+    }
+
+    /// Returns the last address that is not a trusted proxy's. The client itself may have sent those before it.
+    package func forwardedClient(of request: Request) -> SocketAddress? {
+        guard request.remoteAddress.map(isProxy) == true, let list = request.headers["X-Forwarded-For"] else {
+            return nil
+        }
+        var client: SocketAddress?
+        for entry in list.split(separator: ",").suffix(16).reversed() {
+            guard let address = try? SocketAddress(ipAddress: entry.filter { $0 != " " }, port: 0) else {
+                break
+            }
+            client = address
+            if !isProxy(address) { break }
+        }
+        return client
+    }
+
+    private func isProxy(_ socket: SocketAddress) -> Bool {
+        NetworkAddress(socket).map { address in proxies.contains { $0.contains(address) } } ?? false
     }
 }
 

@@ -17,6 +17,8 @@ package struct ExportRequest: Codable, Sendable, Equatable {
     package var usesDeltas: Bool?
     /// The name of a rollout to export with its content.
     package var rollout: String?
+    /// The entries of `modules` whose cached dependencies are exported too.
+    package var withDependencies: [String]?
 
     package init(
         images: [String] = [], modules: [String] = [], modFiles: [String] = [], platforms: [String] = [],

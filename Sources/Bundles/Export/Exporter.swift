@@ -51,6 +51,15 @@ package struct Exporter: Sendable {
         where hosted?.tables.modules(of: group) != nil {
             do { try await hosted?.fetchModule(group) } catch { plan.note("\(error)") }
         }
+        for text in request.withDependencies ?? [] {
+            let found = try await ModuleDependencies(
+                of: try Self.module(text), in: store, includesPrivate: request.includesPrivate)
+            (modules, modFiles) = (modules + found.whole, modFiles + found.modFiles)
+            guard let first = found.missing.first else { continue }
+            plan.note(
+                "\(text) cannot be built from this bundle alone: \(first)\(found.missing.count > 1 ? " and \(found.missing.count - 1) more dependencies are" : " is") "
+                    + "private or not cached; run edgenode warm \(text), or use --include-private")
+        }
         for module in modules {
             try await add(module, [.mod, .zip], optional: [.info], request, to: &plan)
         }

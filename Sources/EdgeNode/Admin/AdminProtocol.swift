@@ -47,6 +47,7 @@ enum AdminProtocol {
         var reloaded: ReloadReport?
         /// Whether anything was changed.
         var changed: Bool?
+        var notes: [String]?
         var error: String?
         /// Accompanies `error`: the command's exit status, which is the same as without a running node.
         var status: Int32?
@@ -56,7 +57,7 @@ enum AdminProtocol {
             case missing = "lacking"
             case cluster, retention
             case connectivityProbes = "trials"
-            case certificate, reloaded, changed, error, status
+            case certificate, reloaded, changed, notes, error, status
         }
     }
 

@@ -71,6 +71,14 @@ package struct AdminResponder: Responder {
                 try cluster?.takeRevocations()
                 return AdminProtocol.Line(changed: cluster != nil)
             }
+        case "rotate":
+            let cluster = cluster
+            return withBody(request, [String: Bool].self) { asked in
+                self.reply {
+                    AdminProtocol.Line(
+                        notes: try await cluster?.rotateKeys(force: asked["force"] == true) ?? [])
+                }
+            }
         case "certificate":
             let cluster = cluster
             return withBody(request, AdminProtocol.CertificateRequest.self) { asked in

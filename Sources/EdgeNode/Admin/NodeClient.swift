@@ -299,6 +299,11 @@ package struct NodeClient: Sendable {
         try await result("revocations", body: [String: String](), \.changed)
     }
 
+    /// - Returns: the lines to show; none if the node is not in a cluster.
+    func rotateKeys(force: Bool) async throws -> [String] {
+        try await result("rotate", body: ["force": force], \.notes)
+    }
+
     /// Makes the node reload its configuration.
     func reload() async throws -> ReloadReport {
         try await result("reload", body: [String: String](), \.reloaded)

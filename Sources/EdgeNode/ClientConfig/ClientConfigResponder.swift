@@ -25,6 +25,15 @@ package struct ClientConfigResponder: Responder {
 
     package func respond(to request: Request) -> Answer {
         if let refusal = StatusResponders.refusal(of: request) { return refusal }
+        switch request.target.dropFirst(ClientSetupInfo.path.count) {
+        case "/ca.crt":
+            return .now(
+                offer.authority.map { .text(.ok, $0) }
+                    ?? .text(.notFound, "this node has no built-in CA; see edgenode tls init"))
+        case "/uninstall":
+            return .now(.text(.ok, ClientScript(uninstalling: request.ownAddress.map { [$0] } ?? []).text))
+        default: break
+        }
         return .later {
             let accept = request.headers["Accept"]
             let isData =
@@ -90,6 +99,7 @@ package struct ClientConfigResponder: Responder {
             metadata, nodes: urls, registries: fields.values("registry"),
             caFile: fields.values("ca").first)
         if let folder = fields.values("hosts-dir").first { try settings.look(in: folder) }
+        settings.replacesFiles = fields.values("replace") == ["yes"]
         if let client { return try ClientScript(client, settings) }
         let query = request.query.map { "?" + $0 } ?? ""
         return ClientScript(

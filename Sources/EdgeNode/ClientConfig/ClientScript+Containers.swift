@@ -115,7 +115,7 @@ extension ClientScript {
                         if (isLater[t] && prefix[t] == name) { tell(skipped from[t] " takes precedence and has a [[registry]] table for it; add the mirror there"); continue }
                         if (u && prefix[u] != name) { tell(skipped "that would disable a table in " from[u]); continue }
                         if (u) tell("note: " from[u] " has its own table for " name "; add the mirror there")
-                        at = index(block[b], "\n\n"); head = substr(block[b], 1, at - 1)
+                        at = index(block[b] "\n\n", "\n\n"); head = substr(block[b], 1, at - 1)
                         if (insecure[t] != "") { sub(/\ninsecure = true/, "", head); head = head "\ninsecure = " insecure[t] }
                         if (t) tell("note: the settings of " name " were copied from " from[t] "; the copy takes precedence")
                         printf "\n\n[[registry]]\n%s%s%s%s", head, rest[t], substr(block[b], at), mirrors[t]

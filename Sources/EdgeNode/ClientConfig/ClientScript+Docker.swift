@@ -26,7 +26,8 @@ extension ClientScript {
         # merge_json PATH TEXT: adds the lists of TEXT to a JSON file, and leaves the rest of it unchanged.
         merge_json() {
             file=$root$1 wanted=$2
-            text=$([ ! -s "$file" ] || printf '%s\n' "$wanted" | awk "$json_functions"'
+            find_base
+            text=$([ ! -s "$base" ] || printf '%s\n' "$wanted" | awk "$json_functions"'
                 # Inserts text after a bracket, reusing the whitespace that follows the bracket.
                 function insert(at, text,    rest, blanks) {
                     rest = substr(old, at + 1)
@@ -57,7 +58,7 @@ extension ClientScript {
                         if (lacking != "") insert(at, lacking)
                     }
                     printf "%s", old
-                }' - "$file") || text=
+                }' - "$base") || text=
             merged
         }
         # Prints the distinct strings of a list in daemon.json, without a trailing slash.

@@ -23,6 +23,13 @@ extension ClientScript {
                     }
                 }'
             }
+            # go ignores NO_PROXY in its own environment file.
+            edgenode_bypass() {
+                [ "${HTTPS_PROXY-}${https_proxy-}${HTTP_PROXY-}${http_proxy-}" ] || return 0
+                case ,${NO_PROXY:-${no_proxy-}}, in *,"$1",* | ,\*,) return 0 ;; esac
+                case $1 in localhost | 127.* | ::1) return 0 ;; esac
+                \#(form == .shell ? #"NO_PROXY=${NO_PROXY:-${no_proxy-}} && export NO_PROXY="${NO_PROXY:+$NO_PROXY,}$1""# : #"echo "note: add $1 to NO_PROXY, or go reaches the node through your proxy" >&2"#)
+            }
             edgenode_warn() {
                 case $(edgenode_get "$@") in "" | "$3" | "$4") ;; *) echo "note: this replaces your existing $1" >&2 ;; esac
             }
@@ -32,6 +39,7 @@ extension ClientScript {
             edgenode_unchecked=$(edgenode_own GONOSUMDB "${GONOSUMDB:-${GOPRIVATE-}}")
 
             \#(settings.text(form))
+            \#(settings.own.map { "edgenode_bypass \(ShellText.word($0.host))" }.joined(separator: "\n"))
 
             [ -z "$edgenode_private" ] || \#(assign) "GOPRIVATE=$edgenode_private"
             [ -z "$edgenode_unchecked" ] || \#(assign) GONOSUMDB=\#(ShellText.quoted(served.isEmpty ? "" : served + ","))"$edgenode_unchecked"
@@ -40,7 +48,7 @@ extension ClientScript {
 
             """#
         let cleanUp = """
-            unset -f edgenode_get edgenode_own edgenode_warn
+            unset -f edgenode_get edgenode_own edgenode_warn edgenode_bypass
             unset edgenode_private edgenode_direct edgenode_unchecked
 
             """

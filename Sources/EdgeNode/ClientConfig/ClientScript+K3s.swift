@@ -1,11 +1,12 @@
-// Installs K3s's settings: entries in registries.yaml.
+// Installs the settings of K3s and RKE2: entries in registries.yaml.
 
 extension ClientScript {
     static let k3sFiles = #"""
-        # check_k3s REGISTRY...: K3s deletes the directory of each registry in registries.yaml, and then ignores _default for it.
+        # check_k3s PROGRAM REGISTRY...: K3s deletes the directory of each registry in registries.yaml, and then ignores _default for it.
         check_k3s() {
+            program=$1 && shift
             for registry in "$@" _default; do
-                for place in "$root/var/lib/rancher/k3s/agent/etc/containerd/certs.d/$registry"/*; do
+                for place in "$root/var/lib/rancher/$program/agent/etc/containerd/certs.d/$registry"/*; do
                     [ -s "$place" ] || continue
                     case $place in
                     *.crt | *.cert) ;;
@@ -14,7 +15,7 @@ extension ClientScript {
                         [ "$registry" = _default ] || ! names_node "$place" || continue ;;
                     *) continue ;;
                     esac
-                    refuse "K3s is unchanged: with the node's settings it would delete or ignore $place. Move that setting to /etc/rancher/k3s/registries.yaml and run this again"
+                    refuse "$program is unchanged: with the node's settings it would delete or ignore $place. Move that setting to /etc/rancher/$program/registries.yaml and run this again"
                     return 1
                 done
             done
@@ -22,7 +23,8 @@ extension ClientScript {
         # merge_yaml PATH TEXT: adds the entries of TEXT to registries.yaml, and leaves the rest of it unchanged.
         merge_yaml() {
             file=$root$1 wanted=$2
-            text=$([ ! -s "$file" ] || printf '%s\n' "$wanted" | awk '
+            find_base
+            text=$([ ! -s "$base" ] || printf '%s\n' "$wanted" | awk '
                 function indent(line) { match(line, /^ */); return RLENGTH }
                 function name(line) { gsub(/^ *["\047]?|["\047]? *:( .*)?$/, "", line); return line }
                 function item(line) { gsub(/^ *- *["\047]?|["\047]? *( #.*)?$/, "", line); return line }
@@ -104,10 +106,10 @@ extension ClientScript {
                     }
                     for (i = 1; i <= count; i++) printf "%s\n%s", old[i], more[i]
                     printf "%s", tail
-                }' - "$file")
+                }' - "$base")
             case $? in
             0) merged ;;
-            3) refuse "$file is unchanged: $text. Merge this by hand:$nl$wanted" ;;
+            3) rm -f "$state/base" && refuse "$file is unchanged: $text. Merge this by hand:$nl$wanted" ;;
             *) text= && merged ;;
             esac
         }

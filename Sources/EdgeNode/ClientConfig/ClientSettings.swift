@@ -19,7 +19,7 @@ package struct ClientSettings: Sendable, Equatable {
     /// Further notes for the user.
     package private(set) var notes: [String] = []
     /// The nodes' origins, excluding public proxies that are listed as fallbacks.
-    private let own: [UpstreamOrigin]
+    let own: [UpstreamOrigin]
 
     /// - Parameter bases: the nodes' URLs. The go command tries the next one after any error.
     package init(_ metadata: ClientSetupInfo, nodes bases: [String]) {
@@ -59,10 +59,18 @@ package struct ClientSettings: Sendable, Equatable {
         }
     }
 
-    /// Adds notes about other variables in the client's environment that affect how go reaches the nodes.
-    package mutating func check(_ environment: [String: String]) {
+    /// Makes go bypass a proxy of the client's environment for the nodes. go does not store that setting, so the
+    /// permanent form only gets a note.
+    package mutating func check(_ environment: [String: String], form: Form = .goEnv) {
         let proxies = SystemProxies(environment, exceptions: []).proxies
-        for node in own where proxies.contains(where: { $0.serves(node) }) {
+        let proxied = own.filter { node in proxies.contains { $0.serves(node) } }
+        guard form == .goEnv || proxied.isEmpty else {
+            let present = [environment["NO_PROXY"], environment["no_proxy"]].compactMap(\.self).filter {
+                !$0.isEmpty
+            }.prefix(1)
+            return variables.append(("NO_PROXY", (present + proxied.map(\.host)).joined(separator: ",")))
+        }
+        for node in proxied {
             notes.append(
                 "go would reach \(node) through the proxy set in the environment: add \(node.host) to NO_PROXY"
             )
@@ -129,6 +137,6 @@ extension NodeConfiguration {
     package func frontURL(hostName: String) -> String {
         let address = node.listen.first ?? .standard
         let host = ["0.0.0.0", "::"].contains(address.host) ? hostName : address.host
-        return "\(tls == nil ? "http" : "https")://\(ListenAddress(trusted: host, port: address.port))"
+        return "\(refusesHTTP ? "https" : "http")://\(ListenAddress(trusted: host, port: address.port))"
     }
 }

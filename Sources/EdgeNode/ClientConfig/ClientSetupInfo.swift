@@ -29,11 +29,22 @@ package struct ClientSetupInfo: Codable, Sendable, Equatable {
     /// Patterns of modules that no public checksum database knows.
     package var privateModules: [String]
     package var sumDatabases: [SumDB]
+    /// True if the node or a parent hosts images.
+    package var hostsImages: Bool?
+    /// The built-in CA that has issued the node's certificate, as PEM.
+    package var authority: String?
 }
 
 extension NodeConfiguration {
     /// The complete, unfiltered setup information.
-    package var clientFacts: ClientSetupInfo { clientFacts { _ in true } }
+    package var clientFacts: ClientSetupInfo {
+        var facts = clientFacts { _ in true }
+        facts.authority = builtInAuthority
+        return facts
+    }
+
+    /// The CA of the node's certificate as PEM, unless that is the operator's own. Blocks.
+    var builtInAuthority: String? { tls == nil ? tlsDirectory.authority?.pem : nil }
 
     /// - Parameter isTold: returns whether the caller may see a part.
     func clientFacts(where isTold: (ClientSetupProvider.Part) -> Bool) -> ClientSetupInfo {
@@ -44,7 +55,10 @@ extension NodeConfiguration {
                 upstreams.contains { $0.host == host || $0.aliases.contains(host) } ? host.text : nil
             },
             privateModules: privateModules.patterns.filter { isTold(.privateModules($0)) }.map(\.text),
-            sumDatabases: sumdbs.filter { isTold(.sumDatabase($0)) }.map { .init(name: $0.name, key: $0.key) }
+            sumDatabases: sumdbs.filter { isTold(.sumDatabase($0)) }.map {
+                .init(name: $0.name, key: $0.key)
+            },
+            hostsImages: registry.hosted.isEmpty && upstream.parents.isEmpty ? nil : true
         )
     }
 

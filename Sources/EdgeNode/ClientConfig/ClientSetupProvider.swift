@@ -13,6 +13,7 @@ package struct ClientSetupProvider: Sendable {
         case sumDatabase(SumDBSettings)
     }
 
+    let authority: String?
     private let configuration: NodeConfiguration
     /// The non-public registries for which the node has credentials, and the names of such checksum
     /// databases.
@@ -20,7 +21,7 @@ package struct ClientSetupProvider: Sendable {
     private let closedDatabases: Set<String>
 
     package init(_ configuration: NodeConfiguration, secrets: NodeSecrets) throws {
-        self.configuration = configuration
+        (self.configuration, authority) = (configuration, configuration.builtInAuthority)
         // The names of the well-known public registries are not secret.
         let known = Set(PublicRegistries.all.map(\.upstream.host))
         closedRegistries = Set(
@@ -33,7 +34,7 @@ package struct ClientSetupProvider: Sendable {
     }
 
     func metadata(for scope: AccessScope) -> ClientSetupInfo {
-        configuration.clientFacts { part in
+        var facts = configuration.clientFacts { part in
             switch part {
             case .registry(let upstream):
                 scope.gives(closedRegistries.contains(upstream.host) ? .private : .public, of: upstream.host)
@@ -43,5 +44,7 @@ package struct ClientSetupProvider: Sendable {
                     || database.patterns.patterns.contains { scope.gives(.private, of: $0) }
             }
         }
+        facts.authority = authority
+        return facts
     }
 }

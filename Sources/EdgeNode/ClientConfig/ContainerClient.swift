@@ -6,6 +6,9 @@ package enum ContainerClient: String, Sendable, CaseIterable {
     case buildkit
     case criO = "cri-o"
     case k3s
+    case rke2
+    case k0s
+    case microk8s
 }
 
 /// The path and full text of a client's configuration file.

@@ -35,6 +35,16 @@ extension MirrorSettings {
         return Self.file(path, lines)
     }
 
+    /// Returns the hosts.toml files for the nodes' own addresses.
+    func ownHosts(for client: ContainerClient) -> [ClientFile] {
+        guard let folder = hostsFolder(of: client) else { return [] }
+        return plainHostingNodes.map { node in
+            let path = "\(folder)/\(node.authority)/hosts.toml"
+            return Self.file(
+                path, ["# \(TerminalText.line(path))", "server = \(Self.quoted(node.description))"])
+        }
+    }
+
     /// The file that podman, buildah, skopeo and CRI-O read. They identify the registry to the node by the
     /// path, and do not support registries named by IPv6 address.
     var containersRegistries: ClientFile {
@@ -53,6 +63,10 @@ extension MirrorSettings {
                 ]
                 if node.scheme == .http { lines.append("insecure = true") }
             }
+        }
+        for node in plainHostingNodes {
+            let name = Self.quoted(node.authority)
+            lines += ["", "[[registry]]", "prefix = \(name)", "location = \(name)", "insecure = true"]
         }
         return Self.file(path, lines)
     }
@@ -75,9 +89,9 @@ extension MirrorSettings {
         return Self.file(path, lines)
     }
 
-    /// The file from which k3s generates containerd's files, with the registry itself as the last fallback.
-    var k3sRegistries: ClientFile {
-        let path = "/etc/rancher/k3s/registries.yaml"
+    /// The file from which K3s or RKE2 generates containerd's files, with the registry itself as the last fallback.
+    func rancherRegistries(of client: ContainerClient) -> ClientFile {
+        let path = "/etc/rancher/\(client.rawValue)/registries.yaml"
         var lines = ["# \(path)", "mirrors:"]
         for registry in registries {
             lines +=
@@ -86,6 +100,12 @@ extension MirrorSettings {
             if registry.server.scheme == .http {
                 lines.append("      - \(Self.quoted(registry.server.description))")
             }
+        }
+        for node in plainHostingNodes {
+            lines += [
+                "  \(Self.quoted(node.authority)):", "    endpoint:",
+                "      - \(Self.quoted(node.description))",
+            ]
         }
         if let caFile {
             lines.append("configs:")
@@ -117,6 +137,7 @@ extension MirrorSettings {
             )
         }
         if !isWritten {
+            if let authority { notes.append("save \(nodes[0])/client-config/ca.crt as \(authority.path)") }
             notes += authorityPlaces(for: client).map { source, path in
                 "install the CA certificate where the client looks for it: install -D -m 644 \(ShellText.word(source)) \(ShellText.word(path))"
             }
@@ -169,6 +190,17 @@ extension MirrorSettings {
                 "then restart buildkitd; for a buildx builder: docker buildx create --buildkitd-config <file>"
             )
         case .k3s: notes.append("\(isWritten ? "now run" : "then"): systemctl restart k3s (or k3s-agent)")
+        case .rke2:
+            notes.append("\(isWritten ? "now run" : "then"): systemctl restart rke2-server (or rke2-agent)")
+        case .microk8s: break
+        case .k0s:
+            notes.append(
+                """
+                once, create /etc/k0s/containerd.d/registry.toml, then restart k0s
+                  version = 2    # with containerd 2: version = 3 and "io.containerd.cri.v1.images"
+                  [plugins."io.containerd.grpc.v1.cri".registry]
+                    config_path = "/etc/k0s/containerd.d/certs.d"
+                """)
         }
         return notes
     }
@@ -179,7 +211,10 @@ extension MirrorSettings {
         switch client {
         case .docker: folder = "/etc/docker/certs.d"
         case .podman, .criO: folder = "/etc/containers/certs.d"
-        case .containerd, .buildkit, .k3s: return []
+        case .containerd, .k0s, .microk8s:
+            guard hostsImages, let hosts = hostsFolder(of: client) else { return [] }
+            folder = hosts
+        case .buildkit, .k3s, .rke2: return []
         }
         guard let caFile else { return [] }
         return nodes.map { (caFile, "\(folder)/\($0.authority)/ca.crt") }

@@ -1,3 +1,4 @@
+import Certificates
 import OCI
 import Support
 import Upstream
@@ -15,6 +16,14 @@ package struct MirrorSettings: Sendable, Equatable {
     package let registries: [Registry]
     /// The CA file for the nodes' certificates, as a path on the client's machine.
     package let caFile: String?
+    /// The node's built-in CA, if the script installs it as `caFile`.
+    let authority: ClientFile?
+    /// Whether clients also need the nodes' own addresses, for hosted images.
+    let hostsImages: Bool
+    /// Whether the user has not restricted the settings to some registries.
+    let hasAllRegistries: Bool
+    /// Whether the script replaces other files without asking.
+    var replacesFiles = false
     /// Where containerd looks for a `hosts.toml` for each registry.
     private(set) var hostsFolder = Self.standardHostsFolder
     static let standardHostsFolder = "/etc/containerd/certs.d"
@@ -51,7 +60,14 @@ package struct MirrorSettings: Sendable, Equatable {
                     .usage, "--ca: specify the absolute path of the file on the client's machine")
             }
         }
-        self.caFile = caFile
+        let isSecure = caFile == nil && nodes.allSatisfy { $0.scheme == .https }
+        authority = (isSecure ? Certificate.all(pem: metadata.authority ?? "").first : nil).map {
+            ClientFile(
+                path: "/usr/local/share/ca-certificates/edgenode-\("\($0.fingerprint)".suffix(12)).crt",
+                text: $0.pem)
+        }
+        self.caFile = caFile ?? authority?.path
+        (hostsImages, hasAllRegistries) = (metadata.hostsImages == true, names.isEmpty)
         isHubDefault = metadata.defaultRegistry == RegistryHost.dockerHub.text
         var known: [Registry] = []
         for registry in metadata.registries {
@@ -62,7 +78,7 @@ package struct MirrorSettings: Sendable, Equatable {
             }
             known.append(Registry(name: name, server: server.origin))
         }
-        guard !known.isEmpty else {
+        guard !known.isEmpty || metadata.hostsImages == true else {
             throw CommandFailure(
                 .usage, "the node offers no registry to this client; send credentials for the node over TLS")
         }
@@ -115,10 +131,28 @@ package struct MirrorSettings: Sendable, Equatable {
         }
         return switch client {
         case .docker: [dockerDaemon] + registries.map { hosts(of: $0, below: "/etc/docker/certs.d") }
-        case .containerd: registries.map { hosts(of: $0, below: hostsFolder) }
+        case .containerd, .k0s, .microk8s:
+            registries.map { hosts(of: $0, below: hostsFolder(of: client) ?? hostsFolder) }
         case .podman, .criO: [containersRegistries]
         case .buildkit: [buildkitDaemon]
-        case .k3s: [k3sRegistries]
+        case .k3s, .rke2: [rancherRegistries(of: client)]
+        }
+    }
+
+    /// Returns nil for a client that is not configured through containerd's hosts directory.
+    func hostsFolder(of client: ContainerClient) -> String? {
+        switch client {
+        case .containerd: hostsFolder
+        case .k0s: "/etc/k0s/containerd.d/certs.d"
+        case .microk8s: "/var/snap/microk8s/current/args/certs.d"
+        case .docker, .podman, .criO, .buildkit, .k3s, .rke2: nil
+        }
+    }
+
+    /// The nodes from which hosted images can be pulled only if clients are told to use plain HTTP.
+    var plainHostingNodes: [UpstreamOrigin] {
+        nodes.filter { node in
+            hostsImages && node.scheme == .http && !registries.contains { $0.name.text == node.authority }
         }
     }
 }

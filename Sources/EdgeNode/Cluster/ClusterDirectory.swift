@@ -37,13 +37,8 @@ struct ClusterDirectory: Sendable {
         return files.contains { $0.1 }
     }
 
-    /// Returns instructions for leaving the cluster in order to do `purpose`, worded so that the user does
-    /// not delete the root key.
-    func leaving(_ purpose: String) -> String {
-        access(rootKey, F_OK) == 0
-            ? "To \(purpose), move \(path) to a safe place: it contains the cluster's root key, which cannot be recreated"
-            : "To \(purpose), remove \(path)"
-    }
+    /// Returns instructions for leaving the cluster in order to do `purpose`.
+    func leaving(_ purpose: String) -> String { "To \(purpose), first run: edgenode cluster leave" }
 
     func create() throws(CommandFailure) {
         guard mkdir(path, 0o700) == 0 || errno == EEXIST else {

@@ -20,11 +20,14 @@ struct ClusterEnrollment {
                     + folder.leaving("create another cluster"))
         }
         try folder.create()
-        let root = try rootKey(making: true)
+        let root: NodeKey
+        do { root = try NodeKeyFile.create(at: folder.rootKey) } catch {
+            throw CommandFailure(.cannotCreate, "\(error)")
+        }
         let secret: ClusterSecret
         do { secret = try ClusterSecret.generate() } catch { throw CommandFailure(.unavailable, "\(error)") }
         let token = try invitation(
-            root: root, secret: secret, seeds: [], zone: zone, roles: roles, valid: 3600)
+            root: root, first: root.id, secret: secret, seeds: [], zone: zone, roles: roles, valid: 3600)
         try accept(token)
         return ClusterID(root: root.id)
     }
@@ -34,14 +37,18 @@ struct ClusterEnrollment {
     func invite(
         seeds: [ClusterSeed], zone: Zone, roles: Roles, valid: Double, isForMany: Bool = false
     ) throws(CommandFailure) -> ClusterToken {
-        let root = try rootKey(making: false)
-        return try invitation(
-            root: root, secret: try folder.readSecret(), seeds: seeds, zone: zone, roles: roles, valid: valid,
+        let (root, first) = try rootKey()
+        var token = try invitation(
+            root: root, first: first, secret: try folder.readSecret(), seeds: seeds, zone: zone, roles: roles,
+            valid: valid,
             isForMany: isForMany)
+        token.rotations = try folder.readKeyring(root: first).steps
+        return token
     }
 
     private func invitation(
-        root: NodeKey, secret: ClusterSecret, seeds: [ClusterSeed], zone: Zone, roles: Roles, valid: Double,
+        root: NodeKey, first: NodeID, secret: ClusterSecret, seeds: [ClusterSeed], zone: Zone, roles: Roles,
+        valid: Double,
         isForMany: Bool = false
     ) throws(CommandFailure) -> ClusterToken {
         let seed = Blake2b.random(32)
@@ -49,19 +56,19 @@ struct ClusterEnrollment {
         let now = now()
         let deadline = now.addingTimeInterval(valid)
         let invitation = InvitationCertificate(
-            cluster: ClusterID(root: root.id), key: oneTime.id,
+            cluster: ClusterID(root: first), key: oneTime.id,
             serial: isForMany ? .shared(until: deadline) : .random(), zone: zone, roles: roles,
             issued: now, joinBy: isForMany ? InvitationCertificate.never : deadline,
             expires: now.addingTimeInterval(Self.certificateLife), root: root)
         return ClusterToken(
-            root: root.id, secret: secret, seeds: seeds, keySeed: seed, invitation: invitation)
+            root: first, secret: secret, seeds: seeds, keySeed: seed, invitation: invitation)
     }
 
     /// Issues a new certificate with different roles for a member, which restarts its membership period. The
     /// serial is kept, so that revoking the member's original token still removes the member.
     func renew(_ certificate: NodeCertificate, roles: Roles) throws(CommandFailure) -> NodeCertificate {
-        let root = try rootKey(making: false)
-        guard ClusterID(root: root.id) == certificate.cluster else {
+        let (root, first) = try rootKey()
+        guard ClusterID(root: first) == certificate.cluster else {
             throw CommandFailure(.usage, "\(folder.rootKey) is the root key of another cluster")
         }
         let oneTime = try key(Blake2b.random(32))
@@ -100,7 +107,8 @@ struct ClusterEnrollment {
                 invitation: token.invitation, node: key.id, joined: now(), key: oneTime)
             // Rejects a token whose parts do not match.
             _ = try ClusterCredentials(
-                key: key, secret: token.secret, root: token.root, certificate: certificate)
+                key: key, keyring: token.keyring, root: token.root, certificate: certificate)
+            try folder.write(token.keyring)
             try folder.write(token.secret)
             try ClusterMembership(root: token.root, certificate: certificate, seeds: token.seeds)
                 .write(to: folder.membership)
@@ -132,7 +140,7 @@ struct ClusterEnrollment {
     /// Returns the serial of a token's invitation.
     /// - Throws: `CommandFailure.usage` if the token belongs to another cluster.
     func serial(of token: ClusterToken) throws(CommandFailure) -> InvitationSerial {
-        guard try rootKey(making: false).id == token.root else {
+        guard try rootKey().first == token.root else {
             throw CommandFailure(
                 .usage,
                 "the token belongs to another cluster (\(ClusterID(root: token.root))); revoke it there")
@@ -142,25 +150,22 @@ struct ClusterEnrollment {
 
     /// Adds a serial or a key to the revocation list, signs the list with the root key and saves it.
     func revoke(serial: InvitationSerial?, node: NodeID?) throws(CommandFailure) -> RevocationList {
-        let root = try rootKey(making: false)
+        let (root, first) = try rootKey()
         let last = try folder.readRevocations()
         let list = RevocationList(
-            cluster: ClusterID(root: root.id), number: (last?.number ?? 0) + 1, issued: now(),
+            cluster: ClusterID(root: first), number: (last?.number ?? 0) + 1, issued: now(),
             serials: Set(last?.serials ?? []).union(serial.map { [$0] } ?? []),
             keys: Set(last?.keys ?? []).union(node.map { [$0] } ?? []), root: root)
         try folder.write(list)
         return list
     }
 
-    private func rootKey(making: Bool) throws(CommandFailure) -> NodeKey {
-        do {
-            return try making
-                ? NodeKeyFile.create(at: folder.rootKey) : NodeKeyFile.load(from: folder.rootKey)
-        } catch {
-            throw CommandFailure(
-                .noInput,
-                "cannot load the cluster's root key \(folder.rootKey) (\(error)); copy it here temporarily from the machine where `edgenode cluster init` was run, or from where you keep it"
-            )
+    /// Returns the current root key, and the first root, which identifies the cluster.
+    private func rootKey() throws(CommandFailure) -> (key: NodeKey, first: NodeID) {
+        guard let first = try? ClusterMembership.read(folder.membership).root else {
+            let key = try folder.loadRootKey(nil)
+            return (key, key.id)
         }
+        return (try folder.loadRootKey(try folder.readKeyring(root: first).roots?.current), first)
     }
 }

@@ -18,6 +18,7 @@ package final class ClusterRuntime: Sendable {
     let gossip: GossipService
     let network: PeerNetwork
     let connectivityProbes: PeerProber
+    let rotation: RotationService
     /// Whether the node knew any peer addresses at startup.
     let hasSeeds: Bool
     private let connections: PeerConnections
@@ -67,11 +68,10 @@ package final class ClusterRuntime: Sendable {
         (self.credentials, self.revocations, self.logger) = (credentials, revocations, logger)
         (self.addresses, hasSeeds) = (addresses, !addresses.known.isEmpty)
         running = Running()
+        rotation = RotationService(
+            gossip: gossip, network: network, connections: connections, files: files, logger: logger)
         connectivityProbes = PeerProber(gossip: gossip, connections: connections)
     }
-
-    /// The session token key. It is the same on every member, because clients may connect to any of them.
-    var credentialKey: [UInt8] { credentials.secret.keyedHash("edgenode logins v1", [], count: 32) }
 
     /// The salt of the names that members announce.
     var nameSalt: UInt32 { HashedNames.salt(of: credentials.cluster) }
@@ -115,9 +115,7 @@ package final class ClusterRuntime: Sendable {
         do {
             gossip = try await GossipService.bind(
                 gossipSettings, credentials: credentials,
-                trust: Trust(
-                    anchor: credentials.anchor, cluster: credentials.cluster,
-                    strictExpiry: settings.strictExpiry),
+                trust: credentials.trust(strictExpiry: settings.strictExpiry),
                 host: host, port: settings.listen.port, stateFile: files.state, group: group, logger: logger)
         } catch {
             throw CommandFailure(
@@ -129,9 +127,10 @@ package final class ClusterRuntime: Sendable {
         limits.uploadRate = settings.uploadRate
         limits.streamsAtOnce = settings.uploadStreams
         let counters = ExchangeCounters()
-        let identity = SessionIdentity(
+        var identity = SessionIdentity(
             credentials: credentials, certifiedRecord: { gossip.certifiedRecord },
             admit: { await gossip.admit($0) })
+        identity.rotate = { step in gossip.changeKeyring { (try? $0.append(steps: step)) != nil } }
         let connections = PeerConnections(
             identity: identity, limits: limits, counters: counters, group: group, logger: logger
         ) { node in gossip.members.first { $0.node == node && $0.state != .left }?.endpoint }
@@ -296,9 +295,10 @@ package final class ClusterRuntime: Sendable {
                     .configuration, "this node cannot take part in its cluster: \(error)")
             }
         }
-        let (membership, secret): (ClusterMembership, ClusterSecret)
+        let (membership, keyring): (ClusterMembership, ClusterKeyring)
         do throws(CommandFailure) {
-            (membership, secret) = (try ClusterMembership.read(files.membership), try files.readSecret())
+            membership = try ClusterMembership.read(files.membership)
+            keyring = try files.readKeyring(root: membership.root)
         } catch {
             throw ClusterStartupError(
                 "\(error); restore the file from a backup (the secret is the same on every member), or join again "
@@ -306,7 +306,7 @@ package final class ClusterRuntime: Sendable {
         }
         do {
             let credentials = try ClusterCredentials(
-                key: key, secret: secret, root: membership.root, certificate: membership.certificate)
+                key: key, keyring: keyring, root: membership.root, certificate: membership.certificate)
             return (credentials, membership.seeds.map { ($0.address, $0.node) } + configured)
         } catch {
             throw ClusterStartupError("\(files.membership) is not valid for this node: \(error)")

@@ -9,7 +9,7 @@ struct ClusterToken: Sendable {
     static let prefix = "edgenode-join-v1:"
     static let seedLimit = 16
     /// The maximum length of a token in characters.
-    static let textLimit = 8192
+    static let textLimit = 65_536
 
     let root: NodeID
     let secret: ClusterSecret
@@ -17,6 +17,8 @@ struct ClusterToken: Sendable {
     /// The seed of the invitation's one-time key.
     let keySeed: [UInt8]
     let invitation: InvitationCertificate
+    /// The steps from `root` and `secret` to the current keys.
+    var rotations: [UInt8] = []
 
     var text: String {
         var writer = WireWriter()
@@ -29,7 +31,7 @@ struct ClusterToken: Sendable {
             writer.writeText(seed.address)
             writer.write(seed.node.bytes)
         }
-        return Self.prefix + Base64URL.encode(writer.bytes)
+        return Self.prefix + Base64URL.encode(writer.bytes + rotations)
     }
 
     init(
@@ -38,6 +40,14 @@ struct ClusterToken: Sendable {
     ) {
         (self.root, self.secret, self.seeds) = (root, secret, Array(seeds.prefix(Self.seedLimit)))
         (self.keySeed, self.invitation) = (keySeed, invitation)
+    }
+
+    var keyring: ClusterKeyring {
+        get throws(WireError) {
+            var keyring = ClusterKeyring(root: root, secret: secret)
+            try keyring.append(steps: rotations)
+            return keyring
+        }
     }
 
     /// - Throws: `CommandFailure` describing the problem, without quoting the token.
@@ -68,7 +78,8 @@ struct ClusterToken: Sendable {
                     ClusterSeed(address: try reader.readText(limit: 300), node: try NodeID(from: &reader)))
             }
             self.seeds = seeds
-            try reader.expectEnd()
+            rotations = Array(reader.rest)
+            _ = try keyring
         } catch {
             throw CommandFailure(
                 .usage, "the token is truncated or altered (\(error)); copy the whole line")

@@ -9,7 +9,9 @@ struct NodeFiles {
     private static let logins = "push-logins.json"
     /// The key is last, so that an interrupted restore leaves a directory without an identity.
     private static let identity = [
-        "cluster/root.key", "cluster/secret", membership, "cluster/state", "cluster/revocations", key,
+        "cluster/root.key", "cluster/secret", membership, "cluster/state", "cluster/revocations",
+        "cluster/rotations",
+        "tls/ca.key", "tls/ca.crt", "tls/ca.names", "tls/trusted.crt", "tls/node.key", "tls/node.crt", key,
     ]
 
     let folder: DataDirectory
@@ -31,7 +33,7 @@ struct NodeFiles {
     /// Makes the directory that of the node in `files`. No node may be running.
     /// - Returns: the directory to which the previous identity was moved, if there was one.
     func installIdentity(from files: [String: [UInt8]]) throws -> String? {
-        let previous = [Self.key, "cluster"].filter { access("\(folder.path)/\($0)", F_OK) == 0 }
+        let previous = [Self.key, "cluster", "tls"].filter { access("\(folder.path)/\($0)", F_OK) == 0 }
         var aside: String?
         if !previous.isEmpty {
             let path = "\(folder.path)/replaced-identity-\(Int(Date.now.timeIntervalSince1970))"
@@ -46,7 +48,7 @@ struct NodeFiles {
         }
         for name in Self.identity {
             guard let bytes = files[name] else { continue }
-            if name != Self.key { try ClusterDirectory(folder).create() }
+            if let slash = name.firstIndex(of: "/") { mkdir("\(folder.path)/\(name[..<slash])", 0o700) }
             try PrivateFile.write(bytes, to: "\(folder.path)/\(name)")
         }
         return aside

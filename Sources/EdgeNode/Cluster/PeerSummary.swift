@@ -45,6 +45,8 @@ package protocol ClusterAdministration: Sendable {
     var report: ClusterSummary { get }
     /// Applies the revocation list in the data directory and passes it on to peers.
     func takeRevocations() throws
+    /// Rotates the root key and the secret, and returns the lines to show.
+    func rotateKeys(force: Bool) async throws -> [String]
     /// Returns the latest certificate of a peer or of this node.
     func certificate(of node: String) async -> Data?
     /// Applies a root-signed certificate for a peer or for this node.
@@ -176,6 +178,8 @@ extension ClusterRuntime: ClusterAdministration {
         guard let certificate = try? NodeCertificate(from: &reader) else { return false }
         return await gossip.take(certificate)
     }
+
+    package func rotateKeys(force: Bool) async throws -> [String] { try await rotation.rotate(force: force) }
 
     package func takeRevocations() throws {
         if let list = try files.readRevocations() { gossip.take(list) }

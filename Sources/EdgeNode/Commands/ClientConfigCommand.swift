@@ -1,6 +1,8 @@
 import ArgumentParser
+import Certificates
 import Foundation
 import NodeConfig
+import Upstream
 
 package struct ClientConfigCommand: AsyncParsableCommand {
     package static let configuration = CommandConfiguration(
@@ -11,7 +13,8 @@ package struct ClientConfigCommand: AsyncParsableCommand {
             curl -fsS http://edge.example:4890/client-config/podman | sudo sh
             """,
         subcommands: [
-            Go.self, Docker.self, Containerd.self, Podman.self, BuildKit.self, CRIO.self, K3s.self,
+            Go.self, Docker.self, Containerd.self, Podman.self, BuildKit.self, CRIO.self, K3s.self, RKE2.self,
+            K0s.self, MicroK8s.self, Uninstall.self,
         ])
 
     package init() {}
@@ -35,7 +38,7 @@ package struct ClientConfigCommand: AsyncParsableCommand {
         package func run() async throws {
             let (metadata, urls) = try await nodes.metadata()
             var settings = ClientSettings(metadata, nodes: urls)
-            settings.check(ProcessInfo.processInfo.environment)
+            settings.check(ProcessInfo.processInfo.environment, form: form)
             settings.keep(ProcessInfo.processInfo.environment)
             for note in settings.notes { Terminal.printError("note: \(note)") }
             Terminal.show(settings.text(form))
@@ -82,7 +85,14 @@ extension NodeConfiguration {
     func reachableFront() -> String {
         let front = (try? RunFile.read(from: DataDirectory(node.dataDirectory).runFile))?.front ?? []
         // Few clients accept an IPv6 address.
-        return front.first { !$0.contains("[") } ?? front.first
+        let url =
+            front.first { !$0.contains("[") } ?? front.first
             ?? frontURL(hostName: ProcessInfo.processInfo.hostName)
+        guard let origin = try? UpstreamURL(parsing: url).origin, origin.scheme == .https,
+            let certificate = servedCertificate,
+            HostName(origin.host).map(certificate.covers) != true,
+            let name = ownHosts.first(where: certificate.covers) ?? certificate.hosts.first
+        else { return url }
+        return "\(UpstreamOrigin(scheme: .https, host: "\(name)", port: origin.port))"
     }
 }

@@ -11,6 +11,7 @@ package struct ClusterCommand: AsyncParsableCommand {
         subcommands: [
             ClusterInitCommand.self, ClusterInviteCommand.self, ClusterRevokeCommand.self,
             ClusterGrantCommand.self, ClusterWithdrawCommand.self, ClusterMembersCommand.self,
+            ClusterRotateCommand.self, ClusterLeaveCommand.self,
         ])
 
     package init() {}
@@ -59,14 +60,15 @@ package struct ClusterInitCommand: AsyncParsableCommand {
             """)
 
     @Option(name: .long, help: "The zone of this node.") package var zone = Zone.standard.text
-    @Option(name: .long, help: "A role for this node: private, resolver or rollout. May be repeated.")
+    @Option(name: .long, help: "A role for this node: private, resolver, rollout or issuer. May be repeated.")
     package var role: [String] = []
     @OptionGroup package var options: ConfigurationOptions
     package init() {}
 
     package func run() async throws {
         let location = try ClusterCommandContext(options)
-        let roles = try ClusterCommandContext.roles(role)
+        let roles = try ClusterCommandContext.roles(role).union(
+            location.configuration.tlsDirectory.isIssuer ? .issuer : [])
         let cluster = try location.admission.makeCluster(
             zone: try ClusterCommandContext.zone(zone), roles: roles)
         Terminal.show("created cluster \(cluster)")
@@ -102,7 +104,8 @@ package struct ClusterInviteCommand: AsyncParsableCommand {
             """)
 
     @Option(name: .long, help: "The zone of the new node.") package var zone = Zone.standard.text
-    @Option(name: .long, help: "A role for the new node: private, resolver or rollout. May be repeated.")
+    @Option(
+        name: .long, help: "A role for the new node: private, resolver, rollout or issuer. May be repeated.")
     package var role: [String] = []
     @Option(name: .long, help: "How long the token is valid, such as 7d.") package var valid = "7d"
     @Option(

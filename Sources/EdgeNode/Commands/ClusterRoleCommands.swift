@@ -24,13 +24,14 @@ package struct ClusterGrantCommand: AsyncParsableCommand {
             "The node's name, public key or key prefix, as shown by `edgenode peers`.",
             valueName: "node"))
     package var node: String
-    @Argument(help: ArgumentHelp("One or more roles: private, resolver, rollout.", valueName: "role")) package
+    @Argument(help: ArgumentHelp("One or more roles: private, resolver, rollout, issuer.", valueName: "role"))
+    package
         var roles: [String]
     @OptionGroup package var options: ConfigurationOptions
     package init() {}
 
     package func run() async throws {
-        try await RoleChange(node, roles, options).perform { $0.union($1) }
+        try await RoleChange(node, roles, options).perform { $0.union($1) }.forEach(Terminal.show)
     }
 }
 
@@ -51,18 +52,19 @@ package struct ClusterWithdrawCommand: AsyncParsableCommand {
             "The node's name, public key or key prefix, as shown by `edgenode peers`.",
             valueName: "node"))
     package var node: String
-    @Argument(help: ArgumentHelp("One or more roles: private, resolver, rollout.", valueName: "role")) package
+    @Argument(help: ArgumentHelp("One or more roles: private, resolver, rollout, issuer.", valueName: "role"))
+    package
         var roles: [String]
     @OptionGroup package var options: ConfigurationOptions
     package init() {}
 
     package func run() async throws {
-        try await RoleChange(node, roles, options).perform { $0.subtracting($1) }
+        try await RoleChange(node, roles, options).perform { $0.subtracting($1) }.forEach(Terminal.show)
     }
 }
 
 /// Issues a certificate with different roles for a member and distributes it through the running node.
-private struct RoleChange {
+struct RoleChange {
     let node: String
     let roles: Roles
     let options: ConfigurationOptions
@@ -75,7 +77,8 @@ private struct RoleChange {
         (self.node, self.roles, self.options) = (node, roles, options)
     }
 
-    func perform(_ change: (_ before: Roles, _ named: Roles) -> Roles) async throws {
+    /// - Returns: the lines to show.
+    func perform(_ change: (_ before: Roles, _ named: Roles) -> Roles) async throws -> [String] {
         let location = try ClusterCommandContext(options)
         guard location.configuration.cluster.members.isEmpty else {
             throw CommandFailure(
@@ -95,8 +98,7 @@ private struct RoleChange {
         }
         let next = change(known.roles, roles)
         guard next != known.roles else {
-            Terminal.show("nothing to change: the roles of \(node) are already: \(known.roles)")
-            return
+            return ["nothing to change: the roles of \(node) are already: \(known.roles)"]
         }
         guard try await running.take(location.admission.renew(known, roles: next)) else {
             throw CommandFailure(
@@ -104,7 +106,9 @@ private struct RoleChange {
                 "the running node rejected the change: \(node) may have been revoked; see `edgenode peers`"
             )
         }
-        Terminal.show("the roles of \(node) are now: \(next)")
-        Terminal.show("the running node is distributing the change to all members")
+        return [
+            "the roles of \(node) are now: \(next)",
+            "the running node is distributing the change to all members",
+        ]
     }
 }

@@ -7,7 +7,7 @@ import Upstream
 package struct ConfigCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "config", abstract: "Inspect the configuration.",
-        subcommands: [Check.self, Variables.self])
+        subcommands: [Check.self, Show.self, Variables.self])
 
     package init() {}
 
@@ -91,6 +91,23 @@ package struct ConfigCommand: ParsableCommand {
             } catch {
                 throw CommandFailure(.configuration, "\(key): \(error)")
             }
+        }
+    }
+
+    struct Show: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "show",
+            abstract: "Show the settings of all configuration files, each with its origin.",
+            discussion: "Other keys have their defaults, which cluster.example.toml lists.")
+
+        @OptionGroup var options: ConfigurationOptions
+
+        func run() throws {
+            let (parsed, file) = try ConfigurationFile.load(options.config)
+            Terminal.show(
+                "# configuration: \(file ?? "no file")\n# data directory: \(parsed.configuration.node.dataDirectory)"
+            )
+            Terminal.show(parsed.text())
         }
     }
 

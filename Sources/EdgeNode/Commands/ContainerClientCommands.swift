@@ -19,8 +19,9 @@ extension ContainerClientCommand {
         var settings = try MirrorSettings(
             metadata, nodes: urls, registries: choice.registry, caFile: choice.ca)
         if let hostsDir { try settings.look(in: hostsDir) }
+        settings.replacesFiles = choice.replace
         if let root = choice.into { try ClientScript(Self.client, settings).run(below: root) }
-        let files = try settings.files(for: Self.client)
+        let files = try settings.files(for: Self.client) + settings.ownHosts(for: Self.client)
         // Print daemon.json alone, so that the output can be redirected to that file.
         let shown = Self.client == .docker ? Array(files.prefix(1)) : files
         // JSON has no comments, so its path goes to standard error.
@@ -81,6 +82,8 @@ package struct ContainerClientOptions: ParsableArguments {
                 + "daemon.json or registries.yaml is merged; other files are replaced after confirmation.",
             valueName: "directory"), completion: .directory)
     package var into: String?
+    @Flag(help: "With --into, replace existing files without asking. Backups are kept.") package var replace =
+        false
     @OptionGroup package var nodes: ClientNodeOptions
 
     package init() {}
@@ -163,5 +166,34 @@ extension ClientConfigCommand {
                 """)
         @OptionGroup package var choice: ContainerClientOptions
         package init() {}
+    }
+
+    struct RKE2: ContainerClientCommand {
+        static let client = ContainerClient.rke2
+        static let configuration = CommandConfiguration(
+            commandName: "rke2", abstract: "Show RKE2's registries.yaml.")
+        @OptionGroup var choice: ContainerClientOptions
+    }
+
+    struct K0s: ContainerClientCommand {
+        static let client = ContainerClient.k0s
+        static let configuration = CommandConfiguration(
+            commandName: "k0s", abstract: "Show the hosts.toml files for k0s.")
+        @OptionGroup var choice: ContainerClientOptions
+    }
+
+    struct MicroK8s: ContainerClientCommand {
+        static let client = ContainerClient.microk8s
+        static let configuration = CommandConfiguration(
+            commandName: "microk8s", abstract: "Show the hosts.toml files for MicroK8s.")
+        @OptionGroup var choice: ContainerClientOptions
+    }
+
+    struct Uninstall: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "uninstall", abstract: "Undo the changes of --into and of the node's setup scripts.")
+        @Option(help: ArgumentHelp("The root directory of the files.", valueName: "directory")) var into = "/"
+
+        func run() throws { try ClientScript(uninstalling: []).run(below: into) }
     }
 }

@@ -28,6 +28,19 @@ package struct DoctorCommand: AsyncParsableCommand {
         let (configuration, file) = try options.load()
         var findings = [Finding.good("configuration", file ?? "no file; using the defaults")]
         let machine = MachineChecks(configuration: configuration)
+        if access(machine.folder.path, R_OK | X_OK) != 0, errno == EACCES {
+            var status = stat()
+            let owner =
+                stat(machine.folder.path, &status) == 0
+                ? getpwuid(status.st_uid).map { String(cString: $0.pointee.pw_name) } : nil
+            return try show(
+                findings + [
+                    .bad(
+                        "permissions",
+                        "this user may not read \(machine.folder.path), so the node, its key and its cluster were not checked",
+                        "run: sudo -u \(owner ?? "edgenode") edgenode doctor")
+                ])
+        }
         findings += machine.disk()
         let (key, keyFindings) = machine.key()
         findings += keyFindings

@@ -24,14 +24,15 @@ package struct EdgeNodeCommand: AsyncParsableCommand {
             """,
         version: "edgenode \(Version.text)",
         subcommands: [
-            RunCommand.self, ReloadCommand.self, StatusCommand.self, ListCommand.self, WhyCommand.self,
+            SetupCommand.self, RunCommand.self, ReloadCommand.self, StatusCommand.self, ListCommand.self,
+            WhyCommand.self,
             RemoveCommand.self, RetentionCommand.self,
             RolloutCommand.self, FleetCommand.self, WarmCommand.self, PinCommand.self, UnpinCommand.self,
             PinsCommand.self, VerifyCommand.self, CollectCommand.self, ExportCommand.self, ImportCommand.self,
             PublishCommand.self, BackupCommand.self, RestoreCommand.self,
             InventoryCommand.self, ClusterCommand.self, JoinCommand.self, PeersCommand.self,
             DoctorCommand.self, AlarmsCommand.self, TopCommand.self,
-            KeyCommand.self, DataFolderCommand.self,
+            KeyCommand.self, TLSCommand.self, DataFolderCommand.self,
             PasswordCommand.self, TokenCommand.self,
             ClientConfigCommand.self, ConfigCommand.self, VersionCommand.self,
         ]
@@ -39,7 +40,19 @@ package struct EdgeNodeCommand: AsyncParsableCommand {
 
     package init() {}
 
+    /// The commands for the words that other tools use.
+    private static let synonyms = [
+        "list": "ls", "images": "ls", "pull": "warm", "fetch": "warm", "prefetch": "warm", "remove": "rm",
+        "delete": "rm",
+        "rmi": "rm", "start": "run", "serve": "run", "members": "peers", "nodes": "peers", "sites": "fleet",
+        "prune": "gc",
+        "init": "setup", "cert": "tls", "inspect": "why", "info": "status", "save": "export",
+        "load": "import",
+    ]
+
     package static func main() async {
+        // libdispatch would warn that an unprivileged process may not raise the priority of its threads.
+        setenv("LIBDISPATCH_LOG", "NO", 0)
         do {
             if let failure = unknownCommand(CommandLine.arguments.dropFirst()) { throw failure }
             var command = try parseAsRoot()
@@ -76,8 +89,9 @@ package struct EdgeNodeCommand: AsyncParsableCommand {
                 continue
             }
             guard !known.isEmpty, word != "help", !word.hasPrefix("-"),
-                let meant = SpellingSuggestion.to(
-                    word, among: known.compactMap { $0.configuration.commandName })
+                let meant = (names.count == 1 ? synonyms[word] : nil)
+                    ?? SpellingSuggestion.to(
+                        word, among: known.compactMap { $0.configuration.commandName })
             else { return nil }
             let name = names.joined(separator: " ")
             return CommandFailure(
@@ -107,5 +121,16 @@ package struct ConfigurationOptions: ParsableArguments {
             Terminal.printError("edgenode: warning: \(warning)")
         }
         return (parsed.configuration.withStoredNames(), file)
+    }
+
+    /// For commands that only ask a running node, which goes on serving while its file has an error.
+    func loadForRunningNode() throws(ConfigurationError) -> NodeConfiguration {
+        do { return try load().configuration } catch {
+            guard let salvaged = ConfigurationFile.salvage(config),
+                DataDirectory(salvaged.node.dataDirectory).isInUse
+            else { throw error }
+            for line in error.lines { Terminal.printError("edgenode: warning: \(line)") }
+            return salvaged.withStoredNames()
+        }
     }
 }

@@ -15,8 +15,8 @@ package struct ExportCommand: AsyncParsableCommand {
             Specify images as IMAGE[:TAG|@DIGEST] and modules as MODULE@VERSION. Files, directories, \
             tag selectors and - for standard input work as in `edgenode warm`. For a multi-platform \
             image, the bundle contains the cached platforms, or those selected with --platform. For a \
-            module, it contains the .info, .mod and .zip files and the cached checksum database records \
-            that verify them. If any content is private or not cached, the command lists it and writes \
+            module, it contains the .info, .mod and .zip files, those of its cached dependencies, and the \
+            checksum database records that verify them. If any content is private or not cached, the command lists it and writes \
             nothing. Works with or without a running node.
 
             \(SelectorHelp.text)
@@ -50,6 +50,8 @@ package struct ExportCommand: AsyncParsableCommand {
         var rollout: String?
     @Flag(help: "Write layers as deltas against the earlier builds that --inventory lists.")
     package var deltas = false
+    @Flag(help: "Export a named module without its dependencies.")
+    package var noDependencies = false
     @Flag(help: "Include private content. It stays private after import.")
     package var includePrivate = false
     @Flag(help: "Export the cached parts even if other parts are missing.")
@@ -74,6 +76,11 @@ package struct ExportCommand: AsyncParsableCommand {
         let configuration = try options.load().configuration
         let parser = try PinPattern(configuration)
         for subject in subjects { try Self.add(subject, to: &request, parser) }
+        if !noDependencies {
+            request.withDependencies = request.modules.filter { name in
+                subjects.contains { $0 == name || $0 == "go:" + name }
+            }
+        }
         for file in goSum { Self.add(try SelectorFile.sums(in: file), to: &request) }
         for (index, name) in request.images.enumerated().reversed() where try TagSelector(name) != nil {
             let images = try await NodeClient.forNode(of: configuration).images(

@@ -32,7 +32,7 @@ package struct PeersCommand: AsyncParsableCommand {
     }
 
     static func report(_ options: ConfigurationOptions) async throws -> ClusterSummary {
-        let configuration = try options.load().configuration
+        let configuration = try options.loadForRunningNode()
         let file = DataDirectory(configuration.node.dataDirectory).runFile
         guard let running = try RunFile.read(from: file) else {
             throw CommandFailure(

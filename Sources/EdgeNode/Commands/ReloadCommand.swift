@@ -1,4 +1,5 @@
 import ArgumentParser
+import NodeConfig
 import Support
 
 package struct ReloadCommand: AsyncParsableCommand {
@@ -20,6 +21,7 @@ package struct ReloadCommand: AsyncParsableCommand {
     package init() {}
 
     package func run() async throws {
+        _ = try ConfigurationFile.load(options.config)
         for line in try await options.runningNode().reload().lines { Terminal.show(line) }
     }
 }
@@ -27,7 +29,7 @@ package struct ReloadCommand: AsyncParsableCommand {
 extension ConfigurationOptions {
     /// - Throws: `CommandFailure.unavailable` if no node is running with the data directory.
     func runningNode() throws -> NodeClient {
-        let folder = DataDirectory(try load().configuration.node.dataDirectory)
+        let folder = DataDirectory(try loadForRunningNode().node.dataDirectory)
         guard let running = try RunFile.read(from: folder.runFile) else {
             throw CommandFailure(
                 .unavailable, "no node is running with this data directory; start one with: edgenode run")

@@ -30,6 +30,8 @@ package struct RemoveCommand: AsyncParsableCommand {
     package var names: [String]
     @Flag(help: "Show what would be removed, without removing it.") package var dryRun = false
     @Flag(help: "Delete hosted images and cancel queued pushes without asking.") package var yes = false
+    @Flag(help: "Also forget a module version's recorded checksum, after its tag was moved on purpose.")
+    package var forgetChecksum = false
     @Flag(help: "Print one JSON object for each name.") package var json = false
     @OptionGroup package var options: ConfigurationOptions
     package init() {}
@@ -53,6 +55,7 @@ package struct RemoveCommand: AsyncParsableCommand {
     /// Asks for confirmation if the removal needs it and a terminal is attached.
     private func mode(for name: String, _ contents: any ContentsAccess) async throws -> RemovalMode {
         if dryRun { return .dryRun }
+        if forgetChecksum { return .forgettingChecksums }
         if yes { return .confirmed }
         guard isatty(STDIN_FILENO) == 1, isatty(STDERR_FILENO) == 1,
             let report = try await contents.remove(name, .dryRun), report.needsConfirmation == true,

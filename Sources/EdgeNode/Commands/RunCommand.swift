@@ -23,6 +23,7 @@ package struct RunCommand: AsyncParsableCommand {
 
     package func run() async throws {
         HeapTuning.apply()
+        try OpenFilesLimit.checkMinimum()
         let environment = ProcessInfo.processInfo.environment
         let (configuration, file) = try options.load()
         let output = LogOutput(configuration.log, environment: environment)

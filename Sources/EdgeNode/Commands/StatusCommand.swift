@@ -55,7 +55,7 @@ package struct NodeAddressOptions: ParsableArguments {
     package init() {}
 
     func client() throws -> NodeClient {
-        try url.map { try NodeClient(url: $0) } ?? NodeClient.forNode(of: try options.load().configuration)
+        try url.map { try NodeClient(url: $0) } ?? NodeClient.forNode(of: try options.loadForRunningNode())
     }
 
     /// Returns the configuration with the names that the node knows.
@@ -78,7 +78,7 @@ package struct NodeAddressOptions: ParsableArguments {
 
     func withContents<Result>(_ body: (any ContentsAccess) async throws -> Result) async throws -> Result {
         guard let url else {
-            return try await StoreAccess.withContents(try options.load().configuration, body)
+            return try await StoreAccess.withContents(try options.loadForRunningNode(), body)
         }
         return try await body(NodeClient(url: url))
     }

@@ -99,6 +99,17 @@ enum StatusTable {
         for (name, progress) in (node.site?.rollouts ?? [:]).sorted(by: { $0.key < $1.key }) {
             rows.append(("rollout", rollout(name, progress)))
         }
+        if let clients = node.httpClients {
+            let shown = clients.prefix(10).map {
+                "\($0.address) (\($0.connections > 0 ? "connected" : uptime($0.lastSeenSeconds) + " ago"))"
+            }
+            rows.append(
+                (
+                    "still on HTTP",
+                    shown.joined(separator: ", ")
+                        + (clients.count > 10 ? " and \(clients.count - 10) more" : "")
+                ))
+        }
         if let keep = node.keep { rows.append(("keep", keep.summary)) }
         for notice in node.hosted?.cautions ?? [] { rows.append(("WARNING", notice.description)) }
         for notice in node.hosted?.problems ?? [] { rows.append(("PROBLEM", notice.description)) }

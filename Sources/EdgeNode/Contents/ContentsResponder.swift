@@ -78,7 +78,11 @@ package struct ContentsResponder: Responder {
         let name = try fields.name()
         let (isDryRun, isConfirmed) = (try fields.flag("dry_run"), try fields.flag("confirm"))
         let report = try await contents.remove(
-            name, isDryRun ? .dryRun : isConfirmed ? .confirmed : .unconfirmed,
+            name,
+            isDryRun
+                ? .dryRun
+                : try fields.flag("forget_checksum")
+                    ? .forgettingChecksums : isConfirmed ? .confirmed : .unconfirmed,
             client: request.remoteAddress?.ipAddress, user: admission.user
         ) { action, resource in
             let admission = try await access.admit(request, to: resource).verdict().get()

@@ -12,7 +12,13 @@ extension NodeClient: ContentsAccess {
     }
 
     package func remove(_ name: String, _ mode: RemovalMode) async throws -> RemovalReport? {
-        let flag = mode == .dryRun ? "&dry_run=true" : mode == .confirmed ? "&confirm=true" : ""
+        let flag =
+            switch mode {
+            case .dryRun: "&dry_run=true"
+            case .unconfirmed: ""
+            case .confirmed: "&confirm=true"
+            case .forgettingChecksums: "&forget_checksum=true"
+            }
         let query = "name=\(ContentQuery.escaped(name))\(flag)"
         let answer = try await get(
             "\(ContentsResponder.path)?\(query)", method: .delete, timeout: .minutes(10))

@@ -22,6 +22,12 @@ struct NodeContentDiagnostics: ContentDiagnostics {
     let coordinator: FetchCoordinator
     let git: GitModules?
 
+    func refresh(_ module: ModulePath) async throws {
+        do { try await git?.refresh(module) } catch {
+            throw CommandFailure(.unavailable, "nothing was removed: \(error)")
+        }
+    }
+
     func complete(_ account: inout ContentExplanation, _ subject: ContentTarget) async {
         account.failures = failures.last(of: Set(account.askedNames))
         account.holders = await holders(of: subject)

@@ -17,6 +17,8 @@ package enum RemovalMode: Sendable {
     /// Refuses to delete hosted images and to cancel queued pushes.
     case unconfirmed
     case confirmed
+    /// Also removes the checksums that were recorded for a module version.
+    case forgettingChecksums
 }
 
 /// The removal of cached content, hosted images, published modules and queued pushes (docs/retention.md).
@@ -33,6 +35,9 @@ extension StoreContents {
     ) async throws -> RemovalReport? {
         let subject = try await target(named: name)
         try await authorize(.admin, subject.resource)
+        if mode == .forgettingChecksums {
+            return try await removeWithChecksums(subject, client: client, user: user)
+        }
         var report: RemovalReport?
         var action = AuditEvent.Action.remove
         if let removal = HostedRemoval(subject, in: hosting.content) {

@@ -1,5 +1,6 @@
 import Access
 import ChunkStore
+import GoModule
 import HTTPFront
 import Hosting
 import OCI
@@ -22,6 +23,8 @@ package protocol ContentDiagnostics: Sendable {
     func complete(_ account: inout ContentExplanation, _ subject: ContentTarget) async
     /// Returns the peers that have the content.
     func holders(of subject: ContentTarget) async -> [String]
+    /// Updates the clone of a module's git repository, if it has one.
+    func refresh(_ module: ModulePath) async throws
 }
 
 /// Accesses the content of a store that this process has open.

@@ -44,7 +44,7 @@ package struct ClusterChecks {
     private func certificate(_ key: NodeKey, _ wall: Date) throws -> [Finding] {
         let membership = try ClusterMembership.read(folder.membership)
         let credentials = try ClusterCredentials(
-            key: key, secret: try folder.readSecret(), root: membership.root,
+            key: key, keyring: try folder.readKeyring(root: membership.root), root: membership.root,
             certificate: membership.certificate)
         var findings = [
             Finding.good(
@@ -52,9 +52,7 @@ package struct ClusterChecks {
                 "\(credentials.cluster), zone \(credentials.zone), roles \(credentials.roles.names.isEmpty ? "none" : credentials.roles.names.joined(separator: ", "))"
             )
         ]
-        var trust = Trust(
-            anchor: credentials.anchor, cluster: credentials.cluster,
-            strictExpiry: configuration.cluster.strictExpiry)
+        var trust = credentials.trust(strictExpiry: configuration.cluster.strictExpiry)
         if let list = try folder.readRevocations() { _ = try trust.merge(list) }
         let now = max(wall, TrustedClock.build)
         switch trust.admit(membership.certificate, key: key.id, now: now) {

@@ -119,10 +119,12 @@ package struct MachineChecks {
 
     /// Checks the HTTP server's certificate and key. Returns no findings for plain HTTP.
     private func certificate(_ wall: Date, _ served: ServedCertificate?) -> [Finding] {
-        guard let tls = configuration.tls else { return [] }
+        guard let tls = configuration.servedTLS else { return [] }
         let remedy =
-            "install a new certificate at \(tls.certificateFile)"
-            + (served == nil ? " before the node starts" : ": the node reloads it within seconds")
+            configuration.tls == nil
+            ? "the node renews it while it runs and reaches the member with the role issuer"
+            : "install a new certificate at \(tls.certificateFile)"
+                + (served == nil ? " before the node starts" : ": the node reloads it within seconds")
         var findings: [Finding] = []
         do {
             try tls.check()

@@ -145,6 +145,18 @@ package struct DataDirectory: Sendable {
         try create()
     }
 
+    /// Like `enter`, but root continues as the directory's owner.
+    func enterAsOwner() throws(CommandFailure) {
+        var status = stat()
+        if geteuid() == 0, owner != nil, stat(key, &status) == 0 || stat(path, &status) == 0 {
+            guard setgid(status.st_gid) == 0, setuid(status.st_uid) == 0 else {
+                throw CommandFailure(
+                    .noPermission, "cannot become the owner of \(path); run this as that user")
+            }
+        }
+        try enter()
+    }
+
     /// The non-root user whose node uses this directory: the owner of the key, or of the directory if there
     /// is no key yet. A directory whose UID has no user is a container volume, which a node running as root
     /// may use.

@@ -1,5 +1,7 @@
 import Glibc
+import NIOCore
 import NodeConfig
+import Support
 
 /// The limit on the process's open files and sockets.
 package enum OpenFilesLimit {
@@ -13,6 +15,16 @@ package enum OpenFilesLimit {
             _ = getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
         }
         return UInt64(limit.rlim_cur)
+    }
+
+    /// Event loops trap if they cannot open their descriptors.
+    static func checkMinimum() throws(CommandFailure) {
+        let (limit, needed) = (raise(), 32 + 8 * System.coreCount)
+        guard limit != 0, limit < needed else { return }
+        throw CommandFailure(
+            .unavailable,
+            "the open file limit is \(limit), but the node needs at least \(needed); raise it to 65536 (ulimit -n, LimitNOFILE=)"
+        )
     }
 
     /// The number of blob files that stay open so that cache hits need not open them: an eighth of the

@@ -52,7 +52,7 @@ final class ConfigurationReloader: Sendable {
 
     func serves(_ server: HTTPServer, _ control: HTTPServer, _ warming: ScheduledWarming) {
         fronts.withLock { $0 = Servers(server: server, control: control, warming: warming) }
-        if let tls = parts.configuration.tls { tellEnd(of: tls) }
+        if let tls = parts.configuration.servedTLS { tellEnd(of: tls) }
         parts.names.serve(
             NameLearner.Server(
                 apply: { [weak self] in try await self?.takeNames() },
@@ -116,7 +116,7 @@ final class ConfigurationReloader: Sendable {
         let configuration = withLearnedNames(configuration)
         let plan = try WarmPlan(configuration)
         try await parts.renew(configuration) {
-            if let tls = configuration.tls { try await self.show(tls, fronts.server) }
+            try await self.showCertificate(of: configuration, fronts.server)
         }
         try replace(fronts, plan)
         fronts.server.limitConnections(by: configuration.frontConfiguration.limits)
@@ -160,8 +160,13 @@ final class ConfigurationReloader: Sendable {
         fronts.warming.take(plan)
     }
 
-    private func show(_ tls: TLSSettings, _ server: HTTPServer) async throws(CommandFailure) {
-        do { try await server.renew(tls) } catch { throw CommandFailure(.configuration, "tls: \(error)") }
+    private func showCertificate(of configuration: NodeConfiguration, _ server: HTTPServer)
+        async throws(CommandFailure)
+    {
+        guard let tls = configuration.servedTLS else { return }
+        do { try await server.renew(tls, allowsPlain: configuration.https.allowsHTTP) } catch {
+            throw CommandFailure(.configuration, "tls: \(error)")
+        }
         tellEnd(of: tls)
     }
 
@@ -205,9 +210,17 @@ final class ConfigurationReloader: Sendable {
         var files = FileWatcher()
         // The first check finds what was removed while the node started.
         var isCheckDue = true
+        // A certificate of the built-in CA may arrive before the first look at the files.
+        if parts.configuration.tls == nil {
+            _ = files.changed(
+                FileWatcher.marks(of: parts.configuration.certificateFiles).mapValues { _ in
+                    FileWatcher.Mark()
+                })
+        }
         while !Task.isCancelled {
             let configuration = parts.configuration
-            let (certificates, secrets) = (configuration.certificateFiles, configuration.secretFiles)
+            let (certificates, directory) = (configuration.certificateFiles, configuration.tlsDirectory)
+            let secrets = configuration.secretFiles + [directory.authorityFile, directory.trustedFile]
             let marks = try? await NodeSecrets.threads.get().run {
                 FileWatcher.marks(of: certificates + secrets)
             }
@@ -223,8 +236,8 @@ final class ConfigurationReloader: Sendable {
             try await exclusively {
                 let configuration = self.parts.configuration
                 if isSecret { return try await self.take(configuration) }
-                guard let tls = configuration.tls, let fronts = self.fronts.withLock({ $0 }) else { return }
-                try await self.show(tls, fronts.server)
+                guard let fronts = self.fronts.withLock({ $0 }) else { return }
+                try await self.showCertificate(of: configuration, fronts.server)
             }
             logger.notice(
                 "reloaded changed files",

@@ -90,8 +90,8 @@ package final class Node: Sendable {
             parts = try await NodeComponents.open(
                 configuration, folder: folder, secrets: secrets, key: key, records: records,
                 commandSecret: token,
-                logins: SessionTokenIssuer(
-                    key: cluster?.credentialKey ?? key.derivedKey("edgenode logins v1")),
+                logins: cluster.map { SessionTokenIssuer($0.gossip.credentials.keyring) }
+                    ?? SessionTokenIssuer(key: key.derivedKey("edgenode logins v1")),
                 bandwidth: bandwidth,
                 cluster: cluster, output: output, progress: progress)
         } catch {
@@ -151,11 +151,17 @@ package final class Node: Sendable {
         }
         let runFile = RunFile(
             version: Version.text, process: getpid(), control: url(of: control, secure: false).first ?? "",
-            front: url(of: server, secure: configuration.tls != nil), token: token)
+            front: url(of: server, secure: configuration.refusesHTTP), token: token)
         let warming = ScheduledWarming(
             plan, client: NodeClient(runFile, isPrefetch: true), file: folder.warmings,
             logger: output.logger("warm"))
         parts.status.follows(warming)
+        parts.status.follows(server.plainClients)
+        if !configuration.https.allowsHTTP, configuration.servedTLS == nil {
+            logger.warning(
+                "tls.allow_http = false has no effect until the node has a certificate; run edgenode tls init"
+            )
+        }
         reloader.serves(server, control, warming)
         var isTold = true
         do { try runFile.write(to: folder.runFile) } catch {
@@ -173,6 +179,8 @@ package final class Node: Sendable {
                 group.addTask { await parts.health.run() }
                 group.addTask { await reloader.follow() }
                 group.addTask { await parts.names.run() }
+                group.addTask { await parts.certificates.run() }
+                group.addTask { await parts.followRotations() }
                 group.addTask { await warming.run() }
                 group.addTask { await parts.runFleet { try await reloader.take(distributed: $0) } }
                 group.addTask { await HeapTuning.trimPeriodically() }

@@ -1,4 +1,5 @@
 import Access
+import AutoTLS
 import Backup
 import Bandwidth
 import ChunkStore
@@ -28,6 +29,7 @@ final class NodeComponents: Sendable {
     let metrics: Metrics
     let status: NodeStatusSource
     let health: HostedHealthMonitor
+    private let key: NodeKey
     private let fleet: FleetComponents
     private let persistent: PersistentComponents
     private let auditFile: FileAuditLog?
@@ -120,7 +122,7 @@ final class NodeComponents: Sendable {
             let fleet = try await DataFile.onThread {
                 FleetComponents(serving, over: persistent, key: key, records: records)
             }
-            return NodeComponents(serving, over: persistent, fleet: fleet, auditFile: auditFile)
+            return NodeComponents(serving, over: persistent, key: key, fleet: fleet, auditFile: auditFile)
         } catch {
             await store.close()
             await clients.close()
@@ -138,7 +140,8 @@ final class NodeComponents: Sendable {
     }
 
     private init(
-        _ serving: ServingComponents, over persistent: PersistentComponents, fleet: FleetComponents,
+        _ serving: ServingComponents, over persistent: PersistentComponents, key: NodeKey,
+        fleet: FleetComponents,
         auditFile: FileAuditLog?
     ) {
         health = HostedHealthMonitor(
@@ -149,7 +152,7 @@ final class NodeComponents: Sendable {
             name: serving.configuration.node.shownName, hosted: persistent.hosting.content, health: health,
             fleet: fleet, metrics: persistent.metrics, output: persistent.output
         )
-        metrics = persistent.metrics
+        (metrics, self.key) = (persistent.metrics, key)
         (self.persistent, self.fleet, self.auditFile) = (persistent, fleet, auditFile)
         self.serving = Mutex(serving)
         persistent.names.follow(serving.configuration, over: serving.transport)
@@ -158,6 +161,16 @@ final class NodeComponents: Sendable {
 
     /// The active configuration.
     var configuration: NodeConfiguration { serving.withLock { $0.configuration } }
+
+    var certificates: CertificateService {
+        CertificateService(
+            configuration.tlsDirectory, key: key, network: persistent.cluster?.network,
+            logger: persistent.output.logger("tls")
+        ) { [weak self] in self?.configuration.ownHosts ?? [] }
+    }
+
+    /// Takes part in rotations of the cluster's keys until the task is cancelled.
+    func followRotations() async { await persistent.cluster?.rotation.run() }
 
     var names: NameLearner { persistent.names }
 
@@ -186,7 +199,14 @@ final class NodeComponents: Sendable {
 
     private var presentFront: Router {
         memberFront.withLock { front in
-            let present = front ?? Router(serving.withLock { $0 }.memberRoutes(status, fleet))
+            if let front { return front }
+            var routes = [
+                Router.Route(.exact(CertificateService.path), about: "TLS certificates", certificates)
+            ]
+            if let rotation = persistent.cluster?.rotation {
+                routes.append(Router.Route(.exact(RotationService.path), about: "key rotations", rotation))
+            }
+            let present = Router(routes + serving.withLock { $0 }.memberRoutes(status, fleet))
             front = present
             return present
         }

@@ -51,7 +51,12 @@ extension NodeConfiguration {
     /// The configuration of the HTTP server for clients.
     package var frontConfiguration: HTTPServer.Configuration {
         var front = HTTPServer.Configuration(
-            listen: node.listen.map { HTTPServer.Listen(host: $0.host, port: $0.port) }, tls: tls)
+            listen: node.listen.map {
+                HTTPServer.Listen(
+                    host: $0.host == "::" && node.listen.count == 1 && !NetworkInterfaces.hasIPv6
+                        ? "0.0.0.0" : $0.host, port: $0.port)
+            }, tls: servedTLS)
+        front.allowsPlain = https.allowsHTTP
         front.limits.connections = limits.connections
         front.limits.connectionsPerAddress = limits.connectionsPerAddress
         front.limits.headerBytes = Int(limits.headerSize)
@@ -85,7 +90,7 @@ extension NodeConfiguration {
         client.firstByteTimeout = upstream.firstByteTimeout
         client.stallTimeout = upstream.stallTimeout
         client.proxies = secrets.proxies
-        client.certificateAuthorities = upstream.caFiles
+        client.certificateAuthorities = upstreamAuthorities
         client.rate = { [rates = effectiveRates] in rates.rate(at: .now) }
         client.userAgent = "edgenode/\(Version.text)"
         return client

@@ -1,5 +1,6 @@
 import ChunkStore
 import GoGit
+import HTTPFront
 import Hosting
 import NodeConfig
 import OCIClient
@@ -25,6 +26,7 @@ final class NodeStatusSource: StatusSource {
     private let stopping = Mutex(false)
     private let alone = Mutex<String?>(nil)
     private let warming = Mutex<ScheduledWarming?>(nil)
+    private let plainClients = Mutex<PlainClients?>(nil)
     private let certificateEnd = Mutex<Int?>(nil)
 
     /// The upstreams of the active configuration, which are contacted on cache misses.
@@ -110,6 +112,8 @@ final class NodeStatusSource: StatusSource {
     /// Sets the warming schedule to report on.
     func follows(_ schedule: ScheduledWarming) { warming.withLock { $0 = schedule } }
 
+    func follows(_ clients: PlainClients) { plainClients.withLock { $0 = clients } }
+
     func alarmsSeen(until time: String) { output.alarmsSeen(until: time) }
 
     func status() async -> NodeStatus { await status(with: await health.report()) }
@@ -146,6 +150,17 @@ final class NodeStatusSource: StatusSource {
             ("tls", certificateEnd.withLock { $0 }), ("cluster", cluster?.certificateEnd),
         ].compactMap { name, end in end.map { NodeStatus.Certificate(name: name, expires: $0) } }
         if !certificates.isEmpty { status.certificates = certificates }
+        let plain = (plainClients.withLock { $0 }?.all ?? [:]).map { address, client in
+            NodeStatus.HTTPClient(
+                address: address, connections: client.open,
+                lastSeenSeconds: client.open > 0
+                    ? 0 : Int((ContinuousClock.now - client.lastSeen) / .seconds(1)))
+        }
+        if !plain.isEmpty {
+            status.httpClients = plain.sorted {
+                ($0.lastSeenSeconds, $0.address) < ($1.lastSeenSeconds, $1.address)
+            }
+        }
         status.warming = warming.withLock { $0 }?.status
         return status
     }

@@ -86,7 +86,10 @@ struct ServingClients: Sendable {
             throw CommandFailure(.configuration, "upstream.ca_files: \(error)")
         }
         git = configuration.gitModules(DataDirectory(configuration.node.dataDirectory)).map { [client] in
-            GitModules($0, http: client, logger: output.logger("git"))
+            var settings = $0
+            settings.connection = GitConnection(
+                caFiles: configuration.upstream.caFiles, proxies: secrets.proxies)
+            return GitModules(settings, http: client, logger: output.logger("git"))
         }
     }
 

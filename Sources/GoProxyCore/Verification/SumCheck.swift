@@ -95,7 +95,12 @@ package struct SumCheck: Sendable {
                     digest: found.description))
             return .pinnedAtFirstSight
         case .unverified(let reason): return unverified(resource, reason)
-        case .mismatch(let expected): throw mismatch(resource, expected, found: found, origin: origin)
+        case .mismatch(let expected):
+            let remedy =
+                record == nil
+                ? ". If the version was changed on purpose, run on the node: edgenode rm --forget-checksum \(module)"
+                : ""
+            throw mismatch(resource, expected, found: found, origin: origin, remedy: remedy)
         }
     }
 
@@ -109,7 +114,7 @@ package struct SumCheck: Sendable {
     }
 
     private func mismatch(
-        _ resource: GoResource, _ expected: String, found: ModuleHash, origin: Origin
+        _ resource: GoResource, _ expected: String, found: ModuleHash, origin: Origin, remedy: String
     ) -> FetchFailure {
         metrics.mismatches.add()
         audit.record(
@@ -117,7 +122,7 @@ package struct SumCheck: Sendable {
                 .policy, resource.name.text, reason: "mismatch, dropped: \(expected)",
                 origin: origin.text, digest: found.description))
         let what =
-            "SECURITY ERROR: \(resource.name) from \(origin) has the checksum \(found), but \(expected); the download was discarded"
+            "SECURITY ERROR: \(resource.name) from \(origin) has the checksum \(found), but \(expected); the download was discarded\(remedy)"
         logger.critical("ALARM: \(what)")
         return .mismatch(what)
     }

@@ -103,6 +103,7 @@ public struct GossipCore: Sendable {
             guard let position = cluster.position(of: node) else { break }
             cluster[position].proximity.note(observation, now: cluster.now)
         case .revocations(let list): cluster.enforce(list)
+        case .roots(let roots): cluster.enforce(roots)
         case .members(let list): cluster.enforce(list)
         case .certificate(let certificate):
             // Send the certificate to its node first; that node's next record carries it to all other

@@ -32,7 +32,7 @@ public struct NodeCertificate: Hashable, Sendable {
     }
 
     /// Whether the root issued the certificate to an existing member. No node can join with its invitation.
-    var isRenewal: Bool { invitation.joinBy == invitation.issued }
+    package var isRenewal: Bool { invitation.joinBy == invitation.issued }
 
     /// - Parameter key: the invitation's key, which signs the certificate and is then discarded.
     public init(invitation: InvitationCertificate, node: NodeID, joined: Date, key: NodeKey) {

@@ -38,6 +38,10 @@ public struct Trust: Sendable {
     private var holders: [InvitationSerial: NodeID] = [:]
     private var heldBack: Set<InvitationSerial> = []
     private var verified: Set<[UInt8]> = []
+    /// Nil unless the root key has been rotated.
+    package var roots: RootHistory? { didSet { verified = [] } }
+    /// The nodes that were admitted before a rotation that does not name them.
+    var retired: Set<NodeID> = []
     /// Shared by the nodes of a simulation.
     package var memo: SignatureCache?
 
@@ -71,7 +75,11 @@ public struct Trust: Sendable {
         case .root(let root):
             guard let certificate else { return .failure(.noCertificate) }
             guard certificate.node == key else { return .failure(.otherNode) }
-            do throws(TrustError) { try verify(certificate, root: root) } catch { return .failure(error) }
+            do throws(TrustError) { try verify(certificate, root: root) } catch {
+                return .failure(
+                    error == .retiredRoot ? refusal(of: key, certificate, now: now) ?? error : error)
+            }
+            retired.remove(key)
             if let refusal = refusal(of: key, certificate, now: now) { return .failure(refusal) }
             if certificate.serial.sharedUntil == nil { holders[certificate.serial] = key }
             return .success(
@@ -82,7 +90,7 @@ public struct Trust: Sendable {
     }
 
     private mutating func verify(_ certificate: NodeCertificate, root: NodeID) throws(TrustError) {
-        if certificate.cluster == cluster,
+        if certificate.cluster == cluster, roots == nil,
             memo?.isGood(
                 root.bytes + certificate.encoded,
                 { (try? certificate.verify(root: root, cluster: cluster)) != nil })
@@ -92,7 +100,7 @@ public struct Trust: Sendable {
         }
         let digest = Blake2b.hash(certificate.encoded, count: 32)
         guard !verified.contains(digest) else { return }
-        try certificate.verify(root: root, cluster: cluster)
+        try certificate.verify(root: roots?.root(for: certificate) ?? root, cluster: cluster)
         if verified.count >= Self.memoLimit { verified.removeAll() }
         verified.insert(digest)
     }
@@ -100,6 +108,7 @@ public struct Trust: Sendable {
     /// Returns the reason to reject a node whose certificate is authentic, or nil if the node is a member.
     public func refusal(of key: NodeID, _ certificate: NodeCertificate?, now: Date) -> TrustError? {
         if revokedKeys.contains(key) { return .revoked(serial: nil) }
+        if retired.contains(key) { return .retiredRoot }
         if let listed, !listed.contains(key) { return .notListed }
         guard let certificate else { return nil }
         if revokedSerials.contains(certificate.serial) {
@@ -132,6 +141,27 @@ public struct Trust: Sendable {
         return true
     }
 
+    /// Returns the members that a rotation carries over: `known`, and all others that were ever admitted and are not
+    /// revoked.
+    func carrying(_ known: [NodeID: InvitationSerial]) -> CarriedMembers {
+        var serials = roots?.carried?.serials ?? [:]
+        for (serial, node) in holders.sorted(by: { $0.key < $1.key }) where !revokedSerials.contains(serial) {
+            serials[node] = serial
+        }
+        return CarriedMembers(
+            serials.merging(known) { $1 }.filter {
+                !revokedKeys.contains($0) && !retired.contains($0) && !revokedSerials.contains($1)
+                    && !heldBack.contains($1)
+            })
+    }
+
+    /// Discards the revocation list if a rotation has made it invalid. It would hide valid lists with lower numbers.
+    mutating func discardRetiredList() -> Bool {
+        guard let revocations, roots?.accepts(revocations) == false else { return false }
+        self.revocations = nil
+        return true
+    }
+
     /// Applies a revocation list if it is newer and signed by the root.
     /// - Returns: whether the list was newer.
     /// - Throws: `TrustError` for a list that does not belong to this cluster.
@@ -139,7 +169,9 @@ public struct Trust: Sendable {
         guard list.number > revocations?.number ?? 0 else { return false }
         guard case .root(let root) = anchor else { return false }
         guard list.cluster == cluster else { throw .otherCluster(list.cluster) }
-        guard list.isSigned(by: root) else { throw .notSignedByRoot }
+        guard roots?.accepts(list) ?? list.isSigned(by: root) else {
+            throw roots?.hasRetired(signerOf: list) == true ? .retiredList : .notSignedByRoot
+        }
         revocations = list
         return true
     }
@@ -162,7 +194,11 @@ extension Trust {
 
     /// Restores the state that `encode` wrote.
     package mutating func restore(from reader: inout WireReader) throws {
-        if let list = try RevocationList.readBlock(from: &reader) { _ = try merge(list) }
+        if let list = try RevocationList.readBlock(from: &reader) {
+            if roots?.accepts(list) != false || roots?.hasRetired(signerOf: list) != true {
+                _ = try merge(list)
+            }
+        }
         for _ in 0..<(try reader.readCount(limit: Self.serialLimit)) {
             let serial = try InvitationSerial(from: &reader)
             holders[serial] = try NodeID(from: &reader)

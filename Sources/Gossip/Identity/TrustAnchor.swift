@@ -1,3 +1,5 @@
+import Support
+
 import struct FoundationEssentials.Date
 
 /// A member listed in the configuration.
@@ -24,7 +26,10 @@ public enum TrustAnchor: Hashable, Sendable {
 /// The keys and certificate with which this node authenticates.
 public struct ClusterCredentials: Sendable {
     public let key: NodeKey
+    /// The cluster's first secret. It keys identifiers and datagrams, which must not change in a rotation.
     public let secret: ClusterSecret
+    /// The keys for handshakes, which change while the node runs.
+    package let keyring: Watched<ClusterKeyring>
     public let anchor: TrustAnchor
     public let cluster: ClusterID
     /// Nil in a cluster with a static member list.
@@ -36,16 +41,31 @@ public struct ClusterCredentials: Sendable {
 
     public var id: NodeID { key.id }
 
+    /// Returns the trust with which this node starts.
+    package func trust(strictExpiry: Bool) -> Trust {
+        var trust = Trust(anchor: anchor, cluster: cluster, strictExpiry: strictExpiry)
+        if keyring.value.generation > 0 { trust.roots = keyring.value.roots }
+        return trust
+    }
+
     /// Creates the credentials of a node that joined by invitation.
     /// - Throws: `TrustError` if the certificate belongs to another node or another root.
     public init(
         key: NodeKey, secret: ClusterSecret, root: NodeID, certificate: NodeCertificate
     ) throws(TrustError) {
+        try self.init(
+            key: key, keyring: ClusterKeyring(root: root, secret: secret), root: root,
+            certificate: certificate)
+    }
+
+    /// - Parameter root: the cluster's first root.
+    package init(key: NodeKey, keyring: ClusterKeyring, root: NodeID, certificate: NodeCertificate)
+        throws(TrustError)
+    {
         guard certificate.node == key.id else { throw .otherNode }
         cluster = ClusterID(root: root)
-        try certificate.verify(root: root, cluster: cluster)
-        self.key = key
-        self.secret = secret
+        try certificate.verify(root: keyring.roots?.root(for: certificate) ?? root, cluster: cluster)
+        (self.key, secret, self.keyring) = (key, keyring.secrets[0], Watched(keyring))
         anchor = .root(root)
         self.certificate = certificate
         (zone, roles) = (certificate.zone, certificate.roles)
@@ -58,6 +78,7 @@ public struct ClusterCredentials: Sendable {
         guard let own = members.first(where: { $0.key == key.id }) else { throw .notListed }
         self.key = key
         self.secret = secret
+        keyring = Watched(ClusterKeyring(root: nil, secret: secret))
         anchor = .members(members)
         cluster = ClusterID(staticListWith: secret)
         certificate = nil

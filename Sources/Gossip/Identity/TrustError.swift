@@ -18,6 +18,10 @@ public enum TrustError: Error, Hashable, Sendable, CustomStringConvertible {
     /// Two keys claim one invitation, and there is no way to tell which is legitimate.
     case heldBack(InvitationSerial)
     case malformed(String)
+    /// An earlier root has signed the certificate, and the last rotation does not name the node.
+    case retiredRoot
+    /// An earlier root has signed the revocation list after the rotation.
+    case retiredList
     /// The two nodes have no protocol version (docs/wire-formats.md) in common.
     case otherProtocols(ClosedRange<UInt8>, own: ClosedRange<UInt8>)
 
@@ -37,6 +41,7 @@ public enum TrustError: Error, Hashable, Sendable, CustomStringConvertible {
         case .heldBack: 11
         case .malformed: 12
         case .otherProtocols: 13
+        case .retiredRoot, .retiredList: 14
         }
     }
 
@@ -63,6 +68,11 @@ public enum TrustError: Error, Hashable, Sendable, CustomStringConvertible {
         case .heldBack(let serial):
             "two nodes joined with the same invitation (\(serial)) and both are blocked; revoke it with "
                 + "`edgenode cluster revoke \(serial)` and invite the legitimate node again"
+        case .retiredList:
+            "the revocation list is signed with a root key that had been rotated, so other members ignore it; "
+                + "repeat the revocation with the current root key, and remove cluster/revocations on this node"
+        case .retiredRoot:
+            "its invitation is from before the last key rotation; run `edgenode cluster leave` on it and invite it again"
         case .malformed(let what): "its credentials are invalid: \(what)"
         case .otherProtocols(let its, let own):
             "it supports cluster protocol \(Self.versions(its)), but this node supports \(Self.versions(own)); "

@@ -55,9 +55,11 @@ public struct Roles: OptionSet, Hashable, Sendable, CustomStringConvertible {
     public static let resolver = Roles(rawValue: 2)
     /// Members accept the rollouts that the node signs, and report to it.
     public static let rollout = Roles(rawValue: 4)
+    /// Members get their TLS certificates from the node.
+    public static let issuer = Roles(rawValue: 8)
 
     private static let all: [(name: String, role: Roles)] = [
-        ("private", .private), ("resolver", .resolver), ("rollout", .rollout),
+        ("private", .private), ("resolver", .resolver), ("rollout", .rollout), ("issuer", .issuer),
     ]
     public static let knownNames = all.map(\.name)
 

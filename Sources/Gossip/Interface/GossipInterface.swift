@@ -59,6 +59,7 @@ public enum GossipInput: Sendable {
     case release(InventoryID)
     case observed(NodeID, PeerObservation)
     case revocations(RevocationList)
+    case roots(RootHistory)
     /// A new static member list, for clusters that use one.
     case members([StaticMember])
     /// The root has signed a new certificate for a node of the cluster.

@@ -186,6 +186,32 @@ extension ClusterView {
         }
     }
 
+    /// Applies a rotation of the root key, and excludes the members that it does not carry over.
+    mutating func enforce(_ roots: RootHistory) {
+        trust.roots = roots
+        if trust.discardRetiredList() {
+            hasUnsavedChanges = true
+            report(.alarm("rejected a revocation list: \(TrustError.retiredList)"))
+        }
+        for position in members.indices {
+            let member = members[position]
+            guard
+                case .failure(.retiredRoot) = trust.admit(
+                    member.certifiedRecord.certificate, key: member.node, now: trusted)
+            else { continue }
+            trust.retired.insert(member.node)
+            hasUnsavedChanges = true
+            exclude(position)
+            report(.refused(member.node, .retiredRoot))
+        }
+    }
+
+    /// The members whose certificates stay valid if the root key is rotated now.
+    var carried: CarriedMembers {
+        let certificates = (members.map(\.certifiedRecord) + [own.certifiedRecord]).compactMap(\.certificate)
+        return trust.carrying(Dictionary(certificates.map { ($0.node, $0.serial) }) { $1 })
+    }
+
     /// Applies a new static member list and excludes the members that are no longer on it.
     mutating func enforce(_ list: [StaticMember]) {
         guard trust.replace(list) else { return }

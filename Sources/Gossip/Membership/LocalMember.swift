@@ -56,7 +56,8 @@ package struct LocalMember: Sendable {
     /// Applies a newer certificate for this node.
     /// - Returns: false for any other certificate.
     mutating func take(_ later: NodeCertificate) -> Bool {
-        guard case .root(let root) = credentials.anchor, later.node == id, later.replaces(certificate),
+        guard let root = credentials.keyring.value.roots?.current, later.node == id,
+            later.replaces(certificate),
             (try? later.verify(root: root, cluster: credentials.cluster)) != nil
         else { return false }
         certificate = later

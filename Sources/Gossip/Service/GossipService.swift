@@ -188,6 +188,20 @@ public final class GossipService: Sendable {
 
     public func take(_ list: RevocationList) { loop.execute { self.input(.revocations(list)) } }
 
+    /// Changes the keyring, and makes the next admission use its roots.
+    /// - Parameter change: returns whether it has changed anything.
+    @discardableResult
+    package func changeKeyring(_ change: (inout ClusterKeyring) -> Bool) -> Bool {
+        credentials.keyring.update { keyring in
+            guard change(&keyring), let roots = keyring.roots else { return false }
+            loop.execute { self.input(.roots(roots)) }
+            return true
+        }
+    }
+
+    /// Returns the members whose certificates stay valid if the root key is rotated now.
+    package func membersToCarry() async -> CarriedMembers { await onLoop { $0.core.cluster.carried } }
+
     /// Replaces the static member list, in a cluster that uses one.
     public func take(_ members: [StaticMember]) { loop.execute { self.input(.members(members)) } }
 

@@ -14,6 +14,8 @@ final class EndpointAuthorizer: Sendable {
         /// The reason why the previously named token service returned no token. The request is then sent
         /// without one, to get the registry's current challenge.
         var missing: UpstreamFailure?
+        /// Whether the registry has already rejected this new token once.
+        var isRepeated = false
     }
 
     /// The credentials and scope to authorize.
@@ -33,6 +35,8 @@ final class EndpointAuthorizer: Sendable {
         /// The realms of the endpoint's redirect targets, by scope.
         var others = ExpiringCache<String, [UpstreamOrigin: BearerRealm]>(limit: 1024)
     }
+
+    private static let newTokenDelay = Duration.seconds(2)
 
     private let endpoint: Upstream
     private let trust: CredentialForwardingPolicy
@@ -64,17 +68,27 @@ final class EndpointAuthorizer: Sendable {
         return Permit()
     }
 
-    /// Returns the authorization for a retry after a 401, or nil if there is nothing else to try.
+    /// Returns the authorization for a retry after a 401 with these challenges, or nil if there is nothing else to try.
     func permit(
-        after refusal: UpstreamErrorResponse, of used: Permit, for bearer: Bearer
+        after texts: [String], of used: Permit, for bearer: Bearer
     ) async throws(UpstreamFailure) -> Permit? {
-        let challenges = AuthChallenge.parse(refusal.challenges)
+        let challenges = AuthChallenge.parse(texts)
         if let challenge = challenges.first(where: { $0.scheme == "bearer" && $0.parameters["realm"] != nil })
         {
             if case .bearer = bearer.login { return nil }
             let realm = try BearerRealm(challenge, of: endpoint.name, scope: bearer.scope)
             if let missing = used.missing, used.realm == realm { throw missing }
             if let token = used.token, let usedRealm = used.realm {
+                // A new token is not valid yet if the registry's clock is behind that of its token service.
+                let reason = challenge.parameters["error"]
+                if !token.isKept, usedRealm == realm, !used.isRepeated,
+                    reason == "invalid_token" || reason == nil && bearer.login != nil
+                {
+                    do { try await Task.sleep(for: Self.newTokenDelay) } catch { throw .cancelled }
+                    var again = used
+                    again.isRepeated = true
+                    return again
+                }
                 tokens.drop(token.text, of: usedRealm, for: bearer.key)
                 // A new token for the right scope was rejected too.
                 if !token.isKept, usedRealm == realm { return nil }

@@ -132,6 +132,8 @@ final class TokenService: Sendable {
         var status = refusal.status
         // An expired refresh token (RFC 6749, section 5.2).
         if status == 400, case .identityToken? = login { status = 401 }
+        // Some services respond like this to a request without credentials.
+        if status == 400, login == nil { status = 401 }
         switch status {
         case 401, 403:
             // The body is not in the registry's error format, but counts as the registry's response. A web

@@ -168,13 +168,28 @@ package final class RegistryConnection: Sendable {
                     refusal, registryRequest.kind, key, at: endpoint.upstream.name,
                     date: HTTPDate(seconds: StoreClock.system.milliseconds() / 1000))
                 if refusal.status == 429 { metrics.limited.add() }
-                challenges += 1
+                if !permit.isRepeated { challenges += 1 }
                 guard refusal.status == 401, challenges <= 2,
-                    let next = try await endpoint.authorizer.permit(after: refusal, of: permit, for: bearer)
+                    let next = try await endpoint.authorizer.permit(
+                        after: await self.challenges(of: refusal, at: endpoint), of: permit, for: bearer)
                 else { throw .refused(refusal.markingAuthenticated(with: login)) }
                 permit = next
             }
         }
+    }
+
+    /// Returns the challenges of a 401. Some registries send them only for `/v2/`, which docker requests first.
+    func challenges(of refusal: UpstreamErrorResponse, at endpoint: Endpoint) async -> [String] {
+        guard refusal.challenges.isEmpty, !endpoint.upstream.isParent else { return refusal.challenges }
+        let base = endpoint.upstream.base
+        let path = base.path.hasSuffix("/") ? String(base.path.dropLast()) : base.path
+        let ping = UpstreamRequest(
+            UpstreamURL(origin: base.origin, path: path.contains("/v2") ? "/v2/" : path + "/v2/"),
+            limit: 64 << 10, authorization: .none)
+        do throws(UpstreamFailure) { try await pool.get(ping, from: endpoint.upstream).body.cancel() } catch {
+            if case .refused(let other) = error, other.isOf(endpoint.upstream) { return other.challenges }
+        }
+        return []
     }
 
     /// Sends one request to an endpoint or its redirect target.

@@ -47,6 +47,8 @@ package enum HandshakeResponse: Hashable, Sendable {
     case certifiedRecord(CertifiedMemberRecord)
     /// The initiator is rejected as a member, with the reason.
     case refused(code: UInt8, String)
+    /// The initiator is a member but has used an earlier secret. This is the next step of `ClusterKeyring`.
+    case rotated([UInt8])
 
     package var encoded: [UInt8] {
         var writer = WireWriter()
@@ -58,6 +60,7 @@ package enum HandshakeResponse: Hashable, Sendable {
             writer.write(UInt8(1))
             writer.write(code)
             writer.writeText(String(reason.prefix(400)))
+        case .rotated(let step): writer.write([2] + step)
         }
         return writer.bytes
     }
@@ -67,6 +70,7 @@ package enum HandshakeResponse: Hashable, Sendable {
         switch try reader.read(UInt8.self) {
         case 0: self = .certifiedRecord(try CertifiedMemberRecord(from: &reader))
         case 1: self = .refused(code: try reader.read(), try reader.readText(limit: 2000))
+        case 2: self = .rotated(Array(reader.rest))
         default: throw .malformed("unknown handshake response type")
         }
     }

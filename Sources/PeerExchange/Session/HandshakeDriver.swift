@@ -34,13 +34,17 @@ package struct HandshakeDriver: Sendable {
     private var state: State
     private var buffer: [UInt8] = []
     private var introductions = 0
+    /// The generation of the cluster secret that the handshake uses.
+    private(set) var generation = 0
 
     package static func responder(_ identity: ClusterCredentials) -> HandshakeDriver {
         HandshakeDriver(identity: identity, state: .waitingForFirst)
     }
 
-    package static func initiator(_ identity: ClusterCredentials) -> HandshakeDriver {
-        HandshakeDriver(identity: identity, state: .idle)
+    package static func initiator(_ identity: ClusterCredentials, generation: Int = 0) -> HandshakeDriver {
+        var driver = HandshakeDriver(identity: identity, state: .idle)
+        driver.generation = generation
+        return driver
     }
 
     private init(identity: ClusterCredentials, state: State) {
@@ -61,12 +65,13 @@ package struct HandshakeDriver: Sendable {
         -> [UInt8]
     {
         guard let own = CurveSecret(identity.key), let remote = responder.curveKey else { throw .badKey }
+        let secret = identity.keyring.value.secrets[generation]
         var noise = NoiseHandshake.initiator(
-            own: own, remote: remote, psk: FirstMessage.psk(identity.secret),
+            own: own, remote: remote, psk: FirstMessage.psk(secret),
             prologue: FirstMessage.prologue(identity.cluster))
         let first = try noise.writeFirst(certifiedRecord.encoded, ephemeral: try .ephemeral())
         state = .waitingForSecond(noise, from: responder)
-        return FirstMessage.framed(first, to: responder, secret: identity.secret)
+        return FirstMessage.framed(first, to: responder, secret: secret)
     }
 
     /// Processes received bytes.
@@ -137,14 +142,19 @@ package struct HandshakeDriver: Sendable {
         guard buffer.count >= FirstMessage.headByteCount + count else { return .needsMore }
         let message = Array(buffer[FirstMessage.headByteCount..<FirstMessage.headByteCount + count])
         // Check the cheap MAC before any curve operation.
+        let (secrets, mac, node) = (identity.keyring.value.secrets, Array(buffer[1..<17]), identity.id)
         guard
-            FirstMessage.isGood(
-                Array(buffer[1..<17]), of: message, to: identity.id, secret: identity.secret)
-        else { return fail("the peer has a different cluster secret or expected another node") }
+            let used = secrets.lastIndex(where: {
+                FirstMessage.isGood(mac, of: message, to: node, secret: $0)
+            })
+        else {
+            return fail("the peer has a different cluster secret or expected another node")
+        }
+        generation = used
         buffer.removeFirst(FirstMessage.headByteCount + count)
         guard let own = CurveSecret(identity.key) else { return fail("this node's key is unusable") }
         var noise = NoiseHandshake.responder(
-            own: own, psk: FirstMessage.psk(identity.secret),
+            own: own, psk: FirstMessage.psk(secrets[used]),
             prologue: FirstMessage.prologue(identity.cluster))
         do {
             var payload = WireReader(try noise.readFirst(message))

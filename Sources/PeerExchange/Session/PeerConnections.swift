@@ -216,8 +216,27 @@ package final class PeerConnections: PeerCaller, ExchangeTransport {
         if !isKept { session.channel.close(promise: nil) }
     }
 
+    /// Dials again after learning a key rotation from the peer, or with the previous secret if the peer may lack the
+    /// current one.
     private func dial(_ endpoint: Endpoint, expecting: NodeID?) async throws(PeerFailure) -> Session {
-        let (identity, limits, counters) = (identity, limits, counters)
+        var identity = identity
+        while true {
+            identity.generation = identity.credentials.keyring.value.generation
+            do throws(PeerFailure) {
+                return try await dial(endpoint, expecting: expecting, as: identity)
+            } catch {
+                if identity.credentials.keyring.value.generation > identity.generation { continue }
+                guard case .closed = error, identity.generation > 0 else { throw error }
+                identity.generation -= 1
+                return try await dial(endpoint, expecting: expecting, as: identity)
+            }
+        }
+    }
+
+    private func dial(_ endpoint: Endpoint, expecting: NodeID?, as identity: SessionIdentity)
+        async throws(PeerFailure) -> Session
+    {
+        let (limits, counters) = (limits, counters)
         do {
             let channel = try await ClientBootstrap(group: group)
                 .connectTimeout(.seconds(2))

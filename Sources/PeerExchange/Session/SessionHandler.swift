@@ -53,7 +53,7 @@ final class SessionHandler: ChannelInboundHandler {
         self.counters = counters
         ready = loop.makePromise()
         switch role {
-        case .dialler: driver = .initiator(identity.credentials)
+        case .dialler: driver = .initiator(identity.credentials, generation: identity.generation)
         case .listener: driver = .responder(identity.credentials)
         }
     }
@@ -125,6 +125,9 @@ final class SessionHandler: ChannelInboundHandler {
             expectNext(in: limits.handshakeTimeout)
             decide(certifiedRecord)
         case .welcomed(.refused(_, let reason), _): fail(.refused("the peer rejected this node: \(reason)"))
+        case .welcomed(.rotated(let step), _):
+            identity.rotate(step)
+            fail(.refused("the peer has newer cluster keys"))
         case .welcomed(.certifiedRecord(let certifiedRecord), let codec): welcomed(certifiedRecord, codec)
         }
     }
@@ -145,14 +148,23 @@ final class SessionHandler: ChannelInboundHandler {
     }
 
     private func decide(_ certifiedRecord: CertifiedMemberRecord) {
-        admit(certifiedRecord) { handler, result in handler.decided(certifiedRecord, result) }
+        // The secret that is handed over must be no newer than the roots by which the peer was admitted.
+        let keyring = identity.credentials.keyring.value
+        admit(certifiedRecord) { handler, result in handler.decided(certifiedRecord, result, keyring) }
     }
 
     private func decided(
-        _ certifiedRecord: CertifiedMemberRecord, _ result: Result<Trust.Admission, TrustError>
+        _ certifiedRecord: CertifiedMemberRecord, _ result: Result<Trust.Admission, TrustError>,
+        _ keyring: ClusterKeyring
     ) {
         do throws(NoiseError) {
             switch result {
+            case .success where driver.generation < keyring.generation:
+                // Without the rotation's members, a certificate from a stolen earlier root would pass.
+                if keyring.roots?.lacksMembers == false {
+                    write(try driver.finish(.rotated(keyring.step(to: driver.generation + 1))).bytes)
+                }
+                fail(.refused("\(certifiedRecord.record.node) has earlier cluster keys"))
             case .success(let admission):
                 let (bytes, codec) = try driver.finish(.certifiedRecord(identity.certifiedRecord()))
                 write(bytes)

@@ -9,6 +9,10 @@ package struct SessionIdentity: Sendable {
     package let certifiedRecord: @Sendable () -> CertifiedMemberRecord
     /// Decides whether the other side is a member.
     package let admit: @Sendable (CertifiedMemberRecord) async -> Result<Trust.Admission, TrustError>
+    /// Takes a step of `ClusterKeyring` that a peer has sent.
+    package var rotate: @Sendable ([UInt8]) -> Void = { _ in }
+    /// The generation of the cluster secret with which to dial.
+    var generation = 0
 
     package init(
         credentials: ClusterCredentials, certifiedRecord: @escaping @Sendable () -> CertifiedMemberRecord,

@@ -312,6 +312,12 @@ public final class GoModuleResponder: Responder {
         {
         case .found(let content, let stale): return .content(await stored(content), stale: stale)
         case .failed(let failure, let isKept):
+            // The upstream may have lost the commit of a version whose other files are cached.
+            if resource.kind == .info, resource.version != nil, file.verdict(of: failure) == .missing,
+                let info = await file.completed(nil)
+            {
+                return .content(info, stale: nil)
+            }
             return .response(failed(failure, resource, admission, isKept: isKept))
         }
     }

@@ -15,6 +15,8 @@ package struct ContentEnumerator: Sendable {
     /// The content kinds that remain to be enumerated, each with the last name read.
     private var locations: [(kind: ContentItem.Kind, last: String)]
 
+    private var entries = IndexEntries()
+
     /// - Parameter viewer: the caller of an HTTP route, or nil for a command that has opened the store
     ///   itself.
     package init(_ query: ContentQuery, in store: ChunkStore, for viewer: StatusViewer?) async throws {
@@ -33,13 +35,17 @@ package struct ContentEnumerator: Sendable {
     /// - Returns: nil at the end.
     package mutating func next() async throws -> [ContentItem]? {
         guard let (kind, last) = locations.first else { return nil }
-        let wanted = wanted
-        let (items, end) = try await store.look { view -> ([ContentItem], String?) in
-            switch kind {
-            case .image: try Self.images(after: last, view, wanted)
-            case .module: try Self.modules(after: last, view, wanted)
-            }
+        let (wanted, known) = (wanted, entries)
+        let ((items, end), found) = try await store.look { view -> (([ContentItem], String?), IndexEntries) in
+            var entries = known
+            let batch =
+                switch kind {
+                case .image: try Self.images(after: last, view, wanted, &entries)
+                case .module: try Self.modules(after: last, view, wanted)
+                }
+            return (batch, entries)
         }
+        entries = found
         if let end { locations[0].last = end } else { locations.removeFirst() }
         return await viewer?.visible(items) ?? items
     }
@@ -47,7 +53,7 @@ package struct ContentEnumerator: Sendable {
     // MARK: images
 
     private static func images(
-        after last: String, _ view: StoreView, _ wanted: ContentFilter
+        after last: String, _ view: StoreView, _ wanted: ContentFilter, _ entries: inout IndexEntries
     ) throws -> ([ContentItem], String?) {
         let rows = try view.names(prefix: Repository.prefix, after: last, limit: stepNames)
         var reader = CachedImageReader(view)
@@ -56,7 +62,9 @@ package struct ContentEnumerator: Sendable {
             let name = String(row.name.dropFirst(Repository.prefix.count))
             guard wanted.takes(name, stored: row.name, row.access, row.used),
                 let location = RepositoryKey(row.name),
-                try location.isTag || isAlone(row, in: location.repository, view, &reader)
+                try location.isTag
+                    || isAlone(row, in: location.repository, view, &reader)
+                        && !entries.contains(row.digest, in: location.repository, view, &reader)
             else { continue }
             let image = try reader.image(row.digest)
             items.append(

@@ -36,6 +36,9 @@ extension NodeStatus {
         view.keep = keep.map {
             Keep(inUse: $0.inUse, stored: $0.stored, problem: $0.problem.map { _ in Self.hiddenMessage })
         }
+        view.httpClients = httpClients?.map {
+            HTTPClient(address: "hidden", connections: $0.connections, lastSeenSeconds: $0.lastSeenSeconds)
+        }
         view.certificates = certificates?.map { Certificate(name: $0.name, expires: $0.expires) }
         return view
     }

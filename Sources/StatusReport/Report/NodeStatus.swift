@@ -43,6 +43,8 @@ public struct NodeStatus: Sendable, Codable, Equatable {
     package var keep: Keep?
     /// The certificates that this node presents, or nil if there are none.
     public var certificates: [Certificate]?
+    /// The clients that have used plain HTTP since the node began to offer HTTPS, latest first; nil if there are none.
+    package var httpClients: [HTTPClient]?
     /// Problems that need an operator's attention, such as a mismatch, a nearly full disk or an expiring
     /// certificate.
     public var alarms: [String]

@@ -27,7 +27,7 @@ struct ClusterCommandTests {
         for words in [["cluster", "init"], ["join", try await token(of: node).text]] {
             let again = try await TestProcess.run(NodeProcess.program, words, environment: node.environment)
             #expect(again.status == 73 && again.errors.contains("restart it"), "\(again.errors)")
-            #expect(again.errors.contains("contains the cluster's root key"), "\(again.errors)")
+            #expect(again.errors.contains("edgenode cluster leave"), "\(again.errors)")
         }
         process.signal(SIGTERM)
         _ = try await process.wait()

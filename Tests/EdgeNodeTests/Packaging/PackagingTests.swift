@@ -82,16 +82,18 @@ struct PackagingTests {
         #expect(try await TestProcess.run("/usr/bin/dpkg-deb", ["-x", package, tree]).status == 0)
         for file in [
             "usr/bin/edgenode", "usr/lib/systemd/system/edgenode.service", "usr/lib/sysusers.d/edgenode.conf",
-            "etc/edgenode/cluster.toml", "usr/share/man/man1/edgenode.1.gz",
+            "usr/share/edgenode/cluster.toml", "usr/share/man/man1/edgenode.1.gz",
             "usr/share/bash-completion/completions/edgenode", "usr/share/zsh/vendor-completions/_edgenode",
             "usr/share/fish/vendor_completions.d/edgenode.fish", "usr/share/doc/edgenode/docs/operations.md",
             "usr/share/doc/edgenode/copyright", "usr/share/doc/edgenode/THIRD-PARTY-NOTICES.md",
         ] { #expect(FileManager.default.fileExists(atPath: tree + "/" + file), "\(file) is missing") }
         #expect(try deadLinks(below: tree + "/usr/share/doc/edgenode") == [])
 
-        let configuration = try String(contentsOfFile: tree + "/etc/edgenode/cluster.toml", encoding: .utf8)
-        let parsed = try NodeConfiguration.parse(configuration, environment: ["HOME": "/h"]).configuration
-        #expect(parsed.node.dataDirectory == "/var/lib/edgenode")
+        // Any table could be pasted into it, and dpkg has nothing to ask about.
+        let configuration = try String(
+            contentsOfFile: tree + "/usr/share/edgenode/cluster.toml", encoding: .utf8)
+        #expect(configuration.split(separator: "\n").allSatisfy { $0.hasPrefix("#") })
+        #expect(!FileManager.default.fileExists(atPath: tree + "/etc"))
 
         let version = try await TestProcess.run(tree + "/usr/bin/edgenode", ["version"])
         #expect(version.output == "edgenode \(Version.text)\n", "\(version.errors)")

@@ -58,6 +58,7 @@ struct UpgradeTests {
             contentsOfFile: PackagingTests.root + "/packaging/debian/postinst", encoding: .utf8
         ).replacingOccurrences(of: "/run/systemd/system", with: folder.path + "/system")
             .replacingOccurrences(of: "/var/lib/edgenode", with: folder.path + "/data")
+            .replacingOccurrences(of: "/etc/edgenode", with: folder.path)
         let standard = ["PATH": folder.path + "/bin:/usr/bin:/bin", "CAPACITY": "1GiB", "LEVEL": "info"]
         let result = try await TestProcess.run(
             "/bin/sh", [try folder.write(script, to: "postinst"), "configure", "0.0.9"],

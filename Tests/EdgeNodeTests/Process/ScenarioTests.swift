@@ -55,6 +55,30 @@ struct FleetScenarioTests {
     func story() async throws { try await runScenarios("test_story") }
 }
 
+@Suite("Operating a node")
+struct OperationScenarioTests {
+    @Test(arguments: [
+        "test_tls", "test_key_rotation", "test_configuration", "test_client_scripts", "test_git",
+        "test_upstream_quirks",
+    ])
+    func scenarios(_ module: String) async throws { try await runScenarios(module) }
+}
+
+@Suite(
+    "The package under a real systemd",
+    .enabled(
+        if: getuid() == 0 && access(scenarios + "/../../.cache/systemd-root/.stamp", F_OK) == 0,
+        "needs root and the Debian root that make test creates"))
+struct PackageScenarioTests {
+    @Test("the manual leads from nothing to docker push")
+    func firstPush() async throws { try await runScenarios("test_package.FirstPush") }
+
+    @Test(
+        "the manual's other recipes work, and so does an upgrade",
+        .enabled(if: ProcessInfo.processInfo.environment["EDGENODE_SOAK"] == "1", "long run; make soak"))
+    func recipes() async throws { try await runScenarios("test_package.Recipes") }
+}
+
 @Suite("Hosted content across releases")
 struct HostedUpgradeTests {
     @Test("a store with the first format of the hosted log opens")

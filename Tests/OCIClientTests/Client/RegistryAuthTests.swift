@@ -223,7 +223,7 @@ import Upstream
         }
     }
 
-    @Test(arguments: [400, 404, 500])
+    @Test(arguments: [404, 500])
     func aTokenServicesFailureIsNoWordAboutTheImage(status: Int) async throws {
         var content = Self.content(.bearer())
         content.instead = { $0.path.hasPrefix("/token") ? [.send(.answer(status, "x"))] : nil }

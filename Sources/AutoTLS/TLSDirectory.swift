@@ -1,0 +1,76 @@
+import Certificates
+import Glibc
+import HTTPFront
+import Support
+
+/// The files of the built-in CA and of the node's certificate, in `tls/` of the data directory (docs/tls.md). All
+/// methods block.
+package struct TLSDirectory: Sendable {
+    package let path: String
+
+    package init(dataDirectory: String) { path = dataDirectory + "/tls" }
+
+    package var authorityFile: String { path + "/ca.crt" }
+    /// The CAs of parents.
+    package var trustedFile: String { path + "/trusted.crt" }
+    /// The node's certificate, followed by the CA's, and its key. The key never changes, so clients can pin it.
+    package var settings: TLSSettings {
+        TLSSettings(certificateFile: path + "/node.crt", keyFile: path + "/node.key")
+    }
+    var authorityKeyFile: String { path + "/ca.key" }
+    /// One `permit NAME` or `shared NAME` per line.
+    var namesFile: String { path + "/ca.names" }
+
+    package var isIssuer: Bool { access(authorityKeyFile, F_OK) == 0 }
+    package var hasCertificate: Bool { access(settings.certificateFile, F_OK) == 0 }
+    /// The files with CAs that the node trusts for its upstreams.
+    package var authorityFiles: [String] { [authorityFile, trustedFile].filter { access($0, R_OK) == 0 } }
+
+    package var certificate: Certificate? { certificates(in: settings.certificateFile).first }
+    package var authority: Certificate? { certificates(in: authorityFile).first }
+
+    private func certificates(in file: String) -> [Certificate] {
+        Certificate.all(pem: (try? TextFile(file).text) ?? "")
+    }
+
+    /// Creates the key if the file does not exist.
+    func key(in file: String) throws -> PrivateKey {
+        guard access(file, F_OK) != 0 else {
+            do { return try PrivateKey(pem: try TextFile(file).text) } catch {
+                throw CommandFailure(
+                    .badData, "\(file): \(error); restore it from a backup, or remove \(path)")
+            }
+        }
+        let key = try PrivateKey()
+        try write(key.pem, to: file)
+        return key
+    }
+
+    func write(_ text: String, to file: String) throws {
+        guard text != (try? TextFile(file).text) else { return }
+        mkdir(path, 0o700)
+        try AtomicFile.write(Array(text.utf8), to: file)
+    }
+
+    /// Saves a certificate, unless the current one has the same names and is at most a month older.
+    /// - Returns: whether it was saved.
+    @discardableResult
+    func install(_ next: Certificate, from authority: Certificate) throws -> Bool {
+        try write(authority.pem, to: authorityFile)
+        let chain = certificates(in: settings.certificateFile)
+        if let current = chain.first, Set(current.hosts) == Set(next.hosts),
+            current.expiry > next.expiry - 30 * 86_400,
+            try current.publicKey.der == next.publicKey.der, chain.last?.der == authority.der
+        {
+            return false
+        }
+        try write(next.pem + authority.pem, to: settings.certificateFile)
+        return true
+    }
+
+    /// Adds a CA to those that the node trusts for its upstreams.
+    package func trust(_ authority: Certificate) throws {
+        let others = certificates(in: trustedFile).filter { $0.der != authority.der }
+        try write((others + [authority]).map(\.pem).joined(), to: trustedFile)
+    }
+}

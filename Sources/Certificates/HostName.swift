@@ -1,0 +1,46 @@
+import Glibc
+import Support
+
+/// A DNS name in lower case, or an IP address in canonical form.
+package struct HostName: Hashable, Comparable, Sendable, CustomStringConvertible {
+    package let description: String
+    package let isAddress: Bool
+
+    /// Returns nil for anything else, such as a wildcard or a URL.
+    package init?(_ text: String) {
+        var bytes = [UInt8](repeating: 0, count: 16)
+        let isPrintable = text.utf8.allSatisfy { $0 > 0x20 }
+        for (family, count) in [(AF_INET, 4), (AF_INET6, 16)]
+        where isPrintable && inet_pton(family, text, &bytes) == 1 {
+            self.init(address: Array(bytes.prefix(count)))
+            return
+        }
+        let labels = text.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
+        let isName = labels.allSatisfy { label in
+            (1...63).contains(label.count)
+                && label.allSatisfy { ASCII.isAlphanumeric($0) || $0 == UInt8(ascii: "-") }
+        }
+        guard isName, text.utf8.count <= 253, labels.last?.contains(where: { $0 > UInt8(ascii: "9") }) == true
+        else {
+            return nil
+        }
+        self.init(name: text.lowercased())
+    }
+
+    private init(name: String) { (description, isAddress) = (name, false) }
+
+    init?(address bytes: [UInt8]) {
+        var text = [CChar](repeating: 0, count: Int(INET6_ADDRSTRLEN))
+        guard [4, 16].contains(bytes.count),
+            inet_ntop(bytes.count == 4 ? AF_INET : AF_INET6, bytes, &text, socklen_t(text.count)) != nil
+        else { return nil }
+        (description, isAddress) = (
+            String(decoding: text.prefix { $0 != 0 }.map { UInt8($0) }, as: UTF8.self), true
+        )
+    }
+
+    /// Sorts names before addresses.
+    package static func < (left: HostName, right: HostName) -> Bool {
+        left.isAddress == right.isAddress ? left.description < right.description : right.isAddress
+    }
+}

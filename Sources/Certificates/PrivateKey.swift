@@ -1,0 +1,31 @@
+import CCipher
+
+/// A private key. New keys are ECDSA keys on P-256, which every TLS client supports.
+// Unchecked: the key is never changed after `init`, and libcrypto allows concurrent reads of a key.
+package final class PrivateKey: @unchecked Sendable {
+    let handle: OpaquePointer
+
+    package init() throws(CryptoError) {
+        guard let handle = crypto_generate_p256() else { throw CryptoError("failed to generate a key") }
+        self.handle = handle
+    }
+
+    package init(pem: String) throws(CryptoError) {
+        // The callback keeps libcrypto from asking for a passphrase.
+        guard
+            let handle = Libcrypto.reading(
+                pem, { PEM_read_bio_PrivateKey($0, nil, { _, _, _, _ in 0 }, nil) })
+        else {
+            throw CryptoError("not an unencrypted PEM private key")
+        }
+        self.handle = handle
+    }
+
+    deinit { EVP_PKEY_free(handle) }
+
+    package var pem: String { Libcrypto.text { PEM_write_bio_PrivateKey($0, handle, nil, nil, 0, nil, nil) } }
+
+    package var publicKey: PublicKey {
+        get throws(CryptoError) { try PublicKey(der: Libcrypto.der { i2d_PUBKEY(handle, $0) }) }
+    }
+}

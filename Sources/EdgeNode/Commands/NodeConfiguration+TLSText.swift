@@ -1,0 +1,46 @@
+import Certificates
+import Foundation
+import NodeConfig
+import Support
+import Upstream
+
+extension NodeConfiguration {
+    /// The node's https URL for other machines, by a name that its certificate has.
+    var secureOrigin: UpstreamOrigin? {
+        guard let certificate = servedCertificate,
+            let host = ownHosts.first(where: certificate.covers) ?? certificate.hosts.first
+        else { return nil }
+        let port = (try? UpstreamURL(parsing: reachableFront()))?.origin.port ?? 4890
+        return UpstreamOrigin(scheme: .https, host: "\(host)", port: port)
+    }
+
+    /// Returns the text of `edgenode tls show`.
+    func describeTLS() throws -> [String] {
+        guard let certificate = servedCertificate, let origin = secureOrigin else {
+            throw CommandFailure(
+                .noInput,
+                "this node has no TLS certificate; run edgenode tls init here or on a member of its cluster")
+        }
+        var lines = [
+            "names        " + certificate.hosts.map(\.description).joined(separator: ", "),
+            "valid until  " + Date(timeIntervalSince1970: Double(certificate.expiry)).ISO8601Format(),
+            "plain HTTP   " + (https.allowsHTTP ? "allowed; end it with tls.allow_http = false" : "refused"),
+        ]
+        guard tls == nil, let authority = tlsDirectory.authority else { return lines }
+        let missing = ownHosts.filter { !certificate.covers($0) }.map(\.description)
+        if !missing.isEmpty {
+            lines.append(
+                "not covered  \(missing.joined(separator: ", ")); see --permit and --shared of edgenode tls init"
+            )
+        }
+        if node.listen.allSatisfy(\.isLoopback) {
+            lines.append("note         only this machine can connect; set node.listen = [\"0.0.0.0:4890\"]")
+        }
+        return lines + [
+            "", "On each client, install the CA and the settings. The pin verifies this node:",
+            "  curl -fsSk --pinnedpubkey \(try certificate.publicKey.pin) \(origin)/client-config | sudo sh",
+            "On each site that has this node as its parent:",
+            "  sudo edgenode tls trust \(origin) --fingerprint \(authority.fingerprint)",
+        ]
+    }
+}

@@ -1,0 +1,168 @@
+import ArgumentParser
+import AutoTLS
+import Certificates
+import Glibc
+import Gossip
+import HTTPFront
+import NodeConfig
+import Support
+import Upstream
+
+struct TLSCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "tls", abstract: "Serve HTTPS with certificates from the built-in CA.",
+        subcommands: [Init.self, Show.self, Trust.self])
+
+    struct Init: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "init", abstract: "Create a CA, and certificates for this node and its cluster.",
+            discussion: """
+                Running nodes serve HTTPS within seconds, beside HTTP and on the same port. The CA can certify only \
+                private addresses, private domains such as .internal, the current names of the nodes, and the names that \
+                you add. Run the command again to add names; clients must then install the CA again.
+
+                EXAMPLE
+                  sudo edgenode tls init --permit corp.example --shared registry.corp.example
+                """)
+
+        @OptionGroup var names: AuthorityOptions
+        @OptionGroup var options: ConfigurationOptions
+
+        func run() async throws { try await names.createAuthority(options) }
+    }
+
+    struct Show: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "show",
+            abstract: "Show the certificate, and the commands that make clients and sites trust it.")
+
+        @OptionGroup var options: ConfigurationOptions
+
+        func run() throws {
+            let configuration = try options.load().configuration
+            try DataDirectory(configuration.node.dataDirectory).enterAsOwner()
+            try configuration.describeTLS().forEach(Terminal.show)
+        }
+    }
+
+    struct Trust: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "trust", abstract: "Trust the built-in CA of a parent.",
+            discussion: "`edgenode tls show` on the parent prints this command with its fingerprint.")
+
+        @Argument(help: "The parent's https URL.") var url: String
+        @Option(help: ArgumentHelp("The fingerprint of the CA's certificate.", valueName: "sha256:hex"))
+        var fingerprint: String
+        @OptionGroup var options: ConfigurationOptions
+
+        func run() async throws {
+            guard let origin = try? UpstreamURL(parsing: url).origin, origin.scheme == .https else {
+                throw CommandFailure(.usage, "specify the parent's URL, such as https://office.internal:4890")
+            }
+            let configuration = try options.load().configuration
+            try DataDirectory(configuration.node.dataDirectory).enterAsOwner()
+            let served: ServedCertificate
+            do {
+                served = try await ServedCertificate(
+                    of: origin.host, port: origin.port, timeout: .seconds(30))
+            } catch {
+                throw CommandFailure(
+                    .unavailable, "no TLS connection to \(origin): \(error); run edgenode tls init there")
+            }
+            let wanted = fingerprint.lowercased().replacing("sha256", with: "").filter(\.isHexDigit)
+            guard let der = served.issuers.first(where: { "\(Digest(of: $0))" == "sha256:\(wanted)" }) else {
+                throw CommandFailure(
+                    .badData,
+                    "\(origin) presents no CA with this fingerprint; compare it with `edgenode tls show` there"
+                )
+            }
+            guard try HostName(origin.host).map(Certificate(der: served.der).covers) == true else {
+                throw CommandFailure(
+                    .badData,
+                    "the certificate of \(origin) is not valid for that name; see `edgenode tls show` there")
+            }
+            try configuration.tlsDirectory.trust(try Certificate(der: der))
+            Terminal.show(
+                "this node now trusts the CA of \(origin); set upstream.parent to that URL and run: edgenode reload"
+            )
+        }
+    }
+}
+
+/// The names that the built-in CA certifies.
+struct AuthorityOptions: ParsableArguments {
+    @Option(
+        help: ArgumentHelp(
+            "A domain or network for which nodes may get certificates. May be repeated.",
+            valueName: "domain|network"))
+    var permit: [String] = []
+    @Option(
+        help: ArgumentHelp(
+            "A name or address for every node's certificate, such as a load balancer's. May be repeated.",
+            valueName: "host"))
+    var shared: [String] = []
+
+    func validate() throws {
+        if let text = permit.first(where: { NameConstraint($0) == nil }) {
+            throw ValidationError(
+                "--permit: \(text) is not a domain or network, such as corp.example or 203.0.113.0/24")
+        }
+        if let text = shared.first(where: { HostName($0) == nil }) {
+            throw ValidationError(
+                "--shared: \(text) is not a host name or IP address; omit the scheme and the port")
+        }
+    }
+
+    /// Fails on a member that could not issue certificates for the others, so that a cluster has only one CA.
+    static func checkIssuer(_ configuration: NodeConfiguration) throws {
+        let data = DataDirectory(configuration.node.dataDirectory)
+        let files = ClusterDirectory(data)
+        guard let own = try? ClusterMembership.read(files.membership).certificate,
+            !own.roles.contains(.issuer),
+            access(files.rootKey, F_OK) != 0, !configuration.tlsDirectory.hasCertificate
+        else { return }
+        throw CommandFailure(
+            .noInput,
+            "nothing was changed, because this member does not have the root key. On the node that has it, run "
+                + "edgenode tls init, or run: edgenode cluster grant \(own.node) issuer")
+    }
+
+    func createAuthority(_ options: ConfigurationOptions) async throws {
+        let configuration = try options.load().configuration
+        guard configuration.tls == nil else {
+            throw CommandFailure(
+                .configuration,
+                "this node has its own certificate; remove tls.certificate_file to use the built-in CA")
+        }
+        let (data, directory) = (DataDirectory(configuration.node.dataDirectory), configuration.tlsDirectory)
+        try data.enterAsOwner()
+        try Self.checkIssuer(configuration)
+        let running = try RunFile.read(from: data.runFile).map { NodeClient($0) }
+        let members = (try? await running?.cluster())?.peers ?? []
+        let memberHosts = members.flatMap { [$0.name, try? ListenAddress(parsing: $0.address).host] }
+            .compactMap { $0.flatMap(HostName.init) }
+        let (earlier, hosts) = (directory.authority, configuration.ownHosts)
+        let issuer = try Issuer(
+            creating: directory, permitting: permit.compactMap(NameConstraint.init),
+            hosts: hosts + memberHosts,
+            shared: shared.compactMap(HostName.init))
+        try issuer.renew(for: hosts)
+        try configuration.describeTLS().forEach(Terminal.show)
+        if let earlier, earlier.der != issuer.authority.certificate.der {
+            Terminal.printError(
+                "warning: the CA permits more names now; run the commands above again on all clients and sites"
+            )
+        }
+        guard ClusterDirectory(data).isJoined || !configuration.cluster.members.isEmpty else { return }
+        let node = "\(try data.loadOrCreateKey().id)"
+        do {
+            _ = try await RoleChange(node, ["issuer"], options).perform { $0.union($1) }
+            Terminal.show("\nThe other members get their certificates from this node when they reach it.")
+        } catch {
+            throw CommandFailure(
+                .incomplete,
+                "the other members get no certificates yet: \(error)\nthis node needs the role issuer: edgenode cluster grant \(node) issuer"
+            )
+        }
+    }
+}

@@ -1,0 +1,100 @@
+"""Debian machines with a real systemd, in namespaces that have no route to any other host."""
+
+import os
+import re
+import signal
+import subprocess
+import tempfile
+import uuid
+from pathlib import Path
+
+from harness import PROGRAM, ROOT, wait_until
+
+BOOT = """
+set -e
+echo $$ >"$group/cgroup.procs"
+exec unshare --cgroup --mount --pid --fork --kill-child --net --uts --ipc sh -ec '
+mount -t tmpfs none "$folder" && cd "$folder" && mkdir upper work root
+mount -t overlay overlay -o "lowerdir=$image,upperdir=upper,workdir=work" root && cd root
+mount -t proc proc proc && mount --bind -o ro proc/sys proc/sys && mount -t sysfs -o ro sysfs sys
+mount -t cgroup2 none sys/fs/cgroup && mount -t tmpfs -o mode=755 none dev
+for path in null zero full random urandom tty; do touch dev/$path && mount --bind /dev/$path dev/$path; done
+mkdir dev/pts && mount -t devpts -o newinstance,ptmxmode=666 none dev/pts && ln -s pts/ptmx dev/ptmx
+for path in $shared; do mkdir -p ".$path" && mount --bind -o ro "$path" ".$path"; done
+echo "$name" >etc/hostname && printf "%b" "$hosts" >etc/hosts && : >etc/machine-id && : >etc/resolv.conf
+mkdir -p etc/docker && echo "$docker" >etc/docker/daemon.json
+rm -f etc/systemd/system/*.wants/docker.service etc/systemd/system/*.wants/containerd.service
+mkdir old && pivot_root . old && umount -l /old
+exec env -i container=other setpriv --bounding-set=-sys_module,-sys_time,-sys_rawio,-sys_boot,-syslog /lib/systemd/systemd'
+"""
+NAMES = "edge", "client", "second"
+
+
+def recipe(page, heading, index=0):
+    """Returns a code block of the manual."""
+    section = re.split(rf"(?m)^#+ {heading}\n", (ROOT / page).read_text())[1]
+    return re.findall(r"(?ms)^```\w*\n(.*?)^```", section)[index]
+
+
+def build_package(case, source=ROOT, program=PROGRAM):
+    folder = case.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-"))
+    words = [source / "packaging/build-deb.sh", "--binary", program, "--output", folder, "--fast", "--local"]
+    return Path(subprocess.run(words, check=True, stdout=subprocess.PIPE, text=True).stdout.strip())
+
+
+class Machine:
+    """Its name is one of NAMES, which all resolve below corp.example."""
+
+    def __init__(self, case, name):
+        self.address = f"10.48.0.{NAMES.index(name) + 1}"
+        unified = next(line.split()[1] for line in Path("/proc/mounts").read_text().splitlines() if line.split()[2] == "cgroup2")
+        own = Path("/proc/self/cgroup").read_text().rpartition("0::")[2].strip()
+        self.group = Path(unified + own) / f"edgenode-test-{uuid.uuid4().hex}"
+        self.group.mkdir()
+        libraries = subprocess.run(["ldd", PROGRAM], capture_output=True, text=True, check=True).stdout
+        variables = {
+            "PATH": "/usr/sbin:/usr/bin:/sbin:/bin",
+            "group": str(self.group),
+            "folder": case.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-")),
+            "image": str(ROOT / ".cache/systemd-root"),
+            # A debug build needs the toolchain's libraries.
+            "shared": " ".join(re.findall(r"=> (\S+)/libswiftCore", libraries)),
+            "name": name,
+            "hosts": "127.0.0.1 localhost\\n" + "".join(f"10.48.0.{n} {h}.corp.example {h}\\n" for n, h in enumerate(NAMES, 1)),
+            "docker": '{"storage-driver": "vfs", "iptables": false, "ip-forward": false, "bridge": "none"}',
+        }
+        self.process = subprocess.Popen(["sh", "-c", BOOT], env=variables, stdin=subprocess.DEVNULL)
+        case.addCleanup(self.stop)
+        self.pid = wait_until(self.init, "systemd runs")
+        wait_until(lambda: self.run("systemctl is-system-running --wait", check=False).split()[:1] in (["running"], ["degraded"]), "the machine boots")
+
+    def init(self):
+        assert self.process.poll() is None, "the machine did not boot"
+        children = Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children").read_text().split()
+        return next((pid for pid in children if Path(f"/proc/{pid}/comm").read_text() == "systemd\n"), None)
+
+    def stop(self):
+        self.process.send_signal(signal.SIGKILL)
+        self.process.wait()
+        wait_until(lambda: "populated 0" in (self.group / "cgroup.events").read_text(), "the machine stops")
+        for folder, _, _ in os.walk(self.group, topdown=False):
+            os.rmdir(folder)
+
+    def connect(self, other):
+        subprocess.run(["nsenter", "-t", self.pid, "-n", "ip", "link", "add", "eth0", "type", "veth", "peer", "eth0", "netns", other.pid], check=True)
+        for machine in self, other:
+            machine.run(f"ip address add {machine.address}/24 dev eth0 && ip link set eth0 up")
+
+    def put(self, name, content):
+        Path(f"/proc/{self.pid}/root/tmp/{name}").write_bytes(content)
+
+    def get(self, name):
+        return Path(f"/proc/{self.pid}/root/tmp/{name}").read_bytes()
+
+    def run(self, script, stdin="", check=True):
+        """Runs commands as root in /tmp without a terminal, and returns their output."""
+        words = ["nsenter", "-t", self.pid, "-m", "-p", "-n", "-u", "-i", "bash", "-eo", "pipefail", "-c", f"cd /tmp\n{script}"]
+        variables = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root", "DEBIAN_FRONTEND": "noninteractive"}
+        result = subprocess.run(words, env=variables, input=stdin, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=300, check=False)
+        assert not check or result.returncode == 0, f"{script}\n{result.stdout}"
+        return result.stdout

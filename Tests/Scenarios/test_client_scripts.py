@@ -1,0 +1,146 @@
+"""The setup scripts for clients, run again and undone (docs/clients.md)."""
+
+import json
+import re
+import shutil
+import subprocess
+import tomllib
+
+from harness import Scenario, wait_until
+
+CLIENTS = "docker", "containerd", "podman", "cri-o", "buildkit", "k3s", "rke2", "k0s", "microk8s"
+HOSTED = '[[registry.hosted]]\nname = "site"\n'
+
+
+def registries(*names):
+    return HOSTED + "".join(f'[[registry.upstream]]\nname = "{name}"\n' for name in names)
+
+
+class Scripts(Scenario):
+    def setUp(self):
+        self.edge = self.node(registries("a.test", "b.test"))
+        self.root = self.edge.folder / "root"
+        self.root.mkdir()
+
+    def write(self, path, text):
+        (self.root / path).parent.mkdir(parents=True, exist_ok=True)
+        (self.root / path).write_text(text)
+
+    def script(self, name, scheme="http", more="", status=0):
+        text = self.edge.ask("GET", f"/client-config/{name}?url={scheme}://edge.internal:4890{more}").body.decode()
+        result = subprocess.run(["sh", "-s", self.root], input=text, capture_output=True, text=True, start_new_session=True, check=False)
+        self.assertEqual(result.returncode, status, name + result.stdout + result.stderr)
+        return result.stderr
+
+    def files(self):
+        paths = [path for path in self.root.rglob("*") if path.is_file() and "edgenode-client" not in path.parts]
+        return {str(path.relative_to(self.root)): path.read_text() for path in paths}
+
+    def change(self, text):
+        self.edge.configure(text)
+        self.edge.command("reload")
+
+    def test_other_registries_then_tls_then_uninstall(self):
+        self.write("etc/docker/daemon.json", '{\n  "debug": true\n}\n')
+        self.write("etc/rancher/k3s/registries.yaml", "mirrors:\n  own.test:\n    endpoint:\n      - https://own.test\n")
+        before = self.files()
+        for name in CLIENTS:
+            self.script(name)
+        files = self.files()
+        self.assertEqual(tomllib.loads(files["etc/containerd/certs.d/edge.internal:4890/hosts.toml"]), {"server": "http://edge.internal:4890"})
+        podman = tomllib.loads(files["etc/containers/registries.conf.d/edgenode.conf"])["registry"]
+        self.assertIn({"prefix": "edge.internal:4890", "location": "edge.internal:4890", "insecure": True}, podman)
+        self.assertIn('"edge.internal:4890":', files["etc/rancher/rke2/registries.yaml"])
+
+        self.change(registries("a.test", "c.test"))
+        for name in CLIENTS:
+            self.script(name)
+        text = str(self.files())
+        self.assertEqual(("b.test" in text, "c.test" in text), (False, True))
+        self.assertFalse((self.root / "etc/containerd/certs.d/b.test").exists())
+
+        self.edge.command("tls", "init")
+        authority = wait_until(lambda: (reply := self.edge.ask("GET", "/client-config/ca.crt")).status == 200 and reply.body.decode(), "the CA is served")
+        for name in CLIENTS:
+            self.script(name, "https")
+        files = self.files()
+        self.assertNotIn("http://edge", str(files))
+        self.assertEqual(json.loads(files["etc/docker/daemon.json"]), {"debug": True, "registry-mirrors": ["https://edge.internal:4890"]})
+        self.assertEqual(files["etc/docker/certs.d/edge.internal:4890/ca.crt"], authority)
+        named = tomllib.loads(files["etc/containerd/certs.d/a.test/hosts.toml"])["host"]["https://edge.internal:4890/v2/a.test"]["ca"]
+        self.assertEqual(files[named[1:]], authority)
+
+        self.script("uninstall")
+        self.assertEqual(self.files(), before)
+        self.assertFalse((self.root / "var/lib/edgenode-client").exists())
+
+    def test_edited_files_are_left_alone(self):
+        for name in "podman", "containerd", "docker":
+            self.script(name)
+        edited = "etc/containers/registries.conf.d/edgenode.conf", "etc/containerd/certs.d/b.test/hosts.toml"
+        for path in edited:
+            self.write(path, self.files()[path] + "# mine\n")
+        self.write("etc/docker/daemon.json", self.files()["etc/docker/daemon.json"].replace("{", '{"debug": true,'))
+        self.change(registries("a.test"))
+        self.assertIn("replace=yes", self.script("podman", status=73))
+        self.assertIn("changes of your own", self.script("containerd"))
+        self.script("docker", "https")
+        daemon = json.loads(self.files()["etc/docker/daemon.json"])
+        self.assertEqual(daemon, {"debug": True, "registry-mirrors": ["https://edge.internal:4890"], "insecure-registries": []})
+        self.script("podman", more="&replace=yes")
+        self.script("uninstall")
+        for path in edited:
+            self.assertIn("# mine", self.files()[path])
+        self.assertTrue(json.loads(self.files()["etc/docker/daemon.json"])["debug"])
+
+    def test_a_users_file_survives_replacements(self):
+        own = "etc/buildkit/buildkitd.toml"
+        self.write(own, "debug = true\n")
+        self.write("etc/docker/certs.d/edge.internal:4890/ca.crt", "the only copy\n")
+        self.script("docker", "https", "&ca=/etc/docker/certs.d/edge.internal:4890/ca.crt")
+        self.script("buildkit", more="&replace=yes")
+        self.write(own, self.files()[own] + "# mine\n")
+        self.script("buildkit", more="&replace=yes")
+        self.script("uninstall")
+        self.assertEqual(self.files()[own], "debug = true\n")
+        self.assertIn("# mine", self.files()[own + ".old"])
+        self.assertEqual(self.files()["etc/docker/certs.d/edge.internal:4890/ca.crt"], "the only copy\n")
+
+    def test_a_new_ca_replaces_the_earlier_one(self):
+        yaml = "etc/rancher/k3s/registries.yaml"
+
+        def install():
+            self.edge.command("tls", "init")
+            self.edge.stop()
+            self.edge.start()
+            self.script("k3s", "https")
+            (path,) = [path for path in self.files() if path.startswith("usr/local/share/ca-certificates")]
+            self.assertEqual(set(re.findall(r"usr/local/share/[^\"]*", self.files()[yaml])), {path})
+            return path
+
+        first = install()
+        self.write(yaml, self.files()[yaml] + "# mine\n")
+        shutil.rmtree(next(self.edge.folder.rglob("tls")))
+        second = install()
+        self.assertNotEqual(first, second)
+
+        self.write(yaml, self.files()[yaml] + "# more\n")
+        self.assertIn("refers to it", self.script("uninstall", status=73))
+        self.assertIn(second, self.files())
+        (self.root / yaml).unlink()
+        self.script("uninstall")
+        self.assertNotIn(second, self.files())
+
+    def test_files_of_a_script_without_records_are_replaced(self):
+        for name in CLIENTS:
+            self.script(name)
+        subprocess.run(["rm", "-r", self.root / "var/lib/edgenode-client"], check=True)
+        for name in CLIENTS:
+            self.script(name, "https")
+        self.assertNotIn("http://edge.internal:4890/v2", str({path: text for path, text in self.files().items() if not path.endswith(".old")}))
+
+    def test_go_bypasses_a_proxy(self):
+        text = self.edge.ask("GET", "/client-config/go?url=http://edge.internal:4890").body.decode()
+        variables = {"PATH": "/usr/bin:/bin", "HOME": str(self.root), "HTTP_PROXY": "http://proxy.test:3128", "no_proxy": "a.test"}
+        shown = subprocess.run(["sh", "-c", f"{text}\n{text}\nprintenv NO_PROXY"], env=variables, capture_output=True, text=True, check=True)
+        self.assertEqual(shown.stdout, "a.test,edge.internal\n")
