@@ -71,7 +71,7 @@ package enum GitFailure: Error, Sendable, Equatable, CustomStringConvertible {
         if says(lacks, in: errors) { return .unable(reason) }
         if says(["Host key verification failed"], in: errors) {
             return .unable(
-                "\(remote): ssh does not know the host's key; add it to /etc/ssh/ssh_known_hosts on the node")
+                "\(remote): the ssh host key is unknown; add it to /etc/ssh/ssh_known_hosts on the node")
         }
         if says(["dubious ownership"], in: errors) {
             return .unable(
