@@ -129,6 +129,12 @@ let package = Package(
                 "Support", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "OCI", "GoModule", "CSodium",
                 "AsyncHTTPClient", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL",
             ]),
+        library(
+            "Identity",
+            [
+                "Support", "Certificates", "HTTPFront", "Upstream", "Gossip", "PeerExchange", "PullThrough",
+                "Access", "Logging", "NIOPosix",
+            ], compact),
         library("Routing", ["Support", "HTTPFront", "Upstream", "OCI", "GoModule", "Access"]),
         library("Fleet", ["Support", "Bandwidth", "Gossip", "OCI"], compact),
         library(
@@ -185,6 +191,20 @@ let package = Package(
                 "PullThrough", "OCI", "GoModule", "Access", "Fleet", "StatusReport", "Prefetch", "Workloads",
                 "Logging", "NIOCore",
             ], compact),
+        library("Sigstore", ["Support", "Certificates", "GoModule"], compact),
+        library("Vulnerabilities", ["Support", "Deflate", "GoModule"], compact),
+        library(
+            "VulnerabilityMirror",
+            [
+                "Support", "Bandwidth", "HTTPFront", "Upstream", "ChunkStore", "PullThrough", "GoModule",
+                "StatusReport", "Prefetch", "Vulnerabilities", "Logging", "NIOPosix",
+            ], compact),
+        library(
+            "ContentPolicy",
+            [
+                "Support", "Certificates", "PullThrough", "OCI", "Access", "StatusReport", "RegistryCore",
+                "Prefetch", "Sigstore", "VulnerabilityMirror", "Logging", "NIOPosix",
+            ], compact),
         library("HostedLog", ["Support", "OrderedCollections"], optimized),
         library("Retention", ["Support", "OCI", "Routing", "HostedLog"]),
         library(
@@ -221,7 +241,8 @@ let package = Package(
             "Bundles",
             [
                 "Support", "HTTPFront", "Gossip", "ChunkStore", "PullThrough", "OCI", "GoModule", "Routing",
-                "GoProxyCore", "HostedLog", "Replication", "DeltaTransfer", "Logging", "NIOCore",
+                "GoProxyCore", "RegistryCore", "HostedLog", "Replication", "DeltaTransfer", "Logging",
+                "NIOCore",
             ], compact),
         library(
             "Backup",
@@ -234,7 +255,8 @@ let package = Package(
             [
                 "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "OCI", "GoModule", "Access",
                 "Routing", "GoProxyCore", "GoGit", "OCIClient", "NIOCore", "NIOPosix", "TOMLKit",
-                "Webhooks", "Fleet", "Workloads", "Certificates",
+                "Webhooks", "Fleet", "Workloads", "Certificates", "Identity", "Sigstore", "ContentPolicy",
+                "VulnerabilityMirror",
             ], compact),
         program(
             "EdgeNode",
@@ -244,7 +266,8 @@ let package = Package(
                 "OCIClient", "DeltaTransfer", "HostedLog", "Retention", "Replication", "Hosting",
                 "ProxyFront", "StatusUI",
                 "Bundles", "NodeConfig", "Webhooks", "Backup", "Fleet", "FleetSync", "Prefetch", "Workloads",
-                "RegistryCore", "Certificates", "AutoTLS", "CHeap", "CVersion",
+                "RegistryCore", "Certificates", "AutoTLS", "Identity", "Sigstore", "ContentPolicy",
+                "VulnerabilityMirror", "CHeap", "CVersion",
                 "ArgumentParser", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix",
             ], compact),
 

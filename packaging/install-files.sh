@@ -9,6 +9,7 @@ target=$root$prefix
 umask 022
 
 install -D -m 755 "$program" "$target/bin/edgenode"
+ln -sf edgenode "$target/bin/docker-credential-edgenode"
 install -d "$target/share/man/man1"
 gzip -9n <"$here/edgenode.1" >"$target/share/man/man1/edgenode.1.gz"
 install -D -m 644 "$project/THIRD-PARTY-NOTICES.md" "$target/share/doc/edgenode/THIRD-PARTY-NOTICES.md"

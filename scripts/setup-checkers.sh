@@ -1,15 +1,18 @@
 #!/usr/bin/env bash
-# Makes ready, below .cache/checkers, what judges the files for Kubernetes, Prometheus and Grafana: their own schemas and
-# programs. helm, kube-apiserver and etcd come from conda-forge, by micromamba; without it, their tests are skipped.
+# Installs, below .cache/checkers, the programs of other projects that the tests run against. Those from conda-forge need
+# micromamba; without it, their tests are skipped.
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
-schemas="kubernetes-validate==1.37.0 grafana-foundation-sdk==1769699998!10.1.0"
-helm=4.1.3
-kubernetes=1.34.3
+schemas="kubernetes-validate==1.37.0 grafana-foundation-sdk==1769699998!10.1.0 oidc-provider-mock==0.3.4 cryptography"
+conda="kubernetes-helm=4.1.3 kubernetes-server=1.34.3 etcd cosign=3.0.4 trivy=0.70.0"
+old_cosign=cosign=2.5.0
+# Debian 12's govulncheck cannot read today's database.
+govulncheck=http://deb.debian.org/debian/pool/main/g/golang-golang-x-vuln/govulncheck_1.0.4-1_amd64.deb
+govulncheck_sha256=0c8be3ebcfecbac9f85f487d5523e3294b367c00c781a4d0b2163b06e6e79f3b
 target=$cache/checkers
-wanted="$schemas $helm $kubernetes $(command -v micromamba || true)"
+wanted="$schemas $conda $old_cosign $govulncheck $(command -v micromamba || true)"
 is_current "$target" "$wanted" && exit
-say "fetching checkers for Kubernetes, Prometheus and Grafana"
+say "fetching the programs that the tests run against"
 rm -rf "$target"
 mkdir -p "$target/packages" "$target/bin"
 
@@ -21,14 +24,28 @@ python3 -m pip install --quiet --only-binary :all: --target "$target/python" $sc
     >"$target/apt.log" 2>&1 || fail "apt-get could not download prometheus: $(tail -n 1 "$target/apt.log")"
 dpkg -x "$target"/packages/prometheus_*.deb "$target/packages/prometheus"
 mv "$target/packages/prometheus/usr/bin/promtool" "$target/bin/"
+if [ "$(dpkg --print-architecture)" = amd64 ]; then
+    /usr/lib/apt/apt-helper -qq download-file "$govulncheck" "$target/packages/govulncheck.deb" "SHA256:$govulncheck_sha256" \
+        >"$target/apt.log" 2>&1 || fail "apt could not download $govulncheck: $(tail -n 1 "$target/apt.log")"
+    dpkg -x "$target/packages/govulncheck.deb" "$target/packages/govulncheck"
+    mv "$target/packages/govulncheck/usr/bin/govulncheck" "$target/bin/"
+fi
 rm -rf "$target/packages"
 
+# install_conda DIRECTORY PACKAGE...
+install_conda() {
+    micromamba create --yes --quiet --prefix "$target/$1" --channel conda-forge "${@:2}" >"$target/conda.log" 2>&1 ||
+        fail "micromamba could not install ${*:2}: $(tail -n 1 "$target/conda.log")"
+}
+
 if command -v micromamba >/dev/null; then
-    micromamba create --yes --quiet --prefix "$target/conda" --channel conda-forge "kubernetes-helm=$helm" \
-        "kubernetes-server=$kubernetes" etcd >"$target/conda.log" 2>&1 ||
-        fail "micromamba could not install helm, kube-apiserver and etcd: $(tail -n 1 "$target/conda.log")"
-    for program in helm kube-apiserver etcd; do ln -s "../conda/bin/$program" "$target/bin/$program"; done
+    # shellcheck disable=SC2086
+    install_conda conda $conda
+    install_conda cosign2 "$old_cosign"
+    for program in helm kube-apiserver etcd trivy; do ln -s "../conda/bin/$program" "$target/bin/$program"; done
+    ln -s ../conda/bin/cosign "$target/bin/cosign3"
+    ln -s ../cosign2/bin/cosign "$target/bin/cosign2"
 else
-    say "note: the tests of the chart and of Kubernetes will be skipped. To run them, install micromamba (https://mamba.readthedocs.io) and run make test again."
+    say "note: the tests with helm, Kubernetes, cosign and Trivy will be skipped. To run them, install micromamba (https://mamba.readthedocs.io) and run make test again."
 fi
 echo "$wanted" >"$target/.stamp"

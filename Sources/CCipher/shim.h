@@ -4,6 +4,8 @@
 #include <openssl/err.h>
 #include <openssl/evp.h>
 #include <openssl/pem.h>
+#include <openssl/rsa.h>
+#include <openssl/ts.h>
 #include <openssl/x509v3.h>
 
 // Swift cannot call macros and variadic functions.
@@ -28,4 +30,22 @@ static inline int crypto_remove_address_constraints(X509 *certificate) {
     int result = X509_add1_ext_i2d(certificate, NID_name_constraints, constraints, 1, X509V3_ADD_REPLACE);
     NAME_CONSTRAINTS_free(constraints);
     return result == 1 && i2d_re_X509_tbs(certificate, NULL) > 0;
+}
+
+/// Checks an RFC 3161 response over `data`, and its signer's chain at `time`.
+static inline int crypto_verify_timestamp(
+    TS_RESP *response, const unsigned char *data, int size, X509 *root, STACK_OF(X509) *others, time_t time
+) {
+    TS_VERIFY_CTX *context = TS_VERIFY_CTX_new();
+    X509_STORE *store = X509_STORE_new();
+    X509_STORE_add_cert(store, root);
+    X509_VERIFY_PARAM_set_time(X509_STORE_get0_param(store), time);
+    TS_VERIFY_CTX_set_flags(context, TS_VFY_VERSION | TS_VFY_SIGNATURE | TS_VFY_DATA);
+    // The context takes ownership of all three.
+    TS_VERIFY_CTX_set_store(context, store);
+    TS_VERIFY_CTX_set_certs(context, X509_chain_up_ref(others));
+    TS_VERIFY_CTX_set_data(context, BIO_new_mem_buf(data, size));
+    int result = TS_RESP_verify_response(context, response);
+    TS_VERIFY_CTX_free(context);
+    return result;
 }

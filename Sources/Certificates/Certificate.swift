@@ -67,7 +67,7 @@ package final class Certificate: @unchecked Sendable {
                 == 1
     }
 
-    private var alternativeNames: [(type: Int32, bytes: [UInt8])] {
+    var alternativeNames: [(type: Int32, bytes: [UInt8])] {
         guard let names = X509_get_ext_d2i(handle, NID_subject_alt_name, nil, nil).map(OpaquePointer.init)
         else { return [] }
         defer { GENERAL_NAMES_free(names) }

@@ -14,6 +14,12 @@ package final class PublicKey: @unchecked Sendable {
         self.handle = handle
     }
 
+    package convenience init(pem: String) throws(CryptoError) {
+        let key = Libcrypto.reading(pem) { PEM_read_bio_PUBKEY($0, nil, { _, _, _, _ in 0 }, nil) }
+        defer { EVP_PKEY_free(key) }
+        try self.init(der: key == nil ? [] : Libcrypto.der { i2d_PUBKEY(key, $0) })
+    }
+
     deinit { EVP_PKEY_free(handle) }
 
     package var der: [UInt8] { Libcrypto.der { i2d_PUBKEY(handle, $0) } }

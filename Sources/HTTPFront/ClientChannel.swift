@@ -55,6 +55,8 @@ final class ClientChannel {
     }
 
     var isSecure: Bool { tls != nil }
+    /// Must not be read before the first request, when the handshake is complete.
+    private(set) lazy var certificate = tls?.peerCertificate.map(ClientCertificate.init)
 
     // MARK: scheduling
 

@@ -29,6 +29,7 @@ public struct Request: Sendable {
     public var isLoopback: Bool
     /// Whether the request came over TLS, to this node or to a proxy that it trusts.
     public var isSecure: Bool
+    package var clientCertificate: ClientCertificate?
     /// Whether the server would cache the response, so that setting `Response.reuse` is worthwhile.
     package var wantsReuse = false
     /// An ID that is unique in this process and assigned in order of arrival. It correlates the log lines of

@@ -8,6 +8,8 @@ public struct TLSSettings: Sendable, Equatable {
     public var certificateFile: String
     /// PEM: the private key, not encrypted.
     public var keyFile: String
+    /// PEM: the CAs of the certificates that clients may present.
+    public var clientCAFile: String?
 
     public init(certificateFile: String, keyFile: String) {
         self.certificateFile = certificateFile
@@ -28,7 +30,15 @@ public struct TLSSettings: Sendable, Equatable {
         do { key = try NIOSSLPrivateKey(bytes: PEMFile.privateKey(in: keyFile), format: .pem) } catch {
             throw .key(file: keyFile, cause: PEMFileError.reason(error))
         }
-        do { return try Self.context(chain, key) } catch {
+        let clientCAs: [NIOSSLCertificate]?
+        do {
+            clientCAs = try clientCAFile.map {
+                try NIOSSLCertificate.fromPEMBytes(PEMFile.certificates(in: $0))
+            }
+        } catch {
+            throw .certificate(file: clientCAFile ?? "", cause: PEMFileError.reason(error))
+        }
+        do { return try Self.context(chain, key, clientCAs: clientCAs) } catch {
             // A common mistake is to put the CA certificates before the server's certificate.
             if chain.dropFirst().contains(where: { (try? Self.context([$0], key)) != nil }) {
                 throw .order(certificateFile: certificateFile)
@@ -37,10 +47,16 @@ public struct TLSSettings: Sendable, Equatable {
         }
     }
 
-    private static func context(_ chain: [NIOSSLCertificate], _ key: NIOSSLPrivateKey) throws -> NIOSSLContext
-    {
+    private static func context(
+        _ chain: [NIOSSLCertificate], _ key: NIOSSLPrivateKey, clientCAs: [NIOSSLCertificate]? = nil
+    ) throws -> NIOSSLContext {
         var configuration = TLSConfiguration.makeServerConfiguration(
             certificateChain: chain.map { .certificate($0) }, privateKey: .privateKey(key))
+        if let clientCAs {
+            (configuration.trustRoots, configuration.certificateVerification) = (
+                .certificates(clientCAs), .optionalVerification
+            )
+        }
         configuration.minimumTLSVersion = .tlsv12
         configuration.applicationProtocols = ["http/1.1"]
         return try NIOSSLContext(configuration: configuration)

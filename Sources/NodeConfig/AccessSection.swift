@@ -1,4 +1,5 @@
 import Access
+import Identity
 import OCI
 import Support
 import Upstream
@@ -13,6 +14,9 @@ package struct AccessSection: Sendable, Equatable {
     package var loginRegistries: [RegistryHost] = []
     /// The proxies whose `X-Forwarded-Proto` header is trusted.
     package var trustedProxies: [IPNetwork] = []
+    package var identity = IdentitySettings()
+    /// Requests per second for each client address; 0 for no limit.
+    package var requestRate = 0
     package var verifiedCredentials = VerifiedCredentialCache.Configuration()
 }
 
@@ -37,6 +41,8 @@ extension AccessSection: RebuiltSection {
             "proven_for", .anyDuration, or: verifiedCredentials.freshFor)
         verifiedCredentials.grace = section.read("offline_grace", .anyDuration, or: verifiedCredentials.grace)
 
+        requestRate = section.read("request_rate", .integer(0...1_000_000), or: 0)
+        identity = IdentitySettings(section)
         var names: Set<String> = []
         for table in section.list("user") {
             guard let user = readUser(table) else { continue }
@@ -66,7 +72,14 @@ extension AccessSection: RebuiltSection {
             }
         }
         readLoginRegistries(section, registry)
-        if Self.requiresLogin(registry) { settings.challenges = true }
+        for label in settings.labels where !label.hasPrefix("network:") && !label.hasPrefix("cert:") {
+            let name = label.drop { $0 != ":" }.dropFirst().prefix { $0 != "/" }
+            if !identity.providers.contains(where: { $0.name == name }) {
+                section.warn(
+                    "oidc", "\"\(label)\" matches nobody, because no [[access.oidc]] is named \(name)")
+            }
+        }
+        if Self.requiresLogin(registry) || !identity.providers.isEmpty { settings.challenges = true }
         section.finish()
     }
 
@@ -190,7 +203,7 @@ extension AccessSettings {
                 switch who {
                 case .user(let name): "user:\(name)"
                 case .token(let name): "token:\(name)"
-                case .anyone, .users, .role: nil
+                case .anyone, .users, .role, .label: nil
                 }
             }
             return Set(names).subtracting(existing).sorted().map { name in

@@ -21,9 +21,11 @@ package struct DistributedSettings: Sendable, Equatable {
             // A webhook's token file would let the signer read files of the site.
             let hasWebhook = parsed.policy.contains { if case .ask = $0.rule.action { true } else { false } }
             (parsed.policy, parsed.bandwidth.rates) = (defaults.policy, defaults.bandwidth.rates)
-            guard parsed == defaults, !hasWebhook else {
+            guard parsed == defaults, !hasWebhook,
+                policy.allSatisfy({ $0.requirements?.files.isEmpty != false })
+            else {
                 let message =
-                    "only [[policy]] rules without a webhook, bandwidth.rate and bandwidth.hours can be distributed"
+                    "only [[policy]] rules without a webhook or signers, bandwidth.rate and bandwidth.hours can be distributed"
                 throw ConfigurationError(
                     file: "settings", issues: [ConfigurationIssue(.document, key: "", message)])
             }

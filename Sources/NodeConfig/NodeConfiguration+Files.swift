@@ -5,7 +5,8 @@ extension NodeConfiguration {
             access.credentialsFile, upstream.proxyPasswordFile, upstream.netrcFile,
             upstream.parentPasswordFile, upstream.parentTokenFile, registry.dockerConfig,
         ]
-        files += upstream.caFiles
+        files += upstream.caFiles + [https.clientCAFile]
+        for provider in access.identity.providers { files += [provider.keysFile, provider.caFile] }
         for host in go.hosts { files += [host.passwordFile, host.tokenFile] }
         for entry in registry.entries {
             switch entry.secret {
@@ -15,7 +16,7 @@ extension NodeConfiguration {
             files += [entry.upstream.clientCertificateFile, entry.upstream.clientKeyFile]
             files += entry.upstream.caFiles
         }
-        files += policy.map(\.tokenFile)
+        files += policy.map(\.tokenFile) + policy.flatMap { $0.requirements?.files ?? [] }
         files += webhooks.map(\.secretFile)
         return Set(files.compactMap(\.self)).sorted()
     }

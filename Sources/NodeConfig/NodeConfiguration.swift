@@ -1,5 +1,6 @@
 import HTTPFront
 import Routing
+import VulnerabilityMirror
 import Webhooks
 import Workloads
 
@@ -28,6 +29,7 @@ package struct NodeConfiguration: Sendable, Equatable {
     package var cluster = ClusterSettings()
     package var access = AccessSection()
     package var policy: [PolicyEntry] = []
+    package var vulndb = VulnDBSettings()
     package var webhooks: [WebhookEndpoint] = []
     package var `import` = ImportSettings()
     package var log = LogSettings()
@@ -101,7 +103,9 @@ extension NodeConfiguration {
             reader.section(RegistrySettings.self), hasParents: !upstream.parents.isEmpty)
         cluster = ClusterSettings(reader.section(ClusterSettings.self))
         access = AccessSection(reader.section(AccessSection.self), registry: registry, go: go)
-        policy = PolicyEntry.read(reader.list(PolicyEntry.self), registry: registry)
+        vulndb = VulnDBSettings(reader.section(VulnDBSettings.self))
+        policy = PolicyEntry.read(
+            reader.list(PolicyEntry.self), registry: registry, hasDatabase: vulndb.enabled)
         webhooks = WebhookEndpoint.read(reader.list(WebhookEndpoint.self), registry: registry)
         `import` = ImportSettings(reader.section(ImportSettings.self))
         log = LogSettings(reader.section(LogSettings.self))
@@ -126,6 +130,7 @@ extension NodeConfiguration {
         reload(\.fleet)
         reload(\.access)
         reload(\.policy)
+        reload(\.vulndb)
         reload(\.registry)
         reload(\.upstream)
         reload(\.go)

@@ -1,4 +1,5 @@
 import Access
+import ContentPolicy
 import Upstream
 
 /// One `[[policy]]` table.
@@ -8,6 +9,7 @@ package struct PolicyEntry: Sendable, Equatable {
     package var tokenFile: String?
     /// The patterns in the rule's `registry` field, without a leading `!`.
     package var registries: Set<String> = []
+    package var requirements: Requirements?
 }
 
 extension PolicyEntry: RebuiltSection {
@@ -15,18 +17,20 @@ extension PolicyEntry: RebuiltSection {
 
     private enum Verb: String, CaseIterable { case allow, deny }
 
-    static func read(_ sections: [SectionReader]?, registry: RegistrySettings) -> [PolicyEntry] {
+    static func read(_ sections: [SectionReader]?, registry: RegistrySettings, hasDatabase: Bool)
+        -> [PolicyEntry]
+    {
         let checks = PatternChecks(registry)
         return (sections ?? []).compactMap { section in
             var named: Set<String> = []
-            var entry = readPolicyEntry(section, checks, &named)
+            var entry = readPolicyEntry(section, checks, hasDatabase: hasDatabase, &named)
             entry?.registries = named
             return entry
         }
     }
 
     private static func readPolicyEntry(
-        _ section: SectionReader, _ checks: PatternChecks, _ named: inout Set<String>
+        _ section: SectionReader, _ checks: PatternChecks, hasDatabase: Bool, _ named: inout Set<String>
     ) -> PolicyEntry? {
         var match = PolicyMatch()
         var registries: [String] = []
@@ -51,12 +55,18 @@ extension PolicyEntry: RebuiltSection {
         let verb = section.read("action", .optionalChoice(), or: Verb?.none)
         let reason = section.read("reason", .string, or: "").nilIfEmpty
         let webhook = readWebhook(section)
+        let requirements = Requirements(section, hasDatabase: hasDatabase)
         section.finish()
 
         if match.isContradictory {
             section.refuse(
                 section.has("module") ? "module" : "version",
                 "cannot be combined with image fields; use two rules, one for modules and one for images")
+        }
+        if let requirements {
+            let action = PolicyRule.Action.require(
+                hidesVersions: requirements.minimumAge != nil, isFixed: !requirements.deniesVulnerable)
+            return PolicyEntry(rule: PolicyRule(match, action), requirements: requirements)
         }
         switch (verb, webhook) {
         case (nil, nil):

@@ -11,6 +11,7 @@ package struct TLSSection: ConfigurationSection, Sendable {
     package var allowsHTTP = true
     /// More names for a certificate of the built-in CA.
     package var names: [HostName] = []
+    package var clientCAFile: String?
 
     /// Turning the operator's certificate on or off requires a restart. Anything else applies at once.
     mutating func reload(_ new: Self, report: inout ReloadReport) {
@@ -33,6 +34,7 @@ extension TLSSection {
         case (nil, _): section.refuse("private_key_file", "requires tls.certificate_file to be set as well")
         case (_, nil): section.refuse("certificate_file", "requires tls.private_key_file to be set as well")
         }
+        clientCAFile = section.read("client_ca_file", .path, or: nil)
         allowsHTTP = section.read("allow_http", .flag, or: files == nil)
         for text in section.read("names", SettingKind<String>.string.list(), or: []) {
             if let name = HostName(text) {

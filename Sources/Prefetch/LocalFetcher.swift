@@ -22,6 +22,8 @@ package struct LocalFetcher: Sendable {
         package let description: String
     }
 
+    /// False if a client waits for the result.
+    package var isPrefetch = true
     private let responder: any Responder
     private let secret: String
 
@@ -48,7 +50,7 @@ package struct LocalFetcher: Sendable {
         let request = Request(
             target: String(parts[0]), query: parts.dropFirst().first.map(String.init), headers: headers,
             isLoopback: true)
-        return try await Flow.$isPrefetch.withValue(true) {
+        return try await Flow.$isPrefetch.withValue(isPrefetch) {
             let response = await responder.respond(to: request).response()
             let (isSuccess, body) = (response.status == .ok, BodyParts(response.body))
             defer { body.cancelled() }

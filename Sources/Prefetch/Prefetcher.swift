@@ -42,7 +42,7 @@ package struct Prefetcher: Sendable {
     private static let (manifestLimit, partSizeLimit) = (10_000, Int64(1) << 40)
 
     package let store: ChunkStore
-    package let fetcher: LocalFetcher
+    package var fetcher: LocalFetcher
     package let directory: RegistryDirectory
     private let platforms: [Platform]
 

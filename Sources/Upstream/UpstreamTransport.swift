@@ -177,3 +177,13 @@ extension UpstreamTransport {
         }
     }
 }
+
+extension UpstreamBody {
+    /// Reads the whole body into memory. Use it only for requests with a small size limit.
+    package func whole() async throws(UpstreamFailure) -> [UInt8] {
+        defer { cancel() }
+        var bytes: [UInt8] = []
+        while let part = try await next() { bytes.append(contentsOf: part.readableBytesView) }
+        return bytes
+    }
+}

@@ -14,7 +14,8 @@ struct PublicStatusTests {
     private static let publicText: Set<String> = [
         "name", "version", "notReadyBecause", "aloneBecause", "store.notKeptBecause", "upstreams.name",
         "upstreams.url", "registries.name", "peers.node", "peers.zone", "peers.state", "peers.address",
-        "peers.software", "peers.name", "warming.name", "certificates.name", "site.name",
+        "peers.software", "peers.name", "warming.name", "certificates.name", "site.name", "checks.name",
+        "checks.summary",
     ]
 
     private func get(_ path: String, _ status: NodeStatus) async -> String {

@@ -27,6 +27,8 @@ public enum PolicyDecision: Sendable {
 public protocol PolicyControl: Sendable {
     /// Called on the event loop: must not block.
     func verdict(on subject: PolicySubject) -> PolicyDecision
+    /// Applies the requirements of the rules to content whose subject is allowed. Called on the event loop.
+    func verdict(onContent content: PolicyContent) -> PolicyDecision
     /// Returns whether some versions of a module are treated differently from the others, so that its lists
     /// must be filtered. Called on the event loop.
     func exceptions(of module: ModulePath) -> VersionExceptions
@@ -47,6 +49,7 @@ public enum VersionExceptions: Sendable {
 }
 
 extension PolicyControl {
+    public func verdict(onContent content: PolicyContent) -> PolicyDecision { .now(.allow) }
     public func exceptions(of module: ModulePath) -> VersionExceptions { .none }
     public var isFixed: Bool { false }
     public var allowsAll: Bool { false }

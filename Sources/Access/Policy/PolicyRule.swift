@@ -8,6 +8,11 @@ public struct PolicyRule: Sendable, Equatable {
         /// `reason` is shown to the client.
         case deny(reason: String)
         case ask(PolicyWebhook)
+        /// Decides nothing, but the content must pass the rule's checks unless an earlier rule has allowed it.
+        /// - Parameters:
+        ///   - hidesVersions: whether the checks apply to lists of versions.
+        ///   - isFixed: whether content that has passed always will.
+        case require(hidesVersions: Bool, isFixed: Bool)
     }
 
     public var match: PolicyMatch

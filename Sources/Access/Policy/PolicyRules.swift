@@ -22,6 +22,10 @@ public final class PolicyRules: PolicyControl {
 
     private let rules: [PolicyRule]
     private let table: RuleTable<PolicyMatch.Field>
+    /// The positions of the rules that have requirements.
+    private let requiring: [Int]
+    private let checks = Mutex<[Int: any ContentCheck]>([:])
+    public let isFixed: Bool
     private let client: PolicyWebhookClient?
     private let logger: Logger
     private let now: @Sendable () -> ContinuousClock.Instant
@@ -48,10 +52,15 @@ public final class PolicyRules: PolicyControl {
         logger: Logger, now: @escaping @Sendable () -> ContinuousClock.Instant
     ) throws(UpstreamClientError) {
         self.rules = rules
-        table = RuleTable(rules.map(\.match.filings), isSlow: rules.contains(where: \.match.isSlow))
+        let requiring = rules.indices.filter { if case .require = rules[$0].action { true } else { false } }
+        self.requiring = requiring
+        table = RuleTable(
+            rules.indices.map { [set = Set(requiring)] in set.contains($0) ? [] : rules[$0].match.filings },
+            isSlow: rules.contains(where: \.match.isSlow))
         self.logger = logger
         self.now = now
         let asks = rules.contains { if case .ask = $0.action { true } else { false } }
+        isFixed = !asks && !rules.contains { if case .require(_, false) = $0.action { true } else { false } }
         client =
             asks
             ? try PolicyWebhookClient(group: group, certificateAuthorities: certificateAuthorities) : nil
@@ -60,11 +69,31 @@ public final class PolicyRules: PolicyControl {
     /// Closes the connections to webhooks.
     public func shutdown() async throws { try await client?.shutdown() }
 
+    /// Sets the checks, by the positions of their rules. Until then, rules with requirements deny everything.
+    package func install(_ checks: [Int: any ContentCheck]) { self.checks.withLock { $0 = checks } }
+
+    private func decidingRule(_ subject: PolicySubject) -> Int? {
+        table.first(for: subject, text: subject.text) { rules[$0].match.covers(subject) }
+    }
+
+    public func verdict(onContent content: PolicyContent) -> PolicyDecision {
+        guard !requiring.isEmpty, !PolicyContent.isExempt else { return .now(.allow) }
+        let subject = content.subject
+        let end = decidingRule(subject).flatMap { rules[$0].action == .allow ? $0 : nil } ?? rules.count
+        var decision = PolicyDecision.now(.allow)
+        for position in requiring where position < end && rules[position].match.covers(subject) {
+            let check = checks.withLock { $0[position] }
+            decision = decision.and {
+                check?.verdict(on: content) ?? .now(.deny(reason: "the node is starting"))
+            }
+        }
+        return decision
+    }
+
     public func verdict(on subject: PolicySubject) -> PolicyDecision {
-        let deciding = table.first(for: subject, text: subject.text) { rules[$0].match.covers(subject) }
-        guard let deciding else { return .now(.allow) }
+        guard let deciding = decidingRule(subject) else { return .now(.allow) }
         switch rules[deciding].action {
-        case .allow: return .now(.allow)
+        case .allow, .require: return .now(.allow)
         case .deny(let reason): return .now(.deny(reason: reason))
         case .ask(let webhook):
             let question = Query(webhook: webhook, subject: subject)
@@ -73,8 +102,6 @@ public final class PolicyRules: PolicyControl {
         }
     }
 
-    /// Only webhook verdicts can change.
-    public var isFixed: Bool { client == nil }
     public var allowsAll: Bool { rules.isEmpty }
 
     public func exceptions(of module: ModulePath) -> VersionExceptions {
@@ -88,7 +115,14 @@ public final class PolicyRules: PolicyControl {
     private func findExceptions(of module: ModulePath) -> VersionExceptions {
         var found = VersionExceptions.none
         for rule in rules {
-            if rule.match.speaksOfVersions(of: module) {
+            if case .require(let hidesVersions, _) = rule.action {
+                if hidesVersions,
+                    rule.match.speaksOfVersions(of: module)
+                        || rule.match.covers(.module(module, version: nil))
+                {
+                    found = .denied
+                }
+            } else if rule.match.speaksOfVersions(of: module) {
                 guard case .deny = rule.action else { return .allowed }
                 found = .denied
             } else if rule.match.covers(.module(module, version: nil)) {

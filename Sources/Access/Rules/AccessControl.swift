@@ -43,6 +43,8 @@ public struct Admission: Sendable, Equatable {
     public var mayDelete = false
     /// Whether the client may remove the resource from the cache.
     public var mayAdminister = false
+    /// Whether a client with the same request from another address may get another admission.
+    package var dependsOnAddress = false
 
     public init(
         user: String? = nil, role: AccessRole? = nil, includesPrivate: Bool = false,

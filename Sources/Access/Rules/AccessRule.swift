@@ -1,3 +1,5 @@
+import Upstream
+
 /// An access rule, which grants an audience a level of access to some content.
 public struct AccessRule: Hashable, Sendable {
     /// The clients to which a rule applies.
@@ -10,6 +12,8 @@ public struct AccessRule: Hashable, Sendable {
         case role(AccessRole)
         case user(String)
         case token(String)
+        /// Clients with a label that matches this pattern, such as `group:corp/developers` (docs/identity.md).
+        case label(String)
     }
 
     /// The level of access that a rule grants.
@@ -52,6 +56,10 @@ extension AccessRule.Audience {
                 self = .role(role)
             case "user": self = .user(name)
             case "token": self = .token(name)
+            case "oidc", "cert": self = .label(text)
+            case "group" where name.contains("/"), "claim" where name.contains("/") && name.contains("="):
+                self = .label(text)
+            case "network" where IPNetwork(name) != nil: self = .label(text)
             default: return nil
             }
         }
@@ -67,6 +75,7 @@ extension AccessRule.Audience {
         case .role(let role): "role:\(role.name)"
         case .user(let name): "user:\(name)"
         case .token(let name): "token:\(name)"
+        case .label(let pattern): pattern
         }
     }
 }
@@ -81,16 +90,32 @@ extension AccessRole {
     }
 }
 
-/// An authenticated user or token of this node.
+/// A client that rules can tell from others.
 package struct Principal: Hashable, Sendable {
-    enum Kind: Hashable, Sendable { case user, token }
+    enum Kind: String, Hashable, Sendable {
+        case user, token
+        /// Authenticated by an OIDC provider or a client certificate.
+        case external = "identity"
+        /// Known only by its network.
+        case client
+    }
 
     let kind: Kind
     package let name: String
-    package let role: AccessRole
+    /// Nil for a client that only the rules with its labels apply to.
+    package let role: AccessRole?
+    package var labels: [String] = []
 
     /// The name used in logs and responses.
-    package var description: String { kind == .user ? "user \(name)" : "token \(name)" }
+    package var description: String { "\(kind.rawValue) \(name)" }
+
+    func has(_ least: AccessRole) -> Bool { role.map { $0 >= least } ?? false }
+}
+
+extension Principal {
+    package init(external name: String, role: AccessRole?, labels: [String]) {
+        self.init(kind: .external, name: name, role: role, labels: labels)
+    }
 }
 
 /// A person with a password.

@@ -47,6 +47,8 @@ public final class AccessRules: AccessControl {
     private let commandToken: AccessToken?
     private let logins: SessionTokenIssuer
     private let checker: PasswordChecker?
+    private let external: (any ExternalIdentities)?
+    private let networks: NamedNetworks
     /// Whether any rule denies public content to some client.
     private let withholds: Bool
     private let logger: Logger
@@ -65,23 +67,25 @@ public final class AccessRules: AccessControl {
     ///   - commandSecret: the Bearer token of the node's own commands, which have full access.
     ///   - logins: issues the session tokens that clients send instead of their credentials.
     /// - Throws: if the thread for password checks cannot be started.
-    public convenience init(
+    package convenience init(
         _ settings: AccessSettings, commandSecret: String? = nil,
-        logins: SessionTokenIssuer = SessionTokenIssuer(),
+        logins: SessionTokenIssuer = SessionTokenIssuer(), external: (any ExternalIdentities)? = nil,
         logger: Logger
     ) throws {
         var passwords = PasswordChecker.Configuration()
         passwords.rightFor = settings.rememberFor
         try self.init(
             settings, commandSecret: commandSecret, logins: logins,
-            checker: settings.users.isEmpty ? nil : PasswordChecker(passwords), logger: logger)
+            checker: settings.users.isEmpty ? nil : PasswordChecker(passwords), external: external,
+            logger: logger)
     }
 
     package init(
         _ settings: AccessSettings, commandSecret: String? = nil,
         logins: SessionTokenIssuer = SessionTokenIssuer(),
-        checker: PasswordChecker?, logger: Logger
+        checker: PasswordChecker?, external: (any ExternalIdentities)? = nil, logger: Logger
     ) throws {
+        (self.external, networks) = (external, NamedNetworks(settings))
         (self.settings, self.logins) = (settings, logins)
         users = Dictionary(settings.users.map { ($0.name, $0) }) { first, _ in first }
         tokens = Dictionary(settings.tokens.map { ($0.digest, $0) }) { _, last in last }
@@ -143,7 +147,7 @@ public final class AccessRules: AccessControl {
             }
         }
         var principal: Principal?
-        switch identity {
+        switch certified(identity, request) {
         case .command: return .success(.everything)
         case .known(let known): principal = known
         case .anybody(_, let rejectionReason?): return .failure(rejectionReason)
@@ -152,7 +156,8 @@ public final class AccessRules: AccessControl {
                 .unauthorized(reason: "the supplied credentials match no user or token of this node"))
         case .anybody(nil, nil): break
         }
-        let scope = AccessScope(authorizer.summary.filter { $0.who.contains { $0.includes(principal) } })
+        let located = located(principal, request)
+        let scope = AccessScope(authorizer.summary.filter { $0.who.contains { $0.includes(located) } })
         guard scope.givesAnything else {
             return .failure(
                 refusal(Admission(user: principal?.description), "the content of this node", request))
@@ -215,7 +220,11 @@ public final class AccessRules: AccessControl {
 
     private func identify(_ request: Request, _ header: String) -> Identification {
         guard request.mayCarrySecrets else { return .unseen(Self.inTheClear(request)) }
-        switch ClientCredential(parsing: header) {
+        let credential = ClientCredential(parsing: header)
+        if let external, let identification = Self.identify(credential, by: external) {
+            return identification
+        }
+        switch credential {
         case .empty: return .known(.anybody())
         case .unusable(let reason): return .known(.anybody(rejectionReason: .unauthorized(reason: reason)))
         case .bearer(let token) where token.hasPrefix(SessionTokenIssuer.prefix):
@@ -245,6 +254,49 @@ public final class AccessRules: AccessControl {
                 return self.identity(user, verdict)
             }
         }
+    }
+
+    private static func identify(_ credential: ClientCredential, by external: any ExternalIdentities)
+        -> Identification?
+    {
+        @Sendable func identity(_ result: Result<Principal, AccessDenial>) -> Identity {
+            switch result {
+            case .success(let principal): .known(principal)
+            case .failure(let denial): .anybody(rejectionReason: denial)
+            }
+        }
+        let verdict: ExternalVerdict? =
+            switch credential {
+            case .bearer(let token), .basic(_, let token): external.identify(token)
+            case .empty, .unusable: nil
+            }
+        return switch verdict {
+        case nil: nil
+        case .now(let result): .known(identity(result))
+        case .later(let check): .checked { identity(await check()) }
+        }
+    }
+
+    /// Adds the client's certificate to its identity.
+    private func certified(_ identity: Identity, _ request: Request) -> Identity {
+        guard let names = request.clientCertificate?.names, let first = names.first else { return identity }
+        let labels = names.map { "cert:\($0)" }
+        switch identity {
+        case .anybody(nil, nil): return .known(Principal(external: first, role: nil, labels: labels))
+        case .known(var principal):
+            principal.labels += labels
+            return .known(principal)
+        case .anybody, .command: return identity
+        }
+    }
+
+    /// Adds the networks that the client is in.
+    private func located(_ principal: Principal?, _ request: Request) -> Principal? {
+        let labels = networks.isEmpty ? [] : networks.labels(of: request.client)
+        guard !labels.isEmpty else { return principal }
+        var principal = principal ?? Principal(kind: .client, name: "", role: nil)
+        principal.labels += labels
+        return principal
     }
 
     private func identity(token secret: String) -> Identity {
@@ -288,7 +340,7 @@ public final class AccessRules: AccessControl {
     ) -> Result<Admission, AccessDenial> {
         var admission = Admission()
         var principal: Principal?
-        switch identity {
+        switch certified(identity, request) {
         case .command: return .success(.command)
         case .known(let known):
             principal = known
@@ -300,8 +352,8 @@ public final class AccessRules: AccessControl {
         }
         switch resource {
         case .node:
-            admission.includesPrivate = principal != nil
-            guard principal != nil || settings.showsStatusToAnyone else {
+            admission.includesPrivate = principal?.role != nil
+            guard principal?.role != nil || settings.showsStatusToAnyone else {
                 return .failure(refusal(admission, "the status of this node", request))
             }
         case .registry:
@@ -312,6 +364,7 @@ public final class AccessRules: AccessControl {
                 return .failure(.unauthorized(reason: "this registry requires credentials"))
             }
         case .module, .repository:
+            (principal, admission.dependsOnAddress) = (located(principal, request), !networks.isEmpty)
             let rights = authorizer.rights(of: principal, on: resource)
             guard rights.mayPull else { return .failure(refusal(admission, resource.description, request)) }
             if withholds, principal != nil {

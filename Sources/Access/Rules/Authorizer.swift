@@ -1,3 +1,5 @@
+import Support
+
 /// What a caller wants to do with a repository or a module.
 public enum AccessAction: Sendable, CaseIterable {
     case pull
@@ -30,7 +32,7 @@ struct Authorizer: Sendable {
 
     /// - Parameter principal: nil for a caller that is neither a user nor a token of this node.
     func rights(of principal: Principal?, on resource: AccessResource) -> Rights {
-        let isOperator = principal.map { $0.role >= .operator } ?? false
+        let isOperator = principal?.has(.operator) == true
         if rules.isEmpty, lists.isEmpty { return Rights(mayPull: true, mayAdminister: isOperator) }
         guard let content = CompiledAccess.Content(resource) else { return Rights() }
         let location = rules.isEmpty ? nil : compiled.firstRule(for: principal, of: content)
@@ -100,10 +102,11 @@ extension AccessRule.Audience {
     package func includes(_ principal: Principal?) -> Bool {
         switch self {
         case .anyone: true
-        case .users: principal != nil
-        case .role(let least): principal.map { $0.role >= least } ?? false
+        case .users: principal?.role != nil
+        case .role(let least): principal?.has(least) == true
         case .user(let name): principal?.kind == .user && principal?.name == name
         case .token(let name): principal?.kind == .token && principal?.name == name
+        case .label(let pattern): principal?.labels.contains(where: TextPattern(pattern).matches) == true
         }
     }
 }

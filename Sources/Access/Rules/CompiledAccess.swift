@@ -73,6 +73,7 @@ struct CompiledAccess: Sendable {
         private var role: AccessRole?
         private var users: Set<String> = []
         private var tokens: Set<String> = []
+        private var labels: [TextPattern] = []
         private(set) var hasAllModules = false
         private(set) var hasAllRepositories = false
         private let modules: PatternList<PathPattern>
@@ -99,6 +100,7 @@ struct CompiledAccess: Sendable {
                 case .role(let least): role = min(role ?? least, least)
                 case .user(let name): users.insert(name)
                 case .token(let name): tokens.insert(name)
+                case .label(let pattern): labels.append(TextPattern(pattern))
                 }
             }
         }
@@ -106,8 +108,13 @@ struct CompiledAccess: Sendable {
         func includes(_ principal: Principal?) -> Bool {
             if isForAnyone { return true }
             guard let principal else { return false }
-            if let role, principal.role >= role { return true }
-            return (principal.kind == .user ? users : tokens).contains(principal.name)
+            if role.map(principal.has) == true
+                || labels.contains(where: { principal.labels.contains(where: $0.matches) })
+            {
+                return true
+            }
+            return principal.kind == .user
+                ? users.contains(principal.name) : principal.kind == .token && tokens.contains(principal.name)
         }
 
         func covers(_ content: Content) -> Bool {
@@ -126,7 +133,7 @@ struct CompiledAccess: Sendable {
             let byContent =
                 ofModules.map { RuleTable<Field>.Beginning(field: .module, text: $0) }
                 + ofRepositories.map { RuleTable<Field>.Beginning(field: .repository, text: $0) }
-            if isForAnyone || role != nil { return [byContent] }
+            if isForAnyone || role != nil || !labels.isEmpty { return [byContent] }
             let byName =
                 users.map { RuleTable<Field>.Beginning(field: .user, text: Array($0.utf8)) }
                 + tokens.map { RuleTable<Field>.Beginning(field: .token, text: Array($0.utf8)) }

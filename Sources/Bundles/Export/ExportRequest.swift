@@ -17,6 +17,7 @@ package struct ExportRequest: Codable, Sendable, Equatable {
     package var usesDeltas: Bool?
     /// The name of a rollout to export with its content.
     package var rollout: String?
+    package var includesVulnDB: Bool?
     /// The entries of `modules` whose cached dependencies are exported too.
     package var withDependencies: [String]?
 

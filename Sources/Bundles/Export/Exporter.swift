@@ -95,6 +95,14 @@ package struct Exporter: Sendable {
         {
             plan.add(list, location: ExportPlan.ExportStage.smallFile)
         }
+        if request.includesVulnDB == true {
+            if let database = try await store.reference(ReferenceName(BundleManifest.databaseName)) {
+                plan.add(database, location: ExportPlan.ExportStage.smallFile)
+            } else {
+                plan.refuse(
+                    "this node has no vulnerability database; set vulndb.enabled, and see edgenode status")
+            }
+        }
         return try await finish(plan, request)
     }
 

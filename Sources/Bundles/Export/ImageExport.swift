@@ -1,6 +1,7 @@
 import ChunkStore
 import HostedLog
 import OCI
+import RegistryCore
 import Replication
 import Routing
 import Support
@@ -48,6 +49,12 @@ struct ImageExport: Sendable {
         }
         guard let location = try await add(root, depth: 0, to: &plan) else { return }
         if let tag { plan.add(tag, location: location) }
+        for name in Tag.companions(of: root.digest) {
+            guard let companion = try await store.reference(repository.referenceName(of: name)) else {
+                continue
+            }
+            try await add(attachment: companion, depth: 0, after: location, to: &plan)
+        }
     }
 
     /// Returns the remedy for content that is not cached.
@@ -148,20 +155,24 @@ struct ImageExport: Sendable {
         of subject: Digest, depth: Int, location: Int, to plan: inout ExportPlan
     ) async throws {
         for name in try await store.references(prefix: image.repository.subjectPrefix(subject)) {
-            guard let referrer = try await link(name.digest), referrer.access == .public || includesPrivate
-            else {
-                continue
-            }
-            var trial = plan
-            let whole = try await add(referrer, depth: depth + 1, to: &trial)
-            guard let whole, trial.refused.count == plan.refused.count else {
-                plan.note(
-                    "\(image): referrer \(referrer.digest) is not fully cached and is omitted")
-                continue
-            }
-            plan = trial
-            plan.add(name, location: max(whole, location + 1))
+            try await add(attachment: name, depth: depth, after: location, to: &plan)
         }
+    }
+
+    /// Adds the manifest that `name` points to, and then the name, if the manifest is fully cached.
+    private func add(attachment name: Reference, depth: Int, after location: Int, to plan: inout ExportPlan)
+        async throws
+    {
+        guard let referrer = try await link(name.digest), referrer.access == .public || includesPrivate else {
+            return
+        }
+        var trial = plan
+        let whole = try await add(referrer, depth: depth + 1, to: &trial)
+        guard let whole, trial.refused.count == plan.refused.count else {
+            return plan.note("\(image): referrer \(referrer.digest) is not fully cached and is omitted")
+        }
+        plan = trial
+        plan.add(name, location: max(whole, location + 1))
     }
 
     /// Returns the children of a manifest that are to be exported.

@@ -35,6 +35,8 @@ public struct BundleManifest: Sendable, Equatable {
     static let maximumLine = 8192
     /// The prefix of the name of a rollout's signed list.
     package static let rolloutPrefix = "rollout/"
+    /// The name of the Go vulnerability database, in a bundle and in the store.
+    static let databaseName = "vulndb/go"
 
     public let objects: [BundleObject]
 

@@ -45,6 +45,20 @@ struct BundleImport: Sendable {
                     tally.found(rollout: try await bytes(index, limit: 8 << 20, for: list.name))
                 }
             }
+            if var database = objects[index].references.first(where: {
+                $0.name.text == BundleManifest.databaseName
+            }) {
+                try await collecting {
+                    let zip = try await bytes(index, limit: 64 << 20, for: database.name)
+                    // The node uses it only if it is valid and newer.
+                    (database.name, database.origin) = (try ReferenceName("vulndb/imported"), .imported)
+                    try await importer.store.keep(zip, as: database, sync: true)
+                    tally.stored(objects[index].size)
+                    tally.note(
+                        "the bundle has a vulnerability database; with vulndb.enabled, the node uses it unless it has a newer one"
+                    )
+                }
+            }
             for reference in objects[index].references where !Self.isKnown(reference.name) {
                 tally.refuse(
                     "\(reference.name): this edgenode version cannot import this type of bundle entry; upgrade edgenode"
@@ -65,7 +79,7 @@ struct BundleImport: Sendable {
     private static func isKnown(_ name: ReferenceName) -> Bool {
         ModuleFile(name) != nil || PinnedSumName(name) != nil || StoredImageName(name) != nil
             || BundleRecords.databaseName(of: name) != nil
-            || name.text.hasPrefix(BundleManifest.rolloutPrefix)
+            || name.text.hasPrefix(BundleManifest.rolloutPrefix) || name.text == BundleManifest.databaseName
     }
 
     /// Runs the import of one object. An error that affects only this object is recorded, and the import

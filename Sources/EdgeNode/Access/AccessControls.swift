@@ -1,4 +1,5 @@
 import Access
+import Identity
 import NIOPosix
 import NodeConfig
 import Support
@@ -8,6 +9,8 @@ import Support
 struct AccessControls: Sendable {
     let access: AccessRules
     let policy: PolicyRules
+    /// Nil without an `[[access.oidc]]` table.
+    let identity: IdentityService?
     /// Records which client credentials an upstream accepted for which repository.
     let verifiedCredentials: VerifiedCredentialCache
 
@@ -21,6 +24,13 @@ struct AccessControls: Sendable {
         logins: SessionTokenIssuer,
         verifiedCredentials: VerifiedCredentialCache? = nil, output: LogOutput
     ) throws(CommandFailure) {
+        identity =
+            configuration.access.identity.providers.isEmpty
+            ? nil
+            : try IdentityService(
+                configuration.access.identity,
+                directory: DataDirectory(configuration.node.dataDirectory).identity,
+                logger: output.logger("identity"))
         do {
             policy = try PolicyRules(
                 secrets.policy, group: MultiThreadedEventLoopGroup.singleton,
@@ -30,7 +40,8 @@ struct AccessControls: Sendable {
         }
         do {
             access = try AccessRules(
-                secrets.access, commandSecret: commandSecret, logins: logins, logger: output.logger("access"))
+                secrets.access, commandSecret: commandSecret, logins: logins, external: identity,
+                logger: output.logger("access"))
         } catch {
             throw CommandFailure(.unavailable, "cannot start password verification: \(error)")
         }

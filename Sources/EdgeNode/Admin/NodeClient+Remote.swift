@@ -6,9 +6,20 @@ import Upstream
 
 /// The calls for a node on another machine.
 extension NodeClient {
-    /// Returns the `Authorization` header from the node's netrc entry. Credentials are never sent over a
+    func authorized(by token: String) -> NodeClient {
+        var client = self
+        client.login = "Bearer \(token)"
+        return client
+    }
+
+    /// Returns the `Authorization` header from `edgenode login`, or else from the node's netrc entry. Credentials are never sent over a
     /// network unencrypted.
     static func login(for url: UpstreamURL) -> String? {
+        if url.origin.scheme == .https || url.origin.isLoopback,
+            let grant = (try? SavedLogins())?.current[url.origin.authority]
+        {
+            return "Bearer \(grant.token)"
+        }
         let environment = ProcessInfo.processInfo.environment
         guard let file = environment["NETRC"] ?? environment["HOME"].map({ $0 + "/.netrc" }),
             let text = try? TextFile(file).text, let logins = try? Netrc(parsing: text),
@@ -28,7 +39,9 @@ extension NodeClient {
         case 200: return Data(answer.body)
         case 400: throw CommandFailure(.usage, text)
         case 401, 403:
-            throw CommandFailure(.noPermission, text + "; with --url, the login is read from ~/.netrc")
+            throw CommandFailure(
+                .noPermission,
+                text + "; with --url, the login is that of edgenode login, or is read from ~/.netrc")
         case 404, 405, 410:
             throw CommandFailure(
                 .unavailable, "the node does not know this command; upgrade it, or restart it if you have")

@@ -16,7 +16,7 @@ package struct NodeClient: Sendable {
     private let base: String
     private let token: String?
     /// The `Authorization` header for a node that the user named by its URL.
-    private var login: String?
+    var login: String?
     /// Whether the user named the node by its URL.
     private(set) var isRemote = false
     /// Whether the requests are prefetches, which yield to client requests.

@@ -23,7 +23,11 @@ extension MirrorSettings {
     /// each request by `dial_timeout`.
     func hosts(of registry: Registry, below folder: String) -> ClientFile {
         let path = "\(folder)/\(registry.name)/hosts.toml"
-        var lines = ["# \(TerminalText.line(path))", "server = \(Self.quoted(registry.server.description))"]
+        var lines = [
+            "# \(TerminalText.line(path))",
+            "server = \(Self.quoted(fallsBack ? "\(registry.server)" : "\(nodes[0])/v2/\(registry.name)"))",
+        ]
+        if !fallsBack { lines.append("override_path = true") }
         for node in nodes {
             lines += [
                 "", "[host.\(Self.quoted("\(node)/v2/\(registry.name)"))]",
@@ -53,9 +57,9 @@ extension MirrorSettings {
         for registry in registries where !registry.name.text.hasPrefix("[") {
             lines += [
                 "", "[[registry]]", "prefix = \(Self.quoted(registry.name.text))",
-                "location = \(Self.quoted(registry.name.text))",
+                "location = \(Self.quoted(fallsBack ? registry.name.text : "\(nodes[0].authority)/\(registry.name.segment)"))",
             ]
-            if registry.server.scheme == .http { lines.append("insecure = true") }
+            if (fallsBack ? registry.server : nodes[0]).scheme == .http { lines.append("insecure = true") }
             for node in nodes {
                 lines += [
                     "", "[[registry.mirror]]",
@@ -97,7 +101,7 @@ extension MirrorSettings {
             lines +=
                 ["  \(Self.quoted(registry.name.text)):", "    endpoint:"]
                 + nodes.map { "      - \(Self.quoted($0.description))" }
-            if registry.server.scheme == .http {
+            if registry.server.scheme == .http, fallsBack {
                 lines.append("      - \(Self.quoted(registry.server.description))")
             }
         }
@@ -143,6 +147,14 @@ extension MirrorSettings {
             }
             notes.append(
                 "copying these files by hand can disable the client's existing certificates, mirrors and registry blocks; use --into / to keep them"
+            )
+        }
+        if !fallsBack, [.docker, .buildkit].contains(client) {
+            notes.append(
+                "\(client.rawValue) always falls back to the registry; block the registry in the firewall")
+        } else if !fallsBack, [.k3s, .rke2].contains(client) {
+            notes.append(
+                "to end the fallback, set disable-default-registry-endpoint: true in /etc/rancher/\(client.rawValue)/config.yaml"
             )
         }
         switch client {

@@ -24,6 +24,8 @@ package struct MirrorSettings: Sendable, Equatable {
     let hasAllRegistries: Bool
     /// Whether the script replaces other files without asking.
     var replacesFiles = false
+    /// Whether clients ask the registry itself if no node serves an image, also because the policy denies it.
+    var fallsBack = true
     /// Where containerd looks for a `hosts.toml` for each registry.
     private(set) var hostsFolder = Self.standardHostsFolder
     static let standardHostsFolder = "/etc/containerd/certs.d"

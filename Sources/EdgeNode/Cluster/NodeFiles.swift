@@ -11,7 +11,8 @@ struct NodeFiles {
     private static let identity = [
         "cluster/root.key", "cluster/secret", membership, "cluster/state", "cluster/revocations",
         "cluster/rotations",
-        "tls/ca.key", "tls/ca.crt", "tls/ca.names", "tls/trusted.crt", "tls/node.key", "tls/node.crt", key,
+        "identity/revocations", "tls/ca.key", "tls/ca.crt", "tls/ca.names", "tls/trusted.crt", "tls/node.key",
+        "tls/node.crt", key,
     ]
 
     let folder: DataDirectory

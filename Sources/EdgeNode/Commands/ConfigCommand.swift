@@ -33,7 +33,7 @@ package struct ConfigCommand: ParsableCommand {
                 do throws(CommandFailure) { try body() } catch { mistakes.append(error) }
             }
             look { () throws(CommandFailure) in
-                try Self.check("tls") { try configuration.tls?.check() }
+                try Self.check("tls") { try (configuration.servedTLS ?? configuration.tls)?.check() }
             }
             look { () throws(CommandFailure) in try Self.checkCertificates(configuration) }
             look { () throws(CommandFailure) in

@@ -19,7 +19,7 @@ extension ContainerClientCommand {
         var settings = try MirrorSettings(
             metadata, nodes: urls, registries: choice.registry, caFile: choice.ca)
         if let hostsDir { try settings.look(in: hostsDir) }
-        settings.replacesFiles = choice.replace
+        (settings.replacesFiles, settings.fallsBack) = (choice.replace, !choice.noFallback)
         if let root = choice.into { try ClientScript(Self.client, settings).run(below: root) }
         let files = try settings.files(for: Self.client) + settings.ownHosts(for: Self.client)
         // Print daemon.json alone, so that the output can be redirected to that file.
@@ -84,6 +84,8 @@ package struct ContainerClientOptions: ParsableArguments {
     package var into: String?
     @Flag(help: "With --into, replace existing files without asking. Backups are kept.") package var replace =
         false
+    @Flag(help: "Do not let the client ask the registry itself if the nodes deny an image or are down.")
+    package var noFallback = false
     @OptionGroup package var nodes: ClientNodeOptions
 
     package init() {}

@@ -33,7 +33,8 @@ package struct EdgeNodeCommand: AsyncParsableCommand {
             InventoryCommand.self, ClusterCommand.self, JoinCommand.self, PeersCommand.self,
             DoctorCommand.self, AlarmsCommand.self, TopCommand.self,
             KeyCommand.self, TLSCommand.self, DataFolderCommand.self,
-            PasswordCommand.self, TokenCommand.self,
+            PasswordCommand.self, TokenCommand.self, LoginCommand.self, LogoutCommand.self,
+            CredentialsCommand.self, ScanCommand.self, SignatureCommand.self,
             ClientConfigCommand.self, ConfigCommand.self, VersionCommand.self,
         ]
     )
@@ -54,8 +55,10 @@ package struct EdgeNodeCommand: AsyncParsableCommand {
         // libdispatch would warn that an unprivileged process may not raise the priority of its threads.
         setenv("LIBDISPATCH_LOG", "NO", 0)
         do {
-            if let failure = unknownCommand(CommandLine.arguments.dropFirst()) { throw failure }
-            var command = try parseAsRoot()
+            let isHelper = CommandLine.arguments.first?.hasSuffix(CredentialsCommand.helperName) == true
+            let words = (isHelper ? ["credentials"] : []) + CommandLine.arguments.dropFirst()
+            if let failure = unknownCommand(words) { throw failure }
+            var command = try parseAsRoot(words)
             if var waiting = command as? any AsyncParsableCommand {
                 try await waiting.run()
             } else {

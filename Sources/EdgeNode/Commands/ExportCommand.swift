@@ -50,6 +50,7 @@ package struct ExportCommand: AsyncParsableCommand {
         var rollout: String?
     @Flag(help: "Write layers as deltas against the earlier builds that --inventory lists.")
     package var deltas = false
+    @Flag(help: "Include the Go vulnerability database.") package var vulndb = false
     @Flag(help: "Export a named module without its dependencies.")
     package var noDependencies = false
     @Flag(help: "Include private content. It stays private after import.")
@@ -60,7 +61,7 @@ package struct ExportCommand: AsyncParsableCommand {
     package init() {}
 
     package func validate() throws {
-        guard !subjects.isEmpty || !goSum.isEmpty || rollout != nil else {
+        guard !subjects.isEmpty || !goSum.isEmpty || rollout != nil || vulndb else {
             throw ValidationError("specify at least one image or module")
         }
         guard !deltas || inventory != nil else {
@@ -73,6 +74,7 @@ package struct ExportCommand: AsyncParsableCommand {
             platforms: platform, includesPrivate: includePrivate, isIncomplete: incomplete,
             inventory: inventory.map { Self.absolute($0) })
         (request.usesDeltas, request.rollout) = (deltas, rollout)
+        if vulndb { request.includesVulnDB = true }
         let configuration = try options.load().configuration
         let parser = try PinPattern(configuration)
         for subject in subjects { try Self.add(subject, to: &request, parser) }

@@ -110,6 +110,7 @@ enum StatusTable {
                         + (clients.count > 10 ? " and \(clients.count - 10) more" : "")
                 ))
         }
+        for check in node.checks ?? [] { rows.append((check.name, check.summary)) }
         if let keep = node.keep { rows.append(("keep", keep.summary)) }
         for notice in node.hosted?.cautions ?? [] { rows.append(("WARNING", notice.description)) }
         for notice in node.hosted?.problems ?? [] { rows.append(("PROBLEM", notice.description)) }

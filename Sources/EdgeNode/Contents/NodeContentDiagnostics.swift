@@ -85,12 +85,17 @@ struct NodeContentDiagnostics: ContentDiagnostics {
     }
 
     private func denial(of subject: PolicySubject) async -> String? {
-        let verdict =
-            switch accessControls.policy.verdict(on: subject) {
-            case .now(let verdict): verdict
-            case .later(let ask): await ask()
+        let policy = accessControls.policy
+        let content: PolicyContent? =
+            switch subject {
+            case .image(let repository, let tag, let digest?): .manifest(repository, tag: tag, digest)
+            case .module(let path, let version?): .zip(ModuleIdentity(path: path, version: version))
+            default: nil
             }
-        if case .deny(let reason) = verdict { return reason }
+        let decision = policy.verdict(on: subject).and {
+            content.map(policy.verdict(onContent:)) ?? .now(.allow)
+        }
+        if case .deny(let reason) = await decision.value { return reason }
         return nil
     }
 

@@ -26,6 +26,10 @@ package struct DataDirectory: Sendable {
     var managedPins: String { path + "/pins.json" }
     /// When the images of `[keep]` were last in use.
     var keptImages: String { path + "/keep.json" }
+    /// The keys of OIDC providers, and revoked logins.
+    var identity: String { path + "/identity" }
+    /// When versions and tags were first seen, for `minimum_age`.
+    var firstSeen: String { path + "/first-seen" }
     /// The traffic history of the last 30 days.
     var history: String { path + "/history" }
     /// The names learned from parents and peers.

@@ -10,7 +10,11 @@ extension NodeConfiguration {
     var tlsDirectory: TLSDirectory { TLSDirectory(dataDirectory: node.dataDirectory) }
 
     /// The operator's certificate, or else that of the built-in CA.
-    var servedTLS: TLSSettings? { tls ?? (tlsDirectory.hasCertificate ? tlsDirectory.settings : nil) }
+    var servedTLS: TLSSettings? {
+        var settings = tls ?? (tlsDirectory.hasCertificate ? tlsDirectory.settings : nil)
+        settings?.clientCAFile = https.clientCAFile
+        return settings
+    }
 
     var servedCertificate: Certificate? {
         servedTLS.flatMap { Certificate.all(pem: (try? TextFile($0.certificateFile).text) ?? "").first }

@@ -38,7 +38,12 @@ final class ConfigurationReloader: Sendable {
     }
 
     func responder() -> any Responder {
-        let (router, proxies) = (Router(parts.routes), parts.configuration.access.trustedProxies)
+        let access = parts.configuration.access
+        let (router, proxies) = (
+            ClientLimitResponder.wrapping(
+                Router(parts.routes), settings: access.settings, rate: access.requestRate),
+            access.trustedProxies
+        )
         return proxies.isEmpty ? router : TrustedProxyResponder(router, proxies: proxies)
     }
 

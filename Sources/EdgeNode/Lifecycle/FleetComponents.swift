@@ -23,6 +23,7 @@ struct FleetComponents: Sendable {
         let (folder, logger) = (
             DataDirectory(serving.configuration.node.dataDirectory), persistent.output.logger("fleet")
         )
+        persistent.contentPolicy.connect(Self.prefetcher(serving, persistent))
         pins = ManagedPins(persistent.store, file: folder.managedPins, logger: logger)
         keeper = ImageKeeper(pins: pins, file: folder.keptImages, logger: logger)
         service = FleetService(
@@ -73,13 +74,18 @@ struct FleetComponents: Sendable {
         return environment
     }
 
-    /// Keeps the images of one configuration until the task is cancelled.
+    /// Keeps the images and the vulnerability database of one configuration until the task is cancelled.
     func keep(_ serving: ServingComponents, _ persistent: PersistentComponents) async {
         let (settings, names) = (serving.configuration.keep, serving.parser)
+        persistent.contentPolicy.connect(Self.prefetcher(serving, persistent))
+        async let database: Void = persistent.contentPolicy.mirror.run(
+            serving.configuration.vulndb, parents: serving.configuration.parents,
+            transport: serving.transport, pins: pins)
         await keeper.run(
             ImageKeeper.Plan(settings, prefetcher: Self.prefetcher(serving, persistent)) {
                 try settings.images(names)
             })
+        await database
     }
 
     /// Adds this node's rollouts and kept images to its status.

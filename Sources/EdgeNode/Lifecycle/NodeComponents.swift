@@ -3,6 +3,7 @@ import AutoTLS
 import Backup
 import Bandwidth
 import ChunkStore
+import ContentPolicy
 import DeltaTransfer
 import FleetSync
 import Glibc
@@ -22,6 +23,7 @@ import StatusUI
 import Support
 import Synchronization
 import Upstream
+import VulnerabilityMirror
 import Webhooks
 
 /// The components behind the HTTP servers: the store, the upstreams, the fetch coordinator and the endpoints.
@@ -29,7 +31,6 @@ final class NodeComponents: Sendable {
     let metrics: Metrics
     let status: NodeStatusSource
     let health: HostedHealthMonitor
-    private let key: NodeKey
     private let fleet: FleetComponents
     private let persistent: PersistentComponents
     private let auditFile: FileAuditLog?
@@ -109,11 +110,15 @@ final class NodeComponents: Sendable {
             configuration, key: key.id, cluster: cluster, logger: output.logger("names"))
         let persistent = PersistentComponents(
             coordinator: coordinator, metrics: metrics, audit: audit, cluster: cluster, bandwidth: bandwidth,
-            key: key.id,
+            nodeKey: key,
             commandSecret: commandSecret, logins: logins, output: output, hosting: hosting, deltas: deltas,
             history: (try? await DataDirectory.threads.get().run { TrafficHistory(path: folder.history) })
                 ?? TrafficHistory(path: nil),
-            cached: ContentOverviewCache(store), names: names, webhooks: webhooks)
+            cached: ContentOverviewCache(store), names: names, webhooks: webhooks,
+            contentPolicy: ContentPolicy(
+                mirror: DatabaseMirror(store, logger: output.logger("vulndb")),
+                firstSeen: FirstSeenLog(path: folder.firstSeen, logger: output.logger("policy")),
+                audit: audit, logger: output.logger("policy")))
         do {
             var configuration = configuration
             configuration.inherited = names.table(for: configuration)
@@ -122,7 +127,7 @@ final class NodeComponents: Sendable {
             let fleet = try await DataFile.onThread {
                 FleetComponents(serving, over: persistent, key: key, records: records)
             }
-            return NodeComponents(serving, over: persistent, key: key, fleet: fleet, auditFile: auditFile)
+            return NodeComponents(serving, over: persistent, fleet: fleet, auditFile: auditFile)
         } catch {
             await store.close()
             await clients.close()
@@ -140,7 +145,7 @@ final class NodeComponents: Sendable {
     }
 
     private init(
-        _ serving: ServingComponents, over persistent: PersistentComponents, key: NodeKey,
+        _ serving: ServingComponents, over persistent: PersistentComponents,
         fleet: FleetComponents,
         auditFile: FileAuditLog?
     ) {
@@ -152,7 +157,7 @@ final class NodeComponents: Sendable {
             name: serving.configuration.node.shownName, hosted: persistent.hosting.content, health: health,
             fleet: fleet, metrics: persistent.metrics, output: persistent.output
         )
-        (metrics, self.key) = (persistent.metrics, key)
+        metrics = persistent.metrics
         (self.persistent, self.fleet, self.auditFile) = (persistent, fleet, auditFile)
         self.serving = Mutex(serving)
         persistent.names.follow(serving.configuration, over: serving.transport)
@@ -164,7 +169,7 @@ final class NodeComponents: Sendable {
 
     var certificates: CertificateService {
         CertificateService(
-            configuration.tlsDirectory, key: key, network: persistent.cluster?.network,
+            configuration.tlsDirectory, key: persistent.nodeKey, network: persistent.cluster?.network,
             logger: persistent.output.logger("tls")
         ) { [weak self] in self?.configuration.ownHosts ?? [] }
     }

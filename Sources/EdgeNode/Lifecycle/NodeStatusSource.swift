@@ -40,6 +40,7 @@ final class NodeStatusSource: StatusSource {
         let git: GitModules?
         /// Returns the pushes that are queued for upstream registries.
         let pushes: @Sendable () -> [String: NodeStatus.Registry.Pushes]
+        let checks: @Sendable () -> [NodeStatus.Check]
     }
 
     init(
@@ -131,6 +132,8 @@ final class NodeStatusSource: StatusSource {
         }
         status.aloneBecause = alone.withLock { $0 }
         status.alarms = output.alarms
+        let checks = asked.withLock { $0 }.checks()
+        if !checks.isEmpty { status.checks = checks }
         await fleet.complete(&status)
         return status
     }

@@ -1,6 +1,7 @@
 import Access
 import Bandwidth
 import ChunkStore
+import ContentPolicy
 import DeltaTransfer
 import FleetSync
 import GoGit
@@ -8,6 +9,7 @@ import GoProxyCore
 import Gossip
 import HTTPFront
 import Hosting
+import Identity
 import Logging
 import NIOPosix
 import NodeConfig
@@ -19,6 +21,7 @@ import StatusReport
 import StatusUI
 import Support
 import Upstream
+import VulnerabilityMirror
 import Webhooks
 
 /// The components that last for the node's whole run, across configuration reloads.
@@ -28,7 +31,7 @@ struct PersistentComponents: Sendable {
     let audit: any AuditLog
     let cluster: ClusterRuntime?
     let bandwidth: BandwidthLimiter
-    let key: NodeID
+    let nodeKey: NodeKey
     /// The secret with which the node's own commands authenticate.
     let commandSecret: String
     let logins: SessionTokenIssuer
@@ -41,10 +44,11 @@ struct PersistentComponents: Sendable {
     let cached: ContentOverviewCache
     let names: NameLearner
     let webhooks: WebhookService
+    let contentPolicy: ContentPolicy
 
     var store: ChunkStore { coordinator.store }
     /// The prefix of the node's key, by which other nodes identify it.
-    var shortKey: String { key.short }
+    var shortKey: String { nodeKey.id.short }
 }
 
 extension NodeID {
@@ -126,6 +130,10 @@ struct ServingComponents: Sendable {
         transport = TunnelTransport(
             clients.transport, network: persistent.cluster?.network,
             timeout: configuration.upstream.firstByteTimeout, bandwidth: persistent.bandwidth)
+        accessControls.identity?.connect(
+            IdentityService.Links(
+                key: persistent.nodeKey, transport: transport, parents: configuration.parents,
+                network: persistent.cluster?.network))
         let pool = UpstreamPool(
             transport: transport, localHop: persistent.names.localHop,
             metrics: persistent.metrics.upstreams, bandwidth: persistent.bandwidth,
@@ -135,6 +143,15 @@ struct ServingComponents: Sendable {
             databases, coordinator: persistent.coordinator, pool: pool, missFor: configuration.go.missFor,
             audit: audit,
             logger: output.logger("sumdb"))
+        var checks: [Int: any ContentCheck] = [:]
+        for case (let position, let requirements?) in configuration.effectivePolicy.map(\.requirements)
+            .enumerated()
+        {
+            checks[position] = await persistent.contentPolicy.check(
+                requirements, signers: secrets.signers[position])
+        }
+        accessControls.policy.install(checks)
+        if configuration.vulndb.enabled { await persistent.contentPolicy.mirror.load() }
         let failures = persistent.failures
         modules = GoModuleResponder(
             configuration.goModuleConfiguration(secrets.credentials), coordinator: persistent.coordinator,
@@ -158,7 +175,10 @@ struct ServingComponents: Sendable {
         upstreams = NodeStatusSource.Upstreams(
             pool: pool, ofModules: configuration.moduleUpstreams.upstreams + databases.flatMap(\.locations),
             registries: registry.client, ofRegistries: configuration.registryEndpoints,
-            parents: configuration.parents, git: clients.git, pushes: registry.pushes)
+            parents: configuration.parents, git: clients.git, pushes: registry.pushes,
+            checks: { [policy = persistent.contentPolicy] in
+                accessControls.checks + policy.checks(configuration)
+            })
         names = NamesResponder(
             table: try configuration.nameTable(logins: Set(secrets.registries.keys)),
             inherited: configuration.inherited, access: accessControls.access, learner: persistent.names)
@@ -176,7 +196,9 @@ struct ServingComponents: Sendable {
         async let deltas: Void = persistent.deltas.maintain()
         async let webhooks: Void = persistent.webhooks.run(
             configuration.webhooks, secrets: secrets.webhooks, client: clients.client)
+        async let identity: Void? = clients.accessControls.identity?.run()
         await modules.maintain()
+        await identity
         await webhooks
         _ = await (images, hosting, deltas)
     }
@@ -190,7 +212,23 @@ struct ServingComponents: Sendable {
         let fetch = Router.Route(
             .prefix(FetchResponder.path), about: "fetch content without receiving it",
             FetchResponder(Router(contentRoutes)))
-        return statusRoutes(status, fleet).filter { configuration.metrics.enabled || $0.path != "/metrics" }
+        var pages = statusRoutes(status, fleet).filter {
+            configuration.metrics.enabled || $0.path != "/metrics"
+        }
+        let hasSignOn = configuration.access.identity.providers.contains { $0.clientID != nil }
+        if hasSignOn, let index = pages.firstIndex(where: { $0.path == "/" }) {
+            pages[index] = Router.Route(
+                .exact("/"), about: "status page", CookieResponder(Router([pages[index]])))
+        }
+        let scanner = ModuleScanner(persistent.store, mirror: persistent.contentPolicy.mirror)
+        let scan = ScanResponder(access: access, scan: scanner.report)
+        pages += [
+            Router.Route(.exact(ScanReport.path), about: "vulnerable and outdated modules as JSON", scan),
+            Router.Route(
+                .exact(ScanResponder.pagePath), about: "vulnerable and outdated modules",
+                hasSignOn ? CookieResponder(scan) : scan),
+        ]
+        return pages + (identity.map { $0.loginRoutes + $0.nodeRoutes } ?? [])
             + ClientConfigResponder.routes(clientOffer, access: access)
             + ContentsResponder.routes(contents, access: access)
             + OperatorResponder(
@@ -199,13 +237,20 @@ struct ServingComponents: Sendable {
             + FleetResponder.routes(fleet.service, audit: persistent.audit) + [fetch] + contentRoutes
     }
 
+    private var identity: IdentityResponder? {
+        clients.accessControls.identity.map {
+            IdentityResponder($0, access: clients.accessControls.access, audit: persistent.audit)
+        }
+    }
+
     /// Returns the routes for peers: for their reports, and for content if this node is their parent.
     func memberRoutes(_ status: NodeStatusSource, _ fleet: FleetComponents) -> [Router.Route] {
         let sync = Router.Route(
             .exact(SyncResponder.path), about: "reports of sites",
             SyncResponder(fleet.service, isForMembers: true))
-        guard configuration.cluster.isParent else { return [sync] }
-        return [sync] + statusRoutes(status, fleet).filter { $0.path == "/healthz" } + contentRoutes
+        let common = [sync] + (identity?.nodeRoutes ?? [])
+        guard configuration.cluster.isParent else { return common }
+        return common + statusRoutes(status, fleet).filter { $0.path == "/healthz" } + contentRoutes
     }
 
     /// The routes for images, modules and the name table.
@@ -218,6 +263,9 @@ struct ServingComponents: Sendable {
         return registry.routes(behind: gated) + [
             Router.Route(
                 .exact(NameTable.path), about: "name table: registries, aliases and hosted modules", names),
+            Router.Route(
+                .prefix(DatabaseResponder.path), about: "Go vulnerability database",
+                DatabaseResponder(persistent.contentPolicy.mirror)),
             Router.Route(.prefix("/sumdb/"), about: "checksum databases", proxy),
             Router.Route(.prefix("/"), about: "Go module proxy", proxy),
         ]

@@ -4,6 +4,7 @@ import NodeConfig
 import OCI
 import OCIClient
 import Routing
+import Sigstore
 import Support
 import Upstream
 import Webhooks
@@ -19,6 +20,8 @@ package struct NodeSecrets: Sendable {
     package var access = AccessSettings()
     /// The configuration's policy with the tokens of its webhooks.
     package var policy: [PolicyRule] = []
+    /// For each rule of the policy, whose signatures it requires.
+    package var signers: [Signers?] = []
     /// The signing secrets of the `[[webhook]]` tables, by name.
     package var webhooks: [String: WebhookSecret] = [:]
 
@@ -34,6 +37,9 @@ package struct NodeSecrets: Sendable {
             }
         }
         secrets.policy = try policy(for: configuration)
+        for entry in configuration.effectivePolicy {
+            secrets.signers.append(try entry.requirements?.readSigners())
+        }
         for webhook in configuration.webhooks { secrets.webhooks[webhook.name] = try secret(of: webhook) }
         secrets.proxies = try proxies(configuration.upstream)
         return secrets
@@ -64,6 +70,9 @@ package struct NodeSecrets: Sendable {
         look { () throws(CommandFailure) in unknownNames = try access(for: configuration).unknownNames }
         found += unknownNames.map { CommandFailure(.configuration, $0) }
         look { () throws(CommandFailure) in _ = try policy(for: configuration) }
+        for entry in configuration.policy {
+            look { () throws(CommandFailure) in _ = try entry.requirements?.readSigners() }
+        }
         look { () throws(CommandFailure) in _ = try proxies(configuration.upstream) }
         for webhook in configuration.webhooks {
             look { () throws(CommandFailure) in _ = try secret(of: webhook) }

@@ -1,5 +1,6 @@
 import OCI
 import Prefetch
+import RegistryCore
 import Support
 
 /// The requests that pulls of a set of images will make: the named manifest or index, the manifests of the
@@ -131,8 +132,7 @@ package struct ImageList: Sendable {
         // Tag-based signatures are looked up only for images that the user named, since those are the ones
         // that get signed.
         guard named.contains(image) else { return }
-        for end in ["sig", "att", "sbom"] {
-            guard let tag = try? Tag("\(digest.algorithm.rawValue)-\(digest.hex).\(end)") else { continue }
+        for tag in Tag.companions(of: digest) {
             add(.companion(ImageReference(repository, tag: tag, digest: nil)))
         }
     }

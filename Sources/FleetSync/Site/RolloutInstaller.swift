@@ -102,6 +102,9 @@ struct RolloutInstaller: Sendable {
         } else if await !neighborsHave(survey.missing) {
             return RolloutProgress(.waiting, "for the nodes of this site that store the content")
         }
+        if record?.active.content != content {
+            await prefetcher.fetchAttachments(of: content.imageReferences)
+        }
         try await checkSums(of: content)
         guard isDue(revision) else { return Self.progress(.waiting, survey, waitingForWindow.detail) }
         try await activate(revision)
@@ -149,12 +152,9 @@ struct RolloutInstaller: Sendable {
         for image in content.imageReferences {
             let subject = PolicySubject.image(
                 try prefetcher.storedRepository(of: image), tag: image.tag, digest: image.digest)
-            let verdict =
-                switch environment.policy.verdict(on: subject) {
-                case .now(let verdict): verdict
-                case .later(let ask): await ask()
-                }
-            guard case .deny(let reason) = verdict else { continue }
+            guard case .deny(let reason) = await environment.policy.verdict(on: subject).value else {
+                continue
+            }
             throw Prefetcher.Failure("this node's policy denies \(image): \(reason)", isDenial: true)
         }
     }
@@ -250,7 +250,7 @@ struct RolloutInstaller: Sendable {
             patterns.formUnion(try content.tags(prefetcher).keys.map(\.text))
         }
         for content in installed + [pending].compactMap(\.self) {
-            patterns.formUnion(try content.pins(prefetcher))
+            patterns.formUnion(try await content.pins(prefetcher))
         }
         try await pins.set(patterns, for: owner)
     }

@@ -238,16 +238,6 @@ extension ManifestReference {
     fileprivate var digest: Digest? { if case .digest(let digest) = self { digest } else { nil } }
 }
 
-extension UpstreamBody {
-    /// Reads the whole body into memory. Use it only for requests with a small size limit.
-    package func whole() async throws(UpstreamFailure) -> [UInt8] {
-        defer { cancel() }
-        var bytes: [UInt8] = []
-        while let part = try await next() { bytes.append(contentsOf: part.readableBytesView) }
-        return bytes
-    }
-}
-
 /// Provides the connections used to write to registries.
 package protocol RegistryConnections: Sendable {
     func connection(to registry: RegistryHost) -> RegistryConnection?

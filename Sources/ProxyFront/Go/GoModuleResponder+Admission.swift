@@ -49,7 +49,14 @@ extension GoModuleResponder {
         }
         let exceptions =
             target.resource.namesVersions ? policy.exceptions(of: target.resource.module) : .none
-        switch policy.verdict(on: .module(target.resource.module, version: target.resource.version)) {
+        var decision = policy.verdict(on: .module(target.resource.module, version: target.resource.version))
+        // The reason for a denial would tell a client without access that a private version exists.
+        if target.resource.kind == .zip, !policy.allowsAll, let module = target.resource.identity,
+            admission.includesPrivate || !sources.check.isPrivate(module.path)
+        {
+            decision = decision.and { [policy] in policy.verdict(onContent: .zip(module)) }
+        }
+        switch decision {
         case .now(.allow): return allowed(target, exceptions, request, admission)
         case .now(.deny) where exceptions == .allowed:
             return allowed(target, exceptions, request, admission)

@@ -14,14 +14,15 @@ struct PermittedVersions: Sendable {
     let policy: any PolicyControl
     let module: ModulePath
 
+    private func decision(on version: ModuleVersion) -> PolicyDecision {
+        policy.verdict(onContent: .version(ModuleIdentity(path: module, version: version))).and {
+            policy.verdict(on: .module(module, version: version))
+        }
+    }
+
     /// Returns the reason why the policy denies a version, or nil if it is allowed.
     func denial(of version: ModuleVersion) async -> String? {
-        let verdict =
-            switch policy.verdict(on: .module(module, version: version)) {
-            case .now(let verdict): verdict
-            case .later(let ask): await ask()
-            }
-        if case .deny(let reason) = verdict { return reason }
+        if case .deny(let reason) = await decision(on: version).value { return reason }
         return nil
     }
 
@@ -31,7 +32,7 @@ struct PermittedVersions: Sendable {
         var versions = VersionList.versions(in: list)
         var denied: Set<ModuleVersion> = []
         for version in versions {
-            switch policy.verdict(on: .module(module, version: version)) {
+            switch decision(on: version) {
             case .now(.allow): break
             case .now(.deny): denied.insert(version)
             case .later: isAsked = true

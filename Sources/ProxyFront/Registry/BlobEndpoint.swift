@@ -44,7 +44,8 @@ final class BlobEndpoint: Sendable {
         guard let name = admitted.target.reference,
             let (cached, object) = coordinator.hotReference(name, for: admitted.request),
             let object, admitted.admission.includes(cached.access),
-            access.isAllowedNow(.image(admitted.repository, tag: nil, digest: digest))
+            access.isAllowedNow(.image(admitted.repository, tag: nil, digest: digest)),
+            access.isAllowedNow(.blob(admitted.repository, digest), admitted)
         else { return nil }
         let face = admitted.target.face(
             digest, type: MediaType.octets, cached.access, isShared: admitted.admission.shares(cached.access))
@@ -58,6 +59,7 @@ final class BlobEndpoint: Sendable {
 
     func blob(_ digest: Digest, _ admitted: AdmittedRequest) async throws(RegistryError) -> Response {
         try await access.obey(.image(admitted.repository, tag: nil, digest: digest))
+        try await access.obey(.blob(admitted.repository, digest), admitted)
         return try await find(digest, admitted)
     }
 

@@ -28,9 +28,10 @@ extension HostedEndpoint {
             var tag: Tag?
             if case .tag(let named) = reference { tag = named }
             try await rights.obey(.image(repository, tag: tag, digest: stored.reference.digest))
-            return await manifests.serve(stored, admitted)
+            return try await manifests.serve(stored, as: tag, admitted)
         case .blob(let digest):
             try await rights.obey(.image(repository, tag: nil, digest: digest))
+            try await rights.obey(.blob(repository, digest), admitted)
             return try await blob(digest, admitted, blobs)
         case .tags(let page): return try await tags(page, admitted)
         case .referrers(let digest, let types):

@@ -40,7 +40,9 @@ final class ManifestEndpoint: Sendable {
             else { return nil }
             tag = mutable
         }
-        guard access.isAllowedNow(.image(admitted.repository, tag: tag, digest: cached.digest)) else {
+        guard access.isAllowedNow(.image(admitted.repository, tag: tag, digest: cached.digest)),
+            access.isAllowedNow(.manifest(admitted.repository, tag: tag, cached.digest), admitted)
+        else {
             return nil
         }
         let face = admitted.target.face(
@@ -76,7 +78,7 @@ final class ManifestEndpoint: Sendable {
         if let cached, await manifestStore.isPinned(cached.reference.name) {
             let probe = manifests.probe(.digest(cached.reference.digest), of: repository)
             try await access.demand(cached.reference, admitted, probe: probe)
-            return await serve(cached, admitted)
+            return try await serve(cached, as: tag, admitted)
         }
         let requested = requested(.tag(tag), known: known, admitted)
         var open = cached
@@ -94,7 +96,7 @@ final class ManifestEndpoint: Sendable {
             if content.reference.digest != known {
                 try await access.obey(.image(repository, tag: tag, digest: content.reference.digest))
             }
-            return await serve(content, admitted, stale: stale)
+            return try await serve(content, as: tag, admitted, stale: stale)
         case .failed(let failure, _):
             // The manifest is cached, but this client may not read it.
             if cached != nil, open == nil, !failure.isVerdict { throw admitted.privacyError }
@@ -149,18 +151,26 @@ final class ManifestEndpoint: Sendable {
         if let cached = await manifestStore.manifest(repository.referenceName(of: digest)) {
             let probe = manifests.probe(.digest(digest), of: repository)
             try await access.demand(cached.reference, admitted, probe: probe)
-            return await serve(cached, admitted)
+            return try await serve(cached, as: nil, admitted)
         }
         let lister = await manifestStore.lister(of: digest, in: repository)
         if let cached = await manifestStore.adopted(
             digest, listedBy: lister, for: admitted, isManifest: true, among: access.links)
         {
-            return await serve(cached, admitted)
+            return try await serve(cached, as: nil, admitted)
         }
         switch await names.answer(requested(.digest(digest), admitted), cached: nil) {
-        case .found(let content, _): return await serve(content, admitted)
+        case .found(let content, _): return try await serve(content, as: nil, admitted)
         case .failed(let failure, _): throw admitted.error(failure)
         }
+    }
+
+    /// Serves a manifest if it has what the policy requires.
+    func serve(_ content: NamedContent, as tag: Tag?, _ admitted: AdmittedRequest, stale: Staleness? = nil)
+        async throws(RegistryError) -> Response
+    {
+        try await access.obey(.manifest(admitted.repository, tag: tag, content.reference.digest), admitted)
+        return await serve(content, admitted, stale: stale)
     }
 
     func serve(

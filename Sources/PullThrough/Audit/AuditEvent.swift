@@ -17,6 +17,8 @@ public struct AuditEvent: Sendable, Equatable {
         case policy
         /// A rollout was created, promoted, rolled back or removed.
         case rollout
+        /// A person has logged in, or a login was revoked.
+        case login
     }
 
     public var action: Action

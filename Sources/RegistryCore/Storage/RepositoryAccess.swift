@@ -35,12 +35,28 @@ package final class RepositoryAccess: Sendable {
 
     /// Throws if the policy denies the subject. Waits for the webhook if the rule has one.
     package func obey(_ subject: PolicySubject) async throws(RegistryError) {
-        let verdict =
-            switch policy.verdict(on: subject) {
-            case .now(let verdict): verdict
-            case .later(let asking): await asking()
-            }
-        if case .deny(let reason) = verdict { throw .denied(reason) }
+        if case .deny(let reason) = await policy.verdict(on: subject).value { throw .denied(reason) }
+    }
+
+    /// Throws if the content lacks what the policy requires, such as a signature.
+    package func obey(_ content: PolicyContent, _ admitted: AdmittedRequest) async throws(RegistryError) {
+        if case .deny(let reason) = await verdict(on: content, admitted).value { throw .denied(reason) }
+    }
+
+    package func isAllowedNow(_ content: PolicyContent, _ admitted: AdmittedRequest) -> Bool {
+        verdict(on: content, admitted).allowsNow
+    }
+
+    /// Those who push must be able to sign, for which they read manifests and look for blobs.
+    private func verdict(on content: PolicyContent, _ admitted: AdmittedRequest) -> PolicyDecision {
+        if policy.allowsAll { return .now(.allow) }
+        let (admission, upstream) = (admitted.admission, admitted.upstream)
+        if admission.mayPush, admission.user != Admission.command.user,
+            upstream.hosted != nil || upstream.push != nil
+        {
+            guard case .blob = content, admitted.request.method != .head else { return .now(.allow) }
+        }
+        return policy.verdict(onContent: content)
     }
 
     /// Whether the result of `isAllowedNow` stays valid until the configuration changes.
@@ -48,7 +64,7 @@ package final class RepositoryAccess: Sendable {
 
     /// Returns whether a subject is known to be allowed, without waiting.
     package func isAllowedNow(_ subject: PolicySubject) -> Bool {
-        if case .now(.allow) = policy.verdict(on: subject) { true } else { false }
+        policy.verdict(on: subject).allowsNow
     }
 
     /// Returns whether a tag appears in lists. Denied tags are hidden, because tools that look for the newest
@@ -56,7 +72,7 @@ package final class RepositoryAccess: Sendable {
     package func shows(_ tag: String, of repository: Repository) -> Bool {
         guard !policy.allowsAll, let tag = try? Tag(tag) else { return true }
         if case .now(.deny) = policy.verdict(on: .image(repository, tag: tag, digest: nil)) { return false }
-        return true
+        return policy.verdict(onContent: .tag(repository, tag)).allowsNow
     }
 
     /// Returns whether the client may read the target of a reference. Verifies the client's credentials with

@@ -39,6 +39,9 @@ extension NodeStatus {
         view.httpClients = httpClients?.map {
             HTTPClient(address: "hidden", connections: $0.connections, lastSeenSeconds: $0.lastSeenSeconds)
         }
+        view.checks = checks?.map {
+            Check(name: $0.name, summary: $0.summary, problem: $0.problem.map { _ in Self.hiddenMessage })
+        }
         view.certificates = certificates?.map { Certificate(name: $0.name, expires: $0.expires) }
         return view
     }

@@ -41,6 +41,7 @@ public struct NodeStatus: Sendable, Codable, Equatable {
     package var site: Site?
     /// Nil without a `[keep]` section.
     package var keep: Keep?
+    package var checks: [Check]?
     /// The certificates that this node presents, or nil if there are none.
     public var certificates: [Certificate]?
     /// The clients that have used plain HTTP since the node began to offer HTTPS, latest first; nil if there are none.
@@ -259,7 +260,7 @@ public struct NodeStatus: Sendable, Codable, Equatable {
             store.notKeptBecause.map { "new content is passed through without caching: \($0)" },
             aloneBecause.map { "the node is running standalone: \($0); fix the cause and restart it" },
             keep?.problem.map { "keep: \($0)" },
-        ].compactMap(\.self) + (site?.allProblems ?? [])
+        ].compactMap(\.self) + (site?.allProblems ?? []) + (checks ?? []).compactMap(\.problem)
     }
 
     /// The content bytes sent to peers, or nil if none were.

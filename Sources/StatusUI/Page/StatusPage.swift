@@ -55,7 +55,7 @@ struct StatusPage {
         <html lang="en"><head><meta charset="utf-8"><title>\(Markup.escaped(title))</title>
         <meta name="viewport" content="width=device-width, initial-scale=1">
         \(refresh ? "<meta http-equiv=\"refresh\" content=\"30\">\n" : "")<style>\(style)</style></head><body>
-        <nav><a href="/">Status</a><a href="/?fleet">Fleet</a><a href="/?find=">Content</a><a href="/?login">Log in</a></nav>
+        <nav><a href="/">Status</a><a href="/?fleet">Fleet</a><a href="/?find=">Content</a><a href="/scan">Vulnerabilities</a><a href="/?login">Log in</a></nav>
         \(body)
         <p class="foot"><a href="/client-config">client settings</a><a href="/api/v1/status">JSON</a>\
         <a href="/metrics">metrics</a></p>

@@ -73,15 +73,19 @@ struct StatusPageResponder: Responder {
                     now: now, address: request.ownAddress, fleet: viewer.view(of: fleet()), order: order(""))
                 html = StatusPage(report, extras).html
             }
-            return Response(
-                status: .ok,
-                headers: [
-                    "Content-Type": "text/html; charset=utf-8", "Cache-Control": "no-store",
-                    "Content-Security-Policy":
-                        "default-src 'none'; style-src 'unsafe-inline'; form-action 'self'; frame-ancestors 'none'",
-                    "X-Content-Type-Options": "nosniff",
-                ],
-                body: .array(Array(html.utf8)))
+            return Self.page(html)
         }
+    }
+
+    static func page(_ html: String) -> Response {
+        Response(
+            status: .ok,
+            headers: [
+                "Content-Type": "text/html; charset=utf-8", "Cache-Control": "no-store",
+                "Content-Security-Policy":
+                    "default-src 'none'; style-src 'unsafe-inline'; form-action 'self'; frame-ancestors 'none'",
+                "X-Content-Type-Options": "nosniff",
+            ],
+            body: .array(Array(html.utf8)))
     }
 }

@@ -30,6 +30,7 @@ struct Table {
         var page = ""
         /// The ID of a table, a dot and a column's number, followed by `r` for the reverse order.
         var sort = ""
+        var path = "/"
     }
 
     let id: String
@@ -61,7 +62,7 @@ struct Table {
                 if isDescending { rows.reverse() }
             }
             let link =
-                "/?\(order.page)\(order.page.isEmpty ? "" : "&")sort=\(key)\(isAscending ? "r" : "")#\(id)"
+                "\(order.path)?\(order.page)\(order.page.isEmpty ? "" : "&")sort=\(key)\(isAscending ? "r" : "")#\(id)"
             let mark =
                 isAscending ? " aria-sort=\"ascending\"" : isDescending ? " aria-sort=\"descending\"" : ""
             return "<th\(mark)><a href=\"\(Markup.escaped(link))\">\(Markup.escaped(title))</a></th>"

@@ -3,10 +3,10 @@ import Testing
 
 @testable import NodeTestSupport
 
-private let scenarios = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path + "/../../Scenarios"
+let scenarios = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path + "/../../Scenarios"
 
 /// Runs a module of Tests/Scenarios, whose tests use the built program through HTTP and its commands only.
-private func runScenarios(_ module: String, seconds: Double = 840) async throws {
+func runScenarios(_ module: String, seconds: Double = 840) async throws {
     var environment = ["PATH": "/usr/bin:/bin", "PYTHONPATH": scenarios, "EDGENODE": NodeProcess.program]
     for name in ["EDGENODE_SOAK", "EDGENODE_PREVIOUS"] {
         environment[name] = ProcessInfo.processInfo.environment[name]

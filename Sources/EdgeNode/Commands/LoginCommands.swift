@@ -1,0 +1,155 @@
+import ArgumentParser
+import Foundation
+import Identity
+import Logging
+import NIOPosix
+import NodeConfig
+import Support
+import Upstream
+
+struct LoginCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "login", abstract: "Log in to a node with single sign-on.",
+        discussion: """
+            The login lasts 30 days by default, also while the provider is unreachable. Commands with --url use it, and \
+            so do docker and go through `edgenode credentials`.
+
+            EXAMPLE
+              edgenode login https://office.corp.example:4890 --also shop.corp.example:4890
+            """)
+
+    @Argument(help: "The node's https URL.") var url: String
+    @Option(
+        help: ArgumentHelp(
+            "Another node at which to use this login. May be repeated.", valueName: "host:port")) var also:
+        [String] = []
+    @Option(help: ArgumentHelp("The provider, if the node offers several.", valueName: "name")) var provider:
+        String?
+    @Flag(help: "Log in with a browser on this machine, even if the provider has the device flow.")
+    var browser = false
+    @Option(help: "The local port to which the browser returns; by default any.") var port = 0
+    @Option(help: ArgumentHelp("The client secret, for providers that demand one.", valueName: "file"))
+    var clientSecretFile: String?
+
+    func run() async throws {
+        let origin = try Self.origin(url)
+        let node = try NodeClient(url: "\(origin)")
+        let reply = try await node.get(IdentityResponder.path)
+        let offers = (try? JSONDecoder().decode([LoginOffer].self, from: Data(reply.body))) ?? []
+        guard let offer = offers.first(where: { $0.name == provider ?? $0.name }) else {
+            throw CommandFailure(
+                .unavailable,
+                "the node offers no such login; it needs an [[access.oidc]] table with a client_id")
+        }
+        var settings = HTTPUpstreamClient.Configuration(redirects: RedirectPolicy(configured: []))
+        settings.proxies = SystemProxies(ProcessInfo.processInfo.environment, exceptions: []).proxies
+        let http = try HTTPUpstreamClient(
+            settings, group: MultiThreadedEventLoopGroup.singleton,
+            logger: Logger(label: "login") { _ in SwiftLogNoOpLogHandler() })
+        let idToken: Result<String, any Error>
+        do {
+            let client = ProviderClient(http)
+            let login = ProviderLogin(
+                offer: offer, provider: client, discovery: try await client.discover(offer.issuer),
+                clientSecret: try clientSecretFile.flatMap { try TextFile.firstLine(of: $0) })
+            idToken = .success(
+                browser || login.discovery.deviceAuthorizationEndpoint == nil
+                    ? try await login.byBrowser(port: port) : try await login.byDevice())
+        } catch { idToken = .failure(error as? CommandFailure ?? CommandFailure(.unavailable, "\(error)")) }
+        try? await http.shutdown()
+        let answer = try await node.authorized(by: try idToken.get()).api(
+            IdentityResponder.path, method: .post)
+        let grant = try JSONDecoder().decode(LoginGrant.self, from: answer)
+        var logins = try SavedLogins()
+        for host in [origin] + (try also.map(Self.origin)) { logins.grants[host.authority] = grant }
+        try logins.save()
+        Terminal.show(
+            "logged in as \(TerminalText.line(grant.user)) until \(Date(timeIntervalSince1970: Double(grant.expires)).ISO8601Format())"
+        )
+    }
+
+    static func origin(_ text: String) throws -> UpstreamOrigin {
+        do { return try ProviderClient.url(text.contains("://") ? text : "https://" + text).origin } catch {
+            throw CommandFailure(.usage, "\(error)")
+        }
+    }
+}
+
+struct LogoutCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "logout", abstract: "Revoke your login, or all logins of a user.",
+        discussion:
+            "Use the node at which the login was made. Other nodes learn of it within seconds, or when they are reachable again."
+    )
+
+    @Option(
+        help: ArgumentHelp("Revoke this user's logins; needs the role admin.", valueName: "provider/name"))
+    var user: String?
+    @OptionGroup var location: NodeAddressOptions
+
+    func run() async throws {
+        if let user {
+            _ = try await location.client().api(
+                IdentityResponder.path + "?" + ProviderClient.form(["user": user]), method: .delete)
+            return Terminal.show("revoked the logins of \(user)")
+        }
+        var logins = try SavedLogins()
+        guard let origin = try location.url.map(LoginCommand.origin),
+            let grant = logins.current[origin.authority]
+        else {
+            throw CommandFailure(
+                .usage, "specify --url with one of: \(logins.current.keys.sorted().joined(separator: ", "))")
+        }
+        do {
+            _ = try await NodeClient(url: "\(origin)").authorized(by: grant.token).api(
+                IdentityResponder.path, method: .delete)
+        } catch let failure as CommandFailure
+            where failure.status == .noPermission
+        { Terminal.printError("note: the login was no longer valid") }
+        logins.grants = logins.grants.filter { $0.value.token != grant.token }
+        try logins.save()
+        Terminal.show("logged out")
+    }
+}
+
+struct CredentialsCommand: ParsableCommand {
+    /// The name under which docker and podman run this command.
+    static let helperName = "docker-credential-edgenode"
+
+    static let configuration = CommandConfiguration(
+        commandName: "credentials", abstract: "Give your logins to docker and go.",
+        discussion: """
+            EXAMPLES
+              go env -w GOAUTH='edgenode credentials go;netrc'
+              "credHelpers": {"office.corp.example:4890": "edgenode"}      in ~/.docker/config.json
+            """)
+
+    @Argument(help: "go, or docker's get or list.") var action: String
+    @Argument(help: .hidden) var url: String?
+
+    func run() throws {
+        let logins = try SavedLogins().current
+        switch action {
+        case "go":
+            // go runs the command again after every 4xx, with the response on standard input.
+            if url != nil { _ = FileHandle.standardInput.readDataToEndOfFile() }
+            for (host, grant) in logins.sorted(by: { $0.key < $1.key }) {
+                Terminal.show("https://\(host)\n\nAuthorization: Bearer \(grant.token)\n")
+            }
+        case "get":
+            let server = readLine() ?? ""
+            guard
+                let grant = logins[
+                    (try? UpstreamURL(parsing: server.contains("://") ? server : "https://" + server))?.origin
+                        .authority ?? ""]
+            else {
+                // Clients compare this text, and then continue without a login.
+                Terminal.show("credentials not found in native keychain")
+                throw ExitCode(1)
+            }
+            try FleetText.show(json: ["ServerURL": server, "Username": "edgenode", "Secret": grant.token])
+        case "list": try FleetText.show(json: logins.mapValues { _ in "edgenode" })
+        default: throw CommandFailure(.usage, "use edgenode login and edgenode logout to change logins")
+        }
+    }
+}

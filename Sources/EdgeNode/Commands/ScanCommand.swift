@@ -1,0 +1,31 @@
+import ArgumentParser
+import Foundation
+import StatusReport
+import Support
+
+struct ScanCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "scan", abstract: "List the cached modules that are vulnerable or outdated.",
+        discussion:
+            "Needs a running node, but no network. Exits with status 1 if a module is vulnerable, and 69 if the node has no vulnerability database."
+    )
+
+    @Flag(help: "Print one JSON object.") var json = false
+    @OptionGroup var location: NodeAddressOptions
+
+    func run() async throws {
+        let report = try JSONDecoder().decode(
+            ScanReport.self, from: try await location.client().api(ScanReport.path))
+        if json {
+            try FleetText.show(json: report)
+        } else {
+            let rows = ([ScanReport.columns.map { $0.uppercased() }] + report.rows).map {
+                $0.map { TerminalText.line($0) }
+            }
+            if rows.count > 1 { for line in TextTable.lines(rows) { Terminal.show(line) } }
+            Terminal.show(report.summary)
+        }
+        if report.databaseModified == nil { throw ExitCode(69) }
+        if report.vulnerableCount > 0 { throw ExitCode(1) }
+    }
+}

@@ -1,0 +1,90 @@
+import Access
+import Gossip
+import Identity
+import Support
+
+extension IdentitySettings {
+    /// These issue tokens to all of their customers, with any audience that a job asks for.
+    private static let sharedIssuers = ["https://token.actions.githubusercontent.com", "https://gitlab.com"]
+
+    /// - Parameter section: `[access]`.
+    init(_ section: SectionReader) {
+        self.init()
+        loginLifetime = section.read(
+            "login_lifetime", .duration(.seconds(1)...Duration.seconds(400 * 86_400)), or: loginLifetime)
+        for text in section.read("login_keys", .strings, or: []) {
+            if let key = try? NodeID(parsing: text) {
+                loginKeys.append(key)
+            } else {
+                section.refuse("login_keys", "\"\(text)\" is not the output of `edgenode key`")
+            }
+        }
+        for table in section.list("oidc") {
+            let provider = Self.provider(table)
+            if providers.contains(where: { $0.name == provider.name }) {
+                table.refuse("name", "is listed twice")
+            }
+            providers.append(provider)
+        }
+    }
+
+    private static func provider(_ table: SectionReader) -> Provider {
+        var provider = Provider()
+        provider.name = table.read("name", .principalName, or: nil) ?? ""
+        provider.issuer = table.read("issuer", .string, or: "")
+        provider.audiences = table.read("audiences", .strings, or: [])
+        for (claim, node) in table.pairs("claims", such: "{ repository_owner_id = \"123\" }") {
+            do { provider.conditions[claim] = try SettingKind<[String]>.strings.read(node.value) } catch {
+                table.report(node, "claims", "\(claim): \(error.message)")
+            }
+        }
+        provider.userClaim = table.read("user_claim", .string, or: provider.userClaim)
+        provider.groupsClaim = table.read("groups_claim", .string, or: provider.groupsClaim)
+        let role = table.read("role", .role, or: .viewer)
+        provider.role = table.has("role") ? role : nil
+        for (key, path) in [("operators", \Provider.operators), ("admins", \Provider.admins)] {
+            provider[keyPath: path] = table.read(key, .strings, or: [])
+            guard
+                let other = provider[keyPath: path].first(where: {
+                    !$0.hasPrefix("group:\(provider.name)/") && !$0.hasPrefix("claim:\(provider.name)/")
+                })
+            else { continue }
+            table.refuse(
+                key, "\"\(other)\" must begin with group:\(provider.name)/ or claim:\(provider.name)/")
+        }
+        let keys = table.read("keys_url", .string, or: "")
+        provider.getsKeysFromParent = keys == "parent"
+        provider.keysFile = table.read("keys_file", .path, or: nil)
+        (provider.caFile, provider.tokenFile) = (
+            table.read("ca_file", .path, or: nil), table.read("token_file", .path, or: nil)
+        )
+        provider.clientID = table.read("client_id", .string, or: "").nilIfEmpty
+        provider.clientSecretFile = table.read("client_secret_file", .path, or: nil)
+        provider.scopes = table.read("scopes", .strings, or: provider.scopes)
+        table.finish()
+        if !table.has("name") { table.refuse("name", "is missing; rules refer to the provider by it") }
+        if provider.audiences.isEmpty, provider.clientID == nil {
+            table.refuse("audiences", "is missing; set it, or client_id")
+        }
+        if !keys.isEmpty, provider.keysFile != nil {
+            table.refuse("keys_file", "cannot be combined with keys_url")
+        }
+        if !keys.isEmpty, !provider.getsKeysFromParent {
+            do { provider.keysURL = try ProviderClient.url(keys) } catch {
+                table.refuse("keys_url", "\(error)")
+            }
+        }
+        if provider.issuer.isEmpty {
+            table.refuse("issuer", "is missing; set it to the iss claim of the tokens")
+        } else if keys.isEmpty, provider.keysFile == nil {
+            do { _ = try ProviderClient.url(provider.issuer) } catch { table.refuse("issuer", "\(error)") }
+        }
+        if sharedIssuers.contains(provider.issuer), provider.conditions.isEmpty {
+            table.refuse(
+                "claims",
+                "is missing, so every customer of this issuer could log in; require repository_owner_id or namespace_id"
+            )
+        }
+        return provider
+    }
+}

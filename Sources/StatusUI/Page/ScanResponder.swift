@@ -1,0 +1,46 @@
+import Access
+import HTTPFront
+import StatusReport
+
+import class FoundationEssentials.JSONEncoder
+
+/// Serves the vulnerable and outdated modules, as JSON or as a page.
+package struct ScanResponder: Responder {
+    package static let pagePath = "/scan"
+    private static let rowLimit = 2000
+
+    private let access: AccessRules
+    private let scan: @Sendable (StatusViewer) async throws -> ScanReport
+
+    package init(access: AccessRules, scan: @escaping @Sendable (StatusViewer) async throws -> ScanReport) {
+        (self.access, self.scan) = (access, scan)
+    }
+
+    package func respond(to request: Request) -> Answer {
+        StatusResponders.answer(request, access) { viewer in
+            do {
+                let report = try await scan(viewer)
+                guard request.target == Self.pagePath else {
+                    return Response(
+                        status: .ok,
+                        headers: ["Content-Type": "application/json", "Cache-Control": "no-store"],
+                        body: .array(Array(try JSONEncoder().encode(report))))
+                }
+                return StatusPageResponder.page(
+                    html(report, sort: QueryFields(request.query).values("sort").last ?? ""))
+            } catch { return .text(.internalServerError, "failed to scan the store: \(error)") }
+        }
+    }
+
+    private func html(_ report: ScanReport, sort: String) -> String {
+        let rows = report.rows.map {
+            $0.enumerated().map { Table.Cell($1, tone: $0 == 3 && !$1.isEmpty ? .bad : nil) }
+        }
+        let table = Table(id: "scan", heads: ScanReport.columns, rows: rows).html(
+            Table.Order(sort: sort, path: Self.pagePath), limit: Self.rowLimit)
+        let more = rows.count > Self.rowLimit ? "<p><code>edgenode scan</code> shows all rows.</p>" : ""
+        return StatusPage.whole(
+            title: "Vulnerabilities", refresh: false,
+            "<h1>Vulnerable and outdated modules</h1><p>\(Markup.escaped(report.summary))</p>\(table)\(more)")
+    }
+}
