@@ -13,8 +13,8 @@ struct AgeCheck: ContentCheck {
     func verdict(on content: PolicyContent) -> PolicyDecision {
         switch content {
         // Signatures are checked by the signature rules.
-        case .manifest(_, let tag?, _) where tag.text.hasPrefix("sha256-"),
-            .tag(_, let tag) where tag.text.hasPrefix("sha256-"):
+        case .manifest(_, let tag?, _) where Self.isAttachment(tag.text),
+            .tag(_, let tag) where Self.isAttachment(tag.text):
             return .now(.allow)
         case .manifest(let repository, let tag?, let digest):
             _ = firstSeen.time(of: "\(repository):\(tag)", isSeen: true)
@@ -33,6 +33,12 @@ struct AgeCheck: ContentCheck {
             }
         case .manifest, .blob: return .now(.allow)
         }
+    }
+
+    /// Whether a tag is named after a digest, as those of signatures and referrers are.
+    private static func isAttachment(_ tag: String) -> Bool {
+        tag.hasPrefix("sha256-")
+            && (try? Digest(parsing: "sha256:" + tag.dropFirst(7).prefix { $0 != "." })) != nil
     }
 
     private func verdict(on name: String, isSeen: Bool) -> PolicyVerdict {

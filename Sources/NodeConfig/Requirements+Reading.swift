@@ -24,7 +24,8 @@ extension Requirements {
         deniesVulnerable = section.read("deny_vulnerable", .flag, or: false)
         for (id, node) in section.pairs("except", such: "{ GO-2026-0001 = \"2027-01-31\" }") {
             if case .string(let day) = node.value, day.count == 10,
-                let start = try? Date(day + "T00:00:00Z", strategy: .iso8601)
+                let start = try? Date(day + "T00:00:00Z", strategy: .iso8601),
+                start.ISO8601Format().hasPrefix(day)
             {
                 exceptions[id] = Int(start.timeIntervalSince1970) + 86_400
             } else {

@@ -4,11 +4,23 @@ import GoModule
 package struct Advisory: Decodable, Sendable {
     struct Affected: Decodable, Sendable {
         struct Package: Decodable, Sendable { var name: String }
-        struct Event: Decodable, Sendable { var introduced: String?, fixed: String? }
+        struct Event: Decodable, Sendable { var introduced: Bound?, fixed: Bound? }
         struct Range: Decodable, Sendable { var type: String, events: [Event] }
 
         var package: Package
         var ranges: [Range]?
+    }
+
+    /// An end of a range. It is parsed once, because the policy compares it on every request for a zip.
+    struct Bound: Decodable, Sendable {
+        let text: String
+        /// Nil for "0", which is before every version, and for an invalid version.
+        let version: SemanticVersion?
+
+        init(from decoder: any Decoder) throws {
+            text = "v" + (try decoder.singleValueContainer().decode(String.self))
+            version = text == "v0" ? nil : SemanticVersion(text)
+        }
     }
 
     package var id: String
@@ -26,29 +38,22 @@ package struct Vulnerability: Sendable {
 }
 
 extension Advisory {
-    /// Returns nil if the version is not affected.
-    func effect(on module: ModuleIdentity) -> Vulnerability? {
-        // "0" is before every version.
-        func isBefore(_ left: String, _ right: String) -> Bool {
-            guard let one = SemanticVersion("v" + left), let other = SemanticVersion("v" + right),
-                left != "0", right != "0"
-            else { return left == "0" && right != "0" }
-            return SemanticVersion.compare(one, other) < 0
+    /// Returns nil if the version is not affected. An invalid bound widens its range.
+    func effect(on version: SemanticVersion, of path: String) -> Vulnerability? {
+        func isBefore(_ left: SemanticVersion?, _ right: SemanticVersion?) -> Bool {
+            guard let right else { return false }
+            return left.map { SemanticVersion.compare($0, right) < 0 } ?? true
         }
-        let version = String(module.version.text.dropFirst())
-        for entry in affected ?? [] where entry.package.name == module.path.text {
+        for entry in affected ?? [] where entry.package.name == path {
             let ranges = (entry.ranges ?? []).filter { $0.type == "SEMVER" && !$0.events.isEmpty }
             if ranges.isEmpty { return Vulnerability(advisory: self, fixed: nil) }
             for range in ranges {
-                let fixes = range.events.compactMap(\.fixed)
-                guard
-                    let start = range.events.compactMap(\.introduced).filter({ !isBefore(version, $0) }).max(
-                        by: isBefore),
-                    !fixes.contains(where: { isBefore(start, $0) && !isBefore(version, $0) })
-                else { continue }
-                return Vulnerability(
-                    advisory: self,
-                    fixed: fixes.filter { isBefore(version, $0) }.min(by: isBefore).map { "v" + $0 })
+                let starts = range.events.compactMap(\.introduced).filter { !isBefore(version, $0.version) }
+                guard let start = starts.max(by: { isBefore($0.version, $1.version) }) else { continue }
+                let fix = range.events.compactMap(\.fixed).filter { isBefore(start.version, $0.version) }
+                    .min { isBefore($0.version, $1.version) }
+                if let fix, !isBefore(version, fix.version) { continue }
+                return Vulnerability(advisory: self, fixed: fix?.text)
             }
         }
         return nil

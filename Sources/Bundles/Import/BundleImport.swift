@@ -50,8 +50,10 @@ struct BundleImport: Sendable {
             }) {
                 try await collecting {
                     let zip = try await bytes(index, limit: 64 << 20, for: database.name)
-                    // The node uses it only if it is valid and newer.
-                    (database.name, database.origin) = (try ReferenceName("vulndb/imported"), .imported)
+                    // The node uses it only if it is valid and newer. Each has its own name, because the node
+                    // may be stopped while several bundles are imported.
+                    database.name = try ReferenceName("vulndb/imported/\(database.digest.hex)")
+                    database.origin = .imported
                     try await importer.store.keep(zip, as: database, sync: true)
                     tally.stored(objects[index].size)
                     tally.note(

@@ -2,7 +2,7 @@ import Support
 
 /// The parts of a version in the go command's dialect of semantic versioning: a leading `v`, and `vX` and
 /// `vX.Y` as short forms (golang.org/x/mod/semver).
-package struct SemanticVersion {
+package struct SemanticVersion: Sendable {
     package let major: Substring.UTF8View
     let minor: Substring.UTF8View
     package let patch: Substring.UTF8View

@@ -15,9 +15,10 @@ package struct ScanReport: Codable, Sendable {
         package var version: String
         /// The newest release that the node knows, if that is newer.
         package var latest: String?
-        package var vulnerabilities: [Vulnerability]
+        /// Nil without a database.
+        package var vulnerabilities: [Vulnerability]?
 
-        package init(path: String, version: String, latest: String?, vulnerabilities: [Vulnerability]) {
+        package init(path: String, version: String, latest: String?, vulnerabilities: [Vulnerability]?) {
             (self.path, self.version, self.latest, self.vulnerabilities) = (
                 path, version, latest, vulnerabilities
             )
@@ -34,20 +35,20 @@ package struct ScanReport: Codable, Sendable {
 
     package init(databaseModified: String?) { self.databaseModified = databaseModified }
 
-    package var vulnerableCount: Int { modules.count { !$0.vulnerabilities.isEmpty } }
+    package var vulnerableCount: Int { modules.count { $0.vulnerabilities?.isEmpty == false } }
 
     /// One row for each vulnerability, and then one for each other module.
     package var rows: [[String]] {
         modules.flatMap { module in
-            module.vulnerabilities.map {
+            (module.vulnerabilities ?? []).map {
                 [
                     module.path, module.version, module.latest ?? "", $0.id, $0.fixed ?? "no fix",
                     $0.summary ?? "",
                 ]
             }
         }
-            + modules.filter(\.vulnerabilities.isEmpty).map {
-                [$0.path, $0.version, $0.latest ?? "", "", "", ""]
+            + modules.filter { $0.vulnerabilities?.isEmpty != false }.map {
+                [$0.path, $0.version, $0.latest ?? "", $0.vulnerabilities == nil ? "unknown" : "", "", ""]
             }
     }
 

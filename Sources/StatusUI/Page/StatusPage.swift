@@ -36,6 +36,7 @@ struct StatusPage {
             \(fleet.section)\
             \(Markup.section("Rollouts", FleetPage.table(of: node.site?.rollouts ?? [:]).html(extras.order)))\
             \(Markup.section("Images in use", node.keep.map { "<p>\($0.summary)</p>" } ?? ""))\
+            \(Markup.section("Security checks", checks))\
             \(Markup.section("Nodes", peers))\
             <div class="cards">\(traffic)\(store)</div>
             \(Markup.section("Hosted content", hosted))\
@@ -89,6 +90,10 @@ struct StatusPage {
         let isWell = unreachable.isEmpty && problems.isEmpty
         return
             "<div class=\"banner \(isWell ? "good" : "bad")\"><p class=\"state\">\(Markup.escaped(words)).</p>\(problems)</div>"
+    }
+
+    private var checks: String {
+        (report.node.checks ?? []).map { "<p>\(Markup.escaped("\($0.name): \($0.summary)"))</p>" }.joined()
     }
 
     private var alarms: String {
