@@ -67,10 +67,10 @@ extension HTTPConnection {
         }
     }
 
-    /// Whether the response cache may be used: there is no access log, and the connection stays open after
-    /// the next response unless the request itself closes it.
+    /// Whether the response cache may be used: there is no access log, the client has no certificate that rules
+    /// could name, and the connection stays open after the next response unless the request itself closes it.
     var mayAnswerAgain: Bool {
-        serverContext.accessLog == nil && !reader.hasEnded && !loop.isDraining
+        serverContext.accessLog == nil && !reader.hasEnded && !loop.isDraining && client.certificate == nil
             && served + 1 < serverContext.limits.requestsPerConnection
     }
 

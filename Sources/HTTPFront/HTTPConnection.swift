@@ -248,9 +248,7 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
         exchange.request.remoteName = addressName
         exchange.request.isLoopback = isLoopback
         exchange.request.isSecure = client.isSecure
-        if let certificate = client.certificate {
-            (exchange.request.clientCertificate, exchange.request.wantsReuse) = (certificate, false)
-        }
+        exchange.request.clientCertificate = client.certificate
         exchange.request.id = loop.nextRequestID()
         if serverContext.accessLog != nil {
             exchange.started = .now()

@@ -2,7 +2,7 @@
 ///
 /// Requests are identical if they have the same bytes, carry no credentials, and agree in whether they came
 /// over TLS and over loopback. The response may depend only on those properties, on state that `use` checks,
-/// and on state that may be half a second stale. In particular, it must not depend on the client's address.
+/// and on state that may be half a second stale. Whatever depends on the client's address must be checked by `use`.
 package protocol ResponseReuse: Sendable {
     /// Whether the response depends on no state that could become stale. It is then reused for as long as
     /// `use` returns true.

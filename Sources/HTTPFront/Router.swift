@@ -32,6 +32,11 @@ public struct Router: Responder {
             self.about = about
             self.responder = responder
         }
+
+        /// Returns the same route with a responder in front of this one's.
+        package func wrapped(by wrapper: (any Responder) -> any Responder) -> Route {
+            Route(location, about: about, wrapper(responder))
+        }
     }
 
     /// The paths, with exact ones first and then prefixes from longest to shortest. `responders` has the same

@@ -5,21 +5,22 @@ from collections import namedtuple
 ROLES = ["viewer", "operator", "admin"]
 GRANTS = ["nothing", "public", "private", "push", "delete"]
 
-# `principal` is "user:NAME", "token:NAME" or None. `has_account`: its login is one of the upstream registries.
-Caller = namedtuple("Caller", "name header principal role has_account", defaults=(None, None, False))
+# `principal` is "user:NAME", "token:NAME", "oidc:PROVIDER" or None. `has_account`: its login is one of the upstream
+# registries. `labels`: its groups, claims and networks, as rules name them.
+Caller = namedtuple("Caller", "name header principal role has_account labels", defaults=(None, None, False, ()))
 Rule = namedtuple("Rule", "content who give")
 # The lists of a table that accepts pushes; `kind` is "hosted" or "upstream".
 Table = namedtuple("Table", "content kind pull push delete")
 
 
 def is_named(caller, who):
-    if who == "anyone":
+    if who in ("anyone", caller.principal, *caller.labels):
         return True
-    if caller.principal is None:
+    if caller.role is None:
         return False
     if who.startswith("role:"):
         return ROLES.index(caller.role) >= ROLES.index(who[5:])
-    return who in ("users", caller.principal)
+    return who == "users"
 
 
 def covers(pattern, name):
@@ -52,6 +53,6 @@ def rights(rules, tables, caller, name):
             granted |= {"public", "push"}
         if is_listed(table.delete):
             granted.add("delete")
-    if granted and caller.principal and caller.role != "viewer":
+    if granted and caller.role in ("operator", "admin"):
         granted.add("admin")
     return granted

@@ -9,6 +9,8 @@ from upstreams import digest_of, module_zip
 METHODS = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"]
 ABSENT = digest_of(b"absent")
 UPLOAD = "0" * 32
+# Not a URL, so that no node asks it for anything.
+ISSUER = "matrix"
 
 # `route` is the name in the sources. `needs` maps methods to the right that they need; all other methods must be
 # refused. `allowed` has the statuses for callers with that right.
@@ -95,6 +97,15 @@ NODE_ROWS = [
     Row('"/v2/"', "/v2/token?scope=repository:a/b:pull", reading("nothing"), {200}),
     Row("catalog", "/v2/_catalog", reading("status"), {200}),
     Row('"/sumdb/"', "/sumdb/sum.test/latest", reading("nothing"), {404}),
+    Row("ScanReport.path", "/api/v1/scan", reading("status"), {200}),
+    Row("ScanResponder.pagePath", "/scan", reading("status"), {200}),
+    Row("DatabaseResponder.path", "/vulndb/index/db.json", reading("nothing"), {404}),
+    Row("IdentityService.keysPath", f"/api/v1/oidc/keys?name=corp&issuer={ISSUER}", {"GET": "nothing"}, {200}),
+    Row("LoginAuthority.path", "/api/v1/oidc/revocations", {"GET": "nothing"}, {200}),
+    Row("Self.path", "/api/v1/login", {"GET": "nothing", "POST": "exchange"}, {200}),
+    Row("Self.path", "/api/v1/login?user=corp/absent", {"DELETE": "administrator"}, {200}),
+    # The provider of the matrix has no pages.
+    Row("Self.pagePath", "/login", {"GET": "nothing"}, {503}),
     # Only the connections between members have these.
     Row("CertificateService.path", "/api/v1/tls/certificate", {}, set()),
     Row("RotationService.path", "/api/v1/cluster/rotation", {}, set()),

@@ -4,18 +4,37 @@ import json
 import os
 import random
 import re
+import time
 from collections import namedtuple
 
 from access_model import GRANTS, Caller, Rule, Table, rights
-from access_routes import METHODS, NODE_ROWS, image_rows, module_rows, routes_in_sources
+from access_routes import (
+    ISSUER,
+    METHODS,
+    NODE_ROWS,
+    image_rows,
+    module_rows,
+    routes_in_sources,
+)
 from harness import ROOT, Scenario, basic, token, token_table
+from identity_provider import bearer, key, key_set
 from upstreams import Image, ModuleProxy, Registry, module_zip
 
+
+def oidc_token(seconds=86400, **claims):
+    return key("first").sign({"iss": ISSUER, "aud": "edgenode", "sub": "job", "exp": int(time.time()) + seconds, **claims})
+
+
+NETWORK, GROUP, CLAIM = "network:127.1.0.0/16", "group:corp/staff", "claim:corp/project=till"
 CALLERS = [
     Caller("anonymous", None),
     Caller("unknown", basic("made", "up")),
     Caller("revoked", token("revoked")),
     Caller("account", basic("account", "secret"), has_account=True),
+    Caller("expired", bearer(oidc_token(-600, groups=["staff"]))),
+    Caller("network", None, labels=[NETWORK]),
+    Caller("workload", basic("any", oidc_token(project="till")), "oidc:corp", labels=[CLAIM]),
+    Caller("person", bearer(oidc_token(aud="cli", groups=["staff"])), "oidc:corp", "operator", labels=[GROUP]),
     Caller("user", basic("user", "secret"), "user:user", "viewer"),
     Caller("operator", token("operator"), "token:operator", "operator"),
     Caller("pusher", token("pusher"), "token:pusher", "viewer"),
@@ -59,10 +78,12 @@ def setups():
     yield Setup([*vaults, Rule("oci/site/secret-four", "user:user", "push"), Rule("*", "users", "private")], usual, "anyone")
     yield Setup([Rule("*", "user:user", "nothing"), Rule("*", "anyone", "nothing")], usual, "viewer")
     yield Setup([Rule("oci/push.test/vault", "users", "public")], tables([], ["anyone", "users"], []), "anyone")
+    denials = [Rule("oci/site/vault", CLAIM, "nothing"), Rule("go/corp.test", NETWORK, "private"), Rule("*", "anyone", "nothing")]
+    yield Setup(denials, tables([GROUP, NETWORK], [CLAIM], ["oidc:corp"]), "anyone")
     is_soak = os.environ.get("EDGENODE_SOAK")
     for seed in range(100 if is_soak else 2):
         chance = random.Random(seed)
-        who = ["anyone", "users", "role:operator", "user:user", "token:pusher"]
+        who = ["anyone", "users", "role:operator", "user:user", "token:pusher", "oidc:corp", NETWORK, GROUP, CLAIM]
         patterns = ["*", "oci", "go", "oci/site", "oci/push.test", "go/hosted.test", *VAULTS]
         rules = [Rule(chance.choice(patterns), chance.choice(who), chance.choice(GRANTS + ["nothing"])) for _ in range(6)]
         lists = [chance.sample(who, chance.randint(0, 2)) for _ in range(3)]
@@ -72,7 +93,7 @@ def setups():
 def is_allowed(need, caller, content, setup, is_branch):
     """True, False, or None where the documents leave the status open."""
     is_valid = bool(caller.principal) or (caller.has_account and not is_branch)
-    sees_status = setup.status == "anyone" or bool(caller.principal)
+    sees_status = setup.status == "anyone" or bool(caller.role)
     if content is None:
         # Whoever may have nothing of any kind gets no settings; the model does not search for that.
         has_denials = any(rule.give == "nothing" and "/" not in rule.content for rule in setup.rules)
@@ -82,6 +103,7 @@ def is_allowed(need, caller, content, setup, is_branch):
             "operator": caller.role in ("operator", "admin"),
             "administrator": caller.role == "admin",
             "login": is_valid,
+            "exchange": caller.name == "person",
             "token": is_valid or caller.header is None,
             "settings": (bool(caller.principal) or caller.header is None) and (None if has_denials else True),
         }[need]
@@ -98,7 +120,7 @@ def is_allowed(need, caller, content, setup, is_branch):
         "push": may_push,
         "upload status": may_push or not accepts_pushes,
         "delete": accepts_pushes and content.origin == "hosted" and "delete" in granted,
-        "why": bool(caller.principal) and bool(granted) and (may_read or None),
+        "why": bool(caller.role) and bool(granted) and (may_read or None),
         "admin": "admin" in granted
         and (not is_image or content.origin != "hosted" or is_branch or "delete" in granted),
     }[need]
@@ -120,6 +142,8 @@ class AccessMatrix(Scenario):
         node = self.branch if is_branch else self.office
         text = f'[access]\nchallenge = true\nstatus = "{setup.status}"\n{self.user}'
         text += "".join(token_table(c.name, c.role) for c in CALLERS if (c.principal or "").startswith("token:"))
+        text += f'[[access.oidc]]\nname = "corp"\nissuer = "{ISSUER}"\naudiences = ["edgenode"]\nclient_id = "cli"\n'
+        text += f'keys_file = "{node.folder / "keys"}"\noperators = ["{GROUP}"]\n'
         for rule in setup.rules if is_branch else BRANCH_RULES + setup.rules:
             text += f'[[access.rule]]\ncontent = "{rule.content}"\nwho = "{rule.who}"\ngive = "{rule.give}"\n'
         if is_branch:
@@ -143,6 +167,8 @@ class AccessMatrix(Scenario):
         self.proxy, self.office, self.branch = self.serve(ModuleProxy()), self.node(), self.node()
         password = self.office.command("password", "user", stdin="secret\n").stdout.split()[2]
         self.user = f'[[access.user]]\nname = "user"\npassword_hash = "{password}"\n'
+        for node in self.office, self.branch:
+            node.write("keys", key_set(key("first")))
         first = Setup([], tables([], ["role:admin"], []), "anyone")
         self.office.configure(self.configuration(first, False))
         self.office.start()
@@ -168,7 +194,10 @@ class AccessMatrix(Scenario):
                 node.configure(self.configuration(setup, is_branch))
                 node.command("reload")
                 for index, caller in enumerate(CALLERS):
-                    context = (node, f"127.0.{number}.{index + 2}", caller, setup, is_branch)
+                    # A branch checks tokens and networks as the office does.
+                    if is_branch and (caller.labels or caller.name == "expired"):
+                        continue
+                    context = (node, f"127.{int(NETWORK in caller.labels)}.{number}.{index + 2}", caller, setup, is_branch)
                     self.check_rows(NODE_ROWS, None, context, all_methods=number == 0)
                     for content in CONTENTS:
                         kind, name = content.name.split("/", 1)

@@ -1,4 +1,4 @@
-"""The node keeps the images that a real kube-apiserver lists (docs/fleet.md)."""
+"""The node keeps the images that a real kube-apiserver lists (docs/fleet.md), and accepts its tokens (docs/identity.md)."""
 
 import json
 import socket
@@ -8,7 +8,7 @@ import sys
 import time
 import urllib.request
 
-from harness import ROOT, wait_until
+from harness import ROOT, basic, wait_until
 from layer_updates import APP
 from rollouts import RolloutScenario, pins
 from upstreams import Image
@@ -71,6 +71,29 @@ class Kubernetes(RolloutScenario):
         with opener.open(request, timeout=60) as response:
             return json.load(response)
 
+    def check_service_account_tokens(self):
+        accounts = "/api/v1/namespaces/default/serviceaccounts"
+        for name in "edgenode", "till", "kiosk":
+            self.api("POST", accounts, {"metadata": {"name": name}})
+
+        def token(name, *audiences):
+            return self.api("POST", f"{accounts}/{name}/token", {"spec": {"audiences": audiences}})["status"]["token"]
+
+        node = self.node()
+        node.configure(
+            '[[access.oidc]]\nname = "k8s"\nissuer = "https://issuer.test"\naudiences = ["edgenode"]\n'
+            f'keys_url = "https://127.0.0.1:{self.port}/openid/v1/jwks"\nca_file = "{self.folder}/apiserver.crt"\n'
+            f'token_file = "{node.write("token", token("edgenode"))}"\nclaims = {{ "kubernetes.io.namespace" = "default" }}\n'
+            '[[registry.hosted]]\nname = "site"\npush = ["claim:k8s/sub=system:serviceaccount:default:till"]\n'
+        )
+        node.start()
+        till, image = token("till", "edgenode"), Image("a")
+        self.expect(node.push("site/app", "1", image, "Bearer " + till), 201)
+        self.expect(node.push("site/app", "2", image, basic("till", till)), 201)
+        self.expect(node.push("site/app", "3", image, "Bearer " + token("kiosk", "edgenode")), 403)
+        self.assertIn(b"audience", self.expect(node.push("site/app", "3", image, "Bearer " + token("till")), 401).body)
+        node.stop()
+
     def test_running_images_are_kept(self):
         running, moved, nightly, pause = (Image(name) for name in ("running", "moved", "nightly", "pause"))
         self.source = self.registry(running, nightly)
@@ -97,6 +120,7 @@ class Kubernetes(RolloutScenario):
         binding = {"roleRef": {"kind": "ClusterRole", "name": "edgenode"}, "subjects": [{"kind": "User", "name": "edgenode"}]}
         self.api("POST", f"{rbac}/clusterrolebindings", {"metadata": {"name": "edgenode"}, **binding})
         wait_until(lambda: "0 of 0 images in use" in node.command("status").stdout, "the lists are read")
+        self.check_service_account_tokens()
 
         pods, merge = "/api/v1/namespaces/default/pods", "application/merge-patch+json"
         self.api("POST", pods, {"metadata": {"name": "till"}, "spec": pod_spec(f"{APP}:v1")})

@@ -43,8 +43,8 @@ public struct Admission: Sendable, Equatable {
     public var mayDelete = false
     /// Whether the client may remove the resource from the cache.
     public var mayAdminister = false
-    /// Whether a client with the same request from another address may get another admission.
-    package var dependsOnAddress = false
+    /// For the node as a whole: the client's groups, claims, networks and certificate names.
+    package var labels: [String] = []
 
     public init(
         user: String? = nil, role: AccessRole? = nil, includesPrivate: Bool = false,

@@ -94,8 +94,10 @@ extension AccessRole {
 package struct Principal: Hashable, Sendable {
     enum Kind: String, Hashable, Sendable {
         case user, token
-        /// Authenticated by an OIDC provider or a client certificate.
+        /// Authenticated by an OIDC provider.
         case external = "identity"
+        /// Known only by its client certificate.
+        case certificate
         /// Known only by its network.
         case client
     }

@@ -51,6 +51,8 @@ public final class AccessRules: AccessControl {
     private let networks: NamedNetworks
     /// Whether any rule denies public content to some client.
     private let withholds: Bool
+    /// Whether any rule denies it to a network, whose clients a shared HTTP cache would serve all the same.
+    private let withholdsFromNetworks: Bool
     private let logger: Logger
 
     /// Rules without users, which grant public content to every client that can connect.
@@ -95,6 +97,9 @@ public final class AccessRules: AccessControl {
         }
         self.checker = checker
         withholds = settings.rules.contains { $0.grant == .nothing }
+        withholdsFromNetworks = settings.rules.contains {
+            $0.grant == .nothing && $0.who.contains { $0.text.hasPrefix("network:") }
+        }
         self.logger = logger
     }
 
@@ -282,7 +287,8 @@ public final class AccessRules: AccessControl {
         guard let names = request.clientCertificate?.names, let first = names.first else { return identity }
         let labels = names.map { "cert:\($0)" }
         switch identity {
-        case .anybody(nil, nil): return .known(Principal(external: first, role: nil, labels: labels))
+        case .anybody(nil, nil):
+            return .known(Principal(kind: .certificate, name: first, role: nil, labels: labels))
         case .known(var principal):
             principal.labels += labels
             return .known(principal)
@@ -353,6 +359,7 @@ public final class AccessRules: AccessControl {
         switch resource {
         case .node:
             admission.includesPrivate = principal?.role != nil
+            if admission.includesPrivate { admission.labels = located(principal, request)?.labels ?? [] }
             guard principal?.role != nil || settings.showsStatusToAnyone else {
                 return .failure(refusal(admission, "the status of this node", request))
             }
@@ -364,10 +371,12 @@ public final class AccessRules: AccessControl {
                 return .failure(.unauthorized(reason: "this registry requires credentials"))
             }
         case .module, .repository:
-            (principal, admission.dependsOnAddress) = (located(principal, request), !networks.isEmpty)
+            principal = located(principal, request)
             let rights = authorizer.rights(of: principal, on: resource)
             guard rights.mayPull else { return .failure(refusal(admission, resource.description, request)) }
-            if withholds, principal != nil {
+            if withholdsFromNetworks {
+                admission.sharesPublic = false
+            } else if withholds, principal != nil {
                 admission.sharesPublic = authorizer.rights(of: nil, on: resource).mayPull
             }
             (admission.includesPrivate, admission.mayPush) = (rights.includesPrivate, rights.mayPush)

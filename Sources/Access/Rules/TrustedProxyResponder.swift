@@ -5,8 +5,8 @@ import Upstream
 /// Takes the scheme and the client's address from `X-Forwarded-Proto` and `X-Forwarded-For` if the request comes from a
 /// proxy in `access.trusted_proxies` (docs/tls.md).
 ///
-/// The response cache does not distinguish client addresses. That is safe here, because it holds only
-/// content for requests without credentials, which is the same with and without TLS.
+/// The response cache knows only the address of the connection, so a response to a request with `X-Forwarded-For` is
+/// never cached: the same request from a proxy would be another client's.
 package struct TrustedProxyResponder: Responder {
     private let inner: any Responder
     private let proxies: [IPNetwork]
@@ -20,11 +20,14 @@ package struct TrustedProxyResponder: Responder {
     }
 
     package func respond(to request: Request) -> Answer {
-        guard request.remoteAddress.map(isProxy) == true else { return inner.respond(to: request) }
         var request = request
+        if request.wantsReuse, request.headers["X-Forwarded-For"] != nil { request.wantsReuse = false }
+        guard request.remoteAddress.map(isProxy) == true else { return inner.respond(to: request) }
+        // The certificate is the proxy's, not its client's.
+        request.clientCertificate = nil
         if request.claimsTLS { request.isSecure = true }
         if let client = forwardedClient(of: request) {
-            (request.remoteAddress, request.remoteName, request.wantsReuse) = (client, nil, false)
+            (request.remoteAddress, request.remoteName) = (client, nil)
         }
         return inner.respond(to: request)
     }

@@ -32,7 +32,7 @@ struct LoginCommand: AsyncParsableCommand {
     var clientSecretFile: String?
 
     func run() async throws {
-        let origin = try Self.origin(url)
+        let (origin, others) = (try Self.origin(url), try also.map(Self.origin))
         let node = try NodeClient(url: "\(origin)")
         let reply = try await node.get(IdentityResponder.path)
         let offers = (try? JSONDecoder().decode([LoginOffer].self, from: Data(reply.body))) ?? []
@@ -61,7 +61,7 @@ struct LoginCommand: AsyncParsableCommand {
             IdentityResponder.path, method: .post)
         let grant = try JSONDecoder().decode(LoginGrant.self, from: answer)
         var logins = try SavedLogins()
-        for host in [origin] + (try also.map(Self.origin)) { logins.grants[host.authority] = grant }
+        for host in [origin] + others { logins.grants[host.authority] = grant }
         try logins.save()
         Terminal.show(
             "logged in as \(TerminalText.line(grant.user)) until \(Date(timeIntervalSince1970: Double(grant.expires)).ISO8601Format())"
@@ -79,7 +79,7 @@ struct LogoutCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "logout", abstract: "Revoke your login, or all logins of a user.",
         discussion:
-            "Use the node at which the login was made. Other nodes learn of it within seconds, or when they are reachable again."
+            "Use the node at which the login was made. Nodes that accept its logins learn of it within seconds, or when they are reachable again."
     )
 
     @Option(
@@ -97,15 +97,16 @@ struct LogoutCommand: AsyncParsableCommand {
         guard let origin = try location.url.map(LoginCommand.origin),
             let grant = logins.current[origin.authority]
         else {
+            let hosts = logins.current.keys.sorted().joined(separator: ", ")
             throw CommandFailure(
-                .usage, "specify --url with one of: \(logins.current.keys.sorted().joined(separator: ", "))")
+                .usage, hosts.isEmpty ? "you are not logged in" : "specify --url with one of: \(hosts)")
         }
         do {
             _ = try await NodeClient(url: "\(origin)").authorized(by: grant.token).api(
                 IdentityResponder.path, method: .delete)
         } catch let failure as CommandFailure
             where failure.status == .noPermission
-        { Terminal.printError("note: the login was no longer valid") }
+        { Terminal.printError("note: the node had nothing to revoke: \(failure)") }
         logins.grants = logins.grants.filter { $0.value.token != grant.token }
         try logins.save()
         Terminal.show("logged out")

@@ -1,5 +1,6 @@
 import Access
 import Foundation
+import Identity
 import NodeConfig
 import OCI
 import OCIClient
@@ -73,6 +74,7 @@ package struct NodeSecrets: Sendable {
         for entry in configuration.policy {
             look { () throws(CommandFailure) in _ = try entry.requirements?.readSigners() }
         }
+        for provider in configuration.access.identity.providers { look(provider.checkFiles) }
         look { () throws(CommandFailure) in _ = try proxies(configuration.upstream) }
         for webhook in configuration.webhooks {
             look { () throws(CommandFailure) in _ = try secret(of: webhook) }

@@ -39,7 +39,7 @@ package struct IdentityResponder: Responder {
     package var nodeRoutes: [Router.Route] {
         [
             Router.Route(.exact(IdentityService.keysPath), about: "the keys of an OIDC provider", self),
-            Router.Route(.exact(IdentityService.revocationsPath), about: "revoked logins", self),
+            Router.Route(.exact(LoginAuthority.path), about: "revoked logins", self),
         ]
     }
 
@@ -58,9 +58,12 @@ package struct IdentityResponder: Responder {
                 audit.record(AuditEvent(.deny, "login", client: request.client, reason: denial.reason))
                 return .text(denial.status, denial.reason, headers: denial.headers)
             } catch {
+                let hint =
+                    request.target == Self.pagePath
+                    ? "\nTo use a password of this node, open /?login=password." : ""
                 return .text(
                     (error as? CommandFailure)?.status == .noPermission ? .forbidden : .serviceUnavailable,
-                    "\(error)")
+                    "\(error)\(hint)")
             }
         }
     }
@@ -76,9 +79,11 @@ package struct IdentityResponder: Responder {
             else {
                 return .text(.notFound, "this node has no [[access.oidc]] with that name and issuer")
             }
-            return service.keys(of: provider.name).map(Self.response)
+            return await service.keys(of: provider, wanted: fields.values("key").first).map(Self.response)
                 ?? .text(.serviceUnavailable, "the keys have not been fetched yet")
-        case (IdentityService.revocationsPath, .get): return Self.response(service.revocations)
+        case (LoginAuthority.path, .get):
+            let known = fields.values("known").flatMap { $0.split(separator: ",").map(String.init) }
+            return Self.response(service.logins.lists(except: Set(known)))
         case (Self.path, .get):
             return try Self.json(
                 providers.compactMap { p in
@@ -112,7 +117,7 @@ package struct IdentityResponder: Responder {
             guard service.settings.providers.contains(where: { user.hasPrefix($0.name + "/") }) else {
                 return .text(.badRequest, "specify the user as PROVIDER/NAME, as the audit log shows it")
             }
-            try await service.revoke("user:\(user)")
+            try await service.logins.revoke(.user(user))
             audit.record(
                 AuditEvent(.login, user, client: request.client, reason: "revoked by \(admission.user ?? "")")
             )
@@ -121,7 +126,7 @@ package struct IdentityResponder: Responder {
             guard signer == service.links?.key.id else {
                 return .text(.badRequest, "log out at the node where you logged in")
             }
-            try await service.revoke("id:\(token.id)")
+            try await service.logins.revoke(.token(token))
             audit.record(AuditEvent(.login, principal.name, client: request.client, reason: "logged out"))
         }
         return .text(.ok, "revoked")
@@ -178,7 +183,11 @@ package struct CookieResponder: Responder {
     package init(_ inner: any Responder) { self.inner = inner }
 
     package func respond(to request: Request) -> Answer {
-        guard request.method == .get, !request.bringsCredentials else { return inner.respond(to: request) }
+        // A change needs the page's own origin, because browsers also send the cookie for other ports and subdomains.
+        let isOwnForm = request.ownAddress != nil && request.headers["Origin"] == request.ownAddress
+        guard request.method == .get || isOwnForm, !request.bringsCredentials,
+            request.query != "login=password"
+        else { return inner.respond(to: request) }
         var signedIn = request
         if let token = request.cookie(IdentityResponder.cookie) {
             signedIn.headers.add("Authorization", "Bearer \(token)")

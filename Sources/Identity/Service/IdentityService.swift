@@ -32,47 +32,50 @@ package final class IdentityService: ExternalIdentities {
         ) {
             (self.key, self.transport, self.parents, self.network) = (key, transport, parents, network)
         }
+
+        func get(_ path: String, query: String, from parent: Upstream) async throws -> [UInt8] {
+            let location = parent.base.appending(path)
+            var request = UpstreamRequest(
+                UpstreamURL(origin: location.origin, path: location.path, query: query),
+                limit: KeySet.byteLimit)
+            request.timeout = .seconds(10)
+            return try await transport.get(request).body.whole()
+        }
+    }
+
+    private struct Verified {
+        let principal: Principal
+        /// Seconds since 1970.
+        let expiry: Double
+        /// For a login token: its signer, and the generation of the revocations against which it was checked.
+        var login: (signer: NodeID, generation: Int)?
     }
 
     private struct State {
-        var links: Links?
         var keys: [String: KeySet] = [:]
         var failures: [String: String] = [:]
         var attempts: [String: ContinuousClock.Instant] = [:]
-        var verified = ExpiringCache<
-            String, (principal: Principal, expiry: Double, login: (LoginToken, NodeID)?)
-        >(limit: 4096)
-        var revocations: [NodeID: (list: LoginRevocations, bytes: [UInt8])] = [:]
+        var verified = ExpiringCache<String, Verified>(limit: 4096)
     }
 
-    static let (keysPath, revocationsPath) = ("/api/v1/oidc/keys", "/api/v1/oidc/revocations")
+    static let keysPath = "/api/v1/oidc/keys"
     private static let retry = Duration.seconds(10)
 
     let settings: IdentitySettings
-    private let directory: String
+    let logins: LoginAuthority
+    private let files: IdentityFiles
     private let logger: Logger
     private let state = Mutex(State())
     private let fetches = SingleFlight<String, Void>()
-    private let lock = AsyncMutex()
 
     /// Blocks.
     /// - Throws: `CommandFailure` if a configured file is unusable.
     package init(_ settings: IdentitySettings, directory: String, logger: Logger) throws(CommandFailure) {
-        (self.settings, self.directory, self.logger) = (settings, directory, logger)
+        (self.settings, files, self.logger) = (settings, IdentityFiles(directory: directory), logger)
+        logins = LoginAuthority(keys: settings.loginKeys, files: files, logger: logger)
         for provider in settings.providers {
-            let keys = (try? TextFile(provider.keysFile ?? file(of: provider)).text).flatMap {
-                KeySet(parsing: Array($0.utf8))
-            }
-            if keys == nil, let file = provider.keysFile {
-                throw CommandFailure(
-                    .configuration,
-                    "access.oidc \(provider.name): \(file) is not a readable JSON Web Key Set with a signature key"
-                )
-            }
+            let keys = try provider.configuredKeys() ?? KeySet(file: files.path(file(of: provider)))
             state.withLock { $0.keys[provider.name] = keys }
-        }
-        if let text = try? TextFile(directory + "/revocations").text {
-            take(revocations: Array(text.utf8), trusts: { _ in true })
         }
     }
 
@@ -80,13 +83,22 @@ package final class IdentityService: ExternalIdentities {
     private func file(of provider: Provider) -> String {
         let source =
             "\(provider.issuer) \(provider.keysURL?.description ?? "") \(provider.getsKeysFromParent)"
-        return "\(directory)/\(provider.name)-\("\(Digest(of: source.utf8))".suffix(12)).json"
+        return "\(provider.name)-\("\(Digest(of: source.utf8))".suffix(12)).json"
     }
 
-    package func connect(_ links: Links) { state.withLock { $0.links = links } }
+    package func connect(_ links: Links) { logins.links = links }
 
-    var links: Links? { state.withLock { $0.links } }
-    func keys(of name: String) -> [UInt8]? { state.withLock { $0.keys[name]?.bytes } }
+    var links: Links? { logins.links }
+
+    /// - Parameter wanted: the ID of a key that the caller lacks. The keys are fetched again if this node lacks it too.
+    func keys(of provider: Provider, wanted: String?) async -> [UInt8]? {
+        if let wanted, provider.keysFile == nil,
+            state.withLock({ $0.keys[provider.name]?.hasKey(wanted) != true })
+        {
+            await refresh(provider, wanted: wanted)
+        }
+        return state.withLock { $0.keys[provider.name]?.bytes }
+    }
 
     /// For each provider, why its keys could not be fetched, and whether earlier ones are in use.
     package var health: [(name: String, hasKeys: Bool, failure: String?)] {
@@ -101,7 +113,7 @@ package final class IdentityService: ExternalIdentities {
         guard text.hasPrefix("ey") || text.hasPrefix(LoginToken.prefix) else { return nil }
         if let known = state.withLock({ $0.verified.value(for: text, now: .now) }),
             Double(time(nil)) < known.expiry,
-            known.login.map({ refusal(of: $0, signer: $1) == nil }) ?? true
+            known.login.map({ $1 == logins.generation && logins.trusts($0) }) ?? true
         {
             return .now(.success(known.principal))
         }
@@ -111,12 +123,14 @@ package final class IdentityService: ExternalIdentities {
         guard let token = WebToken(text) else { return nil }
         let providers = settings.providers.filter { $0.issuer == token.issuer }
         let lacking = state.withLock { state in
-            providers.filter { $0.keysFile == nil && state.keys[$0.name]?.hasKey(for: token) != true }
+            providers.filter { $0.keysFile == nil && state.keys[$0.name]?.hasKey(token.keyID) != true }
         }
         let result = Result { () throws(AccessDenial) in try verify(token, text, providers) }
-        guard case .failure = result, !lacking.isEmpty else { return .now(result) }
+        guard case .failure = result, !lacking.isEmpty, KeySet.algorithms.contains(token.algorithm) else {
+            return .now(result)
+        }
         return .later { [self] in
-            for provider in lacking { await refresh(provider) }
+            for provider in lacking { await refresh(provider, wanted: token.keyID ?? "") }
             return Result { () throws(AccessDenial) in try verify(token, text, providers) }
         }
     }
@@ -151,7 +165,9 @@ package final class IdentityService: ExternalIdentities {
             do throws(AccessDenial) {
                 let (principal, expiry) = try provider.identity(of: token, now: Double(time(nil)))
                 state.withLock {
-                    $0.verified.set((principal, expiry, nil), for: text, until: .now + .seconds(300))
+                    $0.verified.set(
+                        Verified(principal: principal, expiry: expiry), for: text, until: .now + .seconds(300)
+                    )
                 }
                 return principal
             } catch { (denial, isAuthentic) = (error, true) }
@@ -168,31 +184,36 @@ package final class IdentityService: ExternalIdentities {
         else {
             throw .unauthorized(reason: "the login is invalid; run edgenode login")
         }
+        let generation = logins.generation
         if let reason = refusal(of: token, signer: signer) { throw .unauthorized(reason: reason) }
-        guard let provider = settings.providers.first(where: { $0.name == token.provider }) else {
-            throw .unauthorized(reason: "this node has no [[access.oidc]] named \(token.provider)")
+        guard
+            let provider = settings.providers.first(where: {
+                $0.name == token.provider && $0.issuer == token.issuer
+            })
+        else {
+            throw .unauthorized(
+                reason:
+                    "this node has no [[access.oidc]] named \(token.provider) with the issuer \(token.issuer)"
+            )
+        }
+        // The conditions may be stricter than when and where the person logged in.
+        if let claim = provider.unmetCondition(labels: token.labels) {
+            throw .unauthorized(
+                reason: "the login is refused: its claim \(claim) does not have a required value")
         }
         let principal = provider.principal(token.user, labels: token.labels)
-        state.withLock {
-            $0.verified.set(
-                (principal, Double(token.expires), (token, signer)), for: text, until: .now + .seconds(300))
-        }
+        let verified = Verified(
+            principal: principal, expiry: Double(token.expires), login: (signer, generation))
+        state.withLock { $0.verified.set(verified, for: text, until: .now + .seconds(300)) }
         return (principal, token, signer)
     }
 
     private func refusal(of token: LoginToken, signer: NodeID) -> String? {
-        guard trusts(signer) else {
-            return "the login is from a node that this one does not trust; add \(signer) to access.login_keys"
+        guard logins.trusts(signer) else {
+            return "the login is from the node \(signer), which is not in this node's access.login_keys"
         }
         if Int64(time(nil)) >= token.expires { return "the login has expired; run edgenode login" }
-        return state.withLock { $0.revocations[signer]?.list.covers(token) } == true
-            ? "the login was revoked; run edgenode login" : nil
-    }
-
-    private func trusts(_ signer: NodeID) -> Bool {
-        signer == links?.key.id || settings.loginKeys.contains(signer)
-            || links?.network?.gossip.members.contains { $0.node == signer && $0.roles.contains(.issuer) }
-                == true
+        return logins.damage ?? (logins.isRevoked(token) ? "the login was revoked; run edgenode login" : nil)
     }
 
     /// Exchanges the ID token of a provider at which people log in.
@@ -214,82 +235,23 @@ package final class IdentityService: ExternalIdentities {
         else { throw .forbidden(reason: "only tokens for a provider's client_id can be exchanged") }
         let now = Int64(time(nil))
         let login = LoginToken(
-            id: Base64URL.encode(Blake2b.random(12)), provider: provider.name,
+            id: Base64URL.encode(Blake2b.random(12)), provider: provider.name, issuer: provider.issuer,
             user: String(principal.name.dropFirst(provider.name.count + 1)),
             labels: Array(principal.labels.dropFirst()), issued: now,
             expires: now + min(lifetime ?? .seconds(1 << 40), settings.loginLifetime).components.seconds)
-        return (LoginToken.prefix + Base64URL.encode(login.signed(by: key)), principal.name, login.expires)
-    }
-
-    // MARK: revocations
-
-    /// All known lists, one per line.
-    var revocations: [UInt8] {
-        state.withLock { $0.revocations.values.flatMap { Array((Base64URL.encode($0.bytes) + "\n").utf8) } }
-    }
-
-    /// - Parameter entry: a key of `LoginRevocations.entries`.
-    func revoke(_ entry: String) async throws {
-        try await lock.locked { @Sendable [self] in
-            guard let key = links?.key else { return }
-            let now = Int64(time(nil))
-            var list = state.withLock { $0.revocations[key.id]?.list } ?? LoginRevocations()
-            list.entries = list.entries.filter {
-                now - $0.value <= max(settings.loginLifetime.components.seconds, 400 * 86_400)
-            }
-            (list.number, list.entries[entry]) = (max(list.number + 1, now), now)
-            take(revocations: Array(Base64URL.encode(list.signed(by: key)).utf8), trusts: trusts)
-            try await save(revocations, to: directory + "/revocations")
+        let text = LoginToken.prefix + Base64URL.encode(login.signed(by: key))
+        guard text.utf8.count <= LoginToken.byteLimit else {
+            throw .forbidden(
+                reason: "the ID token has too many groups and claims; let the provider send fewer")
         }
-    }
-
-    /// - Returns: whether a list was new.
-    @discardableResult
-    private func take(revocations text: [UInt8], trusts: (NodeID) -> Bool) -> Bool {
-        var isNew = false
-        for line in text.split(separator: 10).prefix(256) {
-            guard let bytes = Base64URL.decode(String(decoding: line, as: UTF8.self)),
-                let (list, signer) = LoginRevocations.open(bytes), trusts(signer)
-            else { continue }
-            state.withLock { state in
-                if list.number > state.revocations[signer]?.list.number ?? -1 {
-                    (state.revocations[signer], isNew) = ((list, bytes), true)
-                }
-            }
-        }
-        return isNew
-    }
-
-    private func fetchRevocations() async {
-        guard let links,
-            settings.providers.contains(where: { $0.clientID != nil }) || !settings.loginKeys.isEmpty
-                || links.network != nil
-        else { return }
-        var texts: [[UInt8]?] = []
-        for parent in links.parents { texts.append(try? await get(Self.revocationsPath, from: parent)) }
-        for member in links.network?.gossip.members.filter({
-            $0.roles.contains(.issuer) && $0.state == .alive
-        }) ?? [] {
-            texts.append(
-                try? await links.network?.tunnel(
-                    TunneledRequest(Self.revocationsPath), at: member.node, until: .now + .seconds(10)
-                ).body)
-        }
-        for case let text? in texts where take(revocations: text, trusts: trusts) {
-            do {
-                try await lock.locked { @Sendable [self] in
-                    try await save(revocations, to: directory + "/revocations")
-                }
-            } catch {
-                logger.error("failed to save revoked logins: \(error)")
-            }
-        }
+        return (text, principal.name, login.expires)
     }
 
     // MARK: keys
 
     /// Keeps the keys and revocations current until the task is cancelled.
     package func run() async {
+        async let revocations: Void = logins.run()
         repeat {
             for provider in settings.providers where provider.keysFile == nil {
                 let (attempt, hasFailed) = state.withLock {
@@ -299,26 +261,29 @@ package final class IdentityService: ExternalIdentities {
                     await refresh(provider)
                 }
             }
-            await fetchRevocations()
         } while (try? await Task.sleep(for: .seconds(15))) != nil
+        await revocations
     }
 
     /// A failure leaves the earlier keys in use.
-    private func refresh(_ provider: Provider) async {
+    private func refresh(_ provider: Provider, wanted: String? = nil) async {
         _ = try? await fetches.run(provider.name) { [self] in
             guard state.withLock({ $0.attempts[provider.name].map { .now - $0 >= Self.retry } ?? true })
             else { return }
             var failure: String?
             do {
-                guard let keys = KeySet(parsing: try await fetchKeys(of: provider)) else {
+                guard let keys = KeySet(parsing: try await fetchKeys(of: provider, wanted: wanted)) else {
                     throw CommandFailure(.badData, "the response has no usable key")
                 }
-                let isNew = state.withLock { state in
-                    guard state.keys[provider.name]?.bytes != keys.bytes else { return false }
-                    (state.keys[provider.name], state.verified) = (keys, ExpiringCache(limit: 4096))
-                    return true
+                if state.withLock({ $0.keys[provider.name]?.bytes }) != keys.bytes {
+                    // Saved first, so that a token which was accepted is accepted after a crash too.
+                    do { try await files.write(keys.bytes, to: file(of: provider)) } catch {
+                        logger.error("failed to save the keys of \(provider.name): \(error)")
+                    }
+                    state.withLock {
+                        ($0.keys[provider.name], $0.verified) = (keys, ExpiringCache(limit: 4096))
+                    }
                 }
-                if isNew { try await save(keys.bytes, to: file(of: provider)) }
             } catch { failure = "\(error)" }
             let last = state.withLock { [failure] state in
                 defer { (state.failures[provider.name], state.attempts[provider.name]) = (failure, .now) }
@@ -343,7 +308,7 @@ package final class IdentityService: ExternalIdentities {
         try await NIOThreadPool.singleton.runIfActive { try file.flatMap { try TextFile.firstLine(of: $0) } }
     }
 
-    private func fetchKeys(of provider: Provider) async throws -> [UInt8] {
+    private func fetchKeys(of provider: Provider, wanted: String?) async throws -> [UInt8] {
         guard provider.getsKeysFromParent else {
             let (client, token) = (
                 try await client(for: provider), try await Self.secret(in: provider.tokenFile)
@@ -355,30 +320,15 @@ package final class IdentityService: ExternalIdentities {
         }
         var failure: any Error = CommandFailure(
             .configuration, "keys_url = \"parent\" needs an https or cluster parent")
-        for parent in links?.parents ?? []
-        where parent.base.origin.scheme != .http || parent.base.origin.isLoopback {
+        guard let links else { throw CancellationError() }
+        var fields = ["name": provider.name, "issuer": provider.issuer]
+        fields["key"] = wanted.map { String(decoding: $0.utf8.prefix(256), as: UTF8.self) }
+        for parent in links.parents where parent.base.origin.scheme != .http || parent.base.origin.isLoopback
+        {
             do {
-                return try await get(
-                    Self.keysPath,
-                    query: ProviderClient.form(["name": provider.name, "issuer": provider.issuer]),
-                    from: parent)
+                return try await links.get(Self.keysPath, query: ProviderClient.form(fields), from: parent)
             } catch { failure = error }
         }
         throw failure
-    }
-
-    private func get(_ path: String, query: String? = nil, from parent: Upstream) async throws -> [UInt8] {
-        let location = parent.base.appending(path)
-        var request = UpstreamRequest(
-            UpstreamURL(origin: location.origin, path: location.path, query: query), limit: KeySet.byteLimit)
-        request.timeout = .seconds(10)
-        return try await links?.transport.get(request).body.whole() ?? []
-    }
-
-    private func save(_ bytes: [UInt8], to file: String) async throws {
-        try await NIOThreadPool.singleton.runIfActive { [directory] in
-            mkdir(directory, 0o700)
-            try AtomicFile.write(bytes, to: file)
-        }
     }
 }

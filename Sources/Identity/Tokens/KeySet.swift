@@ -34,6 +34,12 @@ package struct KeySet: Sendable {
         self.bytes = bytes
     }
 
+    /// Blocks.
+    init?(file: String) {
+        guard let text = try? TextFile(file).text else { return nil }
+        self.init(parsing: Array(text.utf8))
+    }
+
     private static func der(of entry: Entry) -> [UInt8]? {
         func number(_ text: String?) -> [UInt8] {
             text.flatMap { Base64URL.decode(String($0.prefix { $0 != "=" })) } ?? []
@@ -57,7 +63,7 @@ package struct KeySet: Sendable {
             DER.sequence, DER.encode(DER.sequence, algorithm) + DER.encode(DER.bitString, [0] + key))
     }
 
-    func hasKey(for token: WebToken) -> Bool { keys.contains { token.keyID == nil || $0.id == token.keyID } }
+    func hasKey(_ id: String?) -> Bool { id != nil && keys.contains { $0.id == id } }
 
     package func verifies(_ token: WebToken) -> Bool {
         let (algorithm, signature) = (token.algorithm, token.signature)

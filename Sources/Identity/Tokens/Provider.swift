@@ -7,6 +7,11 @@ package struct Provider: Sendable, Equatable {
     /// The clock difference to the provider that is tolerated, in seconds.
     private static let leeway = 60.0
 
+    /// The claims that describe a token rather than its subject. They do not become labels.
+    private static let transient: Set = [
+        "iss", "aud", "exp", "nbf", "iat", "jti", "nonce", "at_hash", "c_hash", "auth_time",
+    ]
+
     package var name = ""
     package var issuer = ""
     package var audiences: [String] = []
@@ -42,7 +47,9 @@ package struct Provider: Sendable, Equatable {
         func refuse(_ reason: String) -> AccessDenial {
             .unauthorized(reason: "the token of \(name) is refused: \(reason)")
         }
-        let claims = token.claims
+        var claims = token.claims
+        // Some providers let people enter any address.
+        if claims["email_verified"]?.texts == ["false"] { claims["email"] = nil }
         guard let expiry = claims["exp"]?.number else { throw refuse("it has no expiry") }
         guard now < expiry + Self.leeway else {
             throw refuse("it has expired; get a new one, or check the node's clock")
@@ -55,24 +62,38 @@ package struct Provider: Sendable, Equatable {
         else {
             throw refuse("its audience is not \((audiences.first ?? clientID ?? ""))")
         }
-        for (claim, patterns) in conditions.sorted(by: { $0.key < $1.key }) {
-            let values = claims[claim]?.texts ?? []
-            guard patterns.contains(where: { values.contains(where: TextPattern($0).matches) }) else {
-                throw refuse("its claim \(claim) does not have a required value")
-            }
+        if let claim = unmetCondition(values: { claims[$0]?.texts ?? [] }) {
+            throw refuse("its claim \(claim) does not have a required value")
         }
         guard let user = claims[userClaim]?.text, !user.isEmpty else {
             throw refuse("it lacks the claim \(userClaim)")
         }
-        let transient: Set = [
-            "iss", "aud", "exp", "nbf", "iat", "jti", "nonce", "at_hash", "c_hash", "auth_time", groupsClaim,
-        ]
         let labels =
             (claims[groupsClaim]?.texts ?? []).map { "group:\(name)/\($0)" }
-            + claims.filter { !transient.contains($0.key) }.flatMap { key, value in
+            + claims.filter { !Self.transient.contains($0.key) && $0.key != groupsClaim }.flatMap {
+                key, value in
                 value.texts.map { "claim:\(name)/\(key)=\($0)" }
             }.sorted()
         return (principal(TerminalText.line(String(user.prefix(256))), labels: labels), expiry + Self.leeway)
+    }
+
+    /// Returns the first claim whose condition a login with these labels does not meet.
+    func unmetCondition(labels: [String]) -> String? {
+        unmetCondition(values: { claim in
+            guard !Self.transient.contains(claim) else { return nil }
+            let prefix = (claim == groupsClaim ? "group:\(name)/" : "claim:\(name)/\(claim)=").utf8
+            return labels.filter { $0.utf8.starts(with: prefix) }.map {
+                String(decoding: $0.utf8.dropFirst(prefix.count), as: UTF8.self)
+            }
+        })
+    }
+
+    /// - Parameter values: returns nil for a claim that is not checked.
+    private func unmetCondition(values: (String) -> [String]?) -> String? {
+        conditions.filter { claim, patterns in
+            guard let values = values(claim) else { return false }
+            return !patterns.contains { values.contains(where: TextPattern($0).matches) }
+        }.keys.min()
     }
 
     /// - Parameter labels: those of the groups and claims.

@@ -31,27 +31,66 @@ extension SignedDocument {
 package struct LoginToken: SignedDocument {
     package static let domain = "edgenode-login-v1\n"
     package static let prefix = "edgenode_sso_"
+    /// A longer token would not fit into the Authorization header once a registry session has wrapped it.
+    static let byteLimit = 8192
 
     var id: String
     var provider: String
+    var issuer: String
     var user: String
     var labels: [String]
     /// Seconds since 1970.
     var issued: Int64
     var expires: Int64
+
+    var name: String { "\(provider)/\(user)" }
 }
 
-/// The login tokens of one node that are no longer valid.
+/// The login tokens that one node has revoked.
 package struct LoginRevocations: SignedDocument {
     package static let domain = "edgenode-login-revocations-v1\n"
 
+    enum Subject {
+        case token(LoginToken)
+        /// All logins of `PROVIDER/NAME` so far.
+        case user(String)
+    }
+
+    /// With more single tokens, a logout revokes all logins of its user, so that no user can grow the list at will.
+    private static let tokenLimit = 4096
+    /// The maximum of `access.login_lifetime`, in seconds.
+    private static let longestLifetime: Int64 = 400 * 86_400
+
     /// Grows with every change.
     var number: Int64 = 0
-    /// By `id:ID` or `user:PROVIDER/NAME`: the time up to which tokens were issued that are revoked.
-    var entries: [String: Int64] = [:]
+    /// By token ID: when the token expires.
+    var tokens: [String: Int64] = [:]
+    /// By `key(ofUser:)`: tokens that were issued up to this time are revoked.
+    var users: [String: Int64] = [:]
 
-    func covers(_ token: LoginToken) -> Bool {
-        entries["id:\(token.id)"] != nil
-            || entries["user:\(token.provider)/\(token.user)"] ?? .min >= token.issued
+    /// A hash, because anyone may read the list.
+    static func key(ofUser name: String) -> String {
+        Base64URL.encode(Array(Digest(of: name.utf8).bytes.prefix(18)))
+    }
+
+    /// - Parameter user: the key of the token's user.
+    func covers(_ token: LoginToken, user: String) -> Bool {
+        tokens[token.id] != nil || users[user] ?? .min >= token.issued
+    }
+
+    mutating func revoke(_ subject: Subject, now: Int64) {
+        // Entries outlast their tokens by a day, for nodes whose clocks are slow.
+        tokens = tokens.filter { $0.value > now - 86_400 }
+        users = users.filter { $0.value > now - 86_400 - Self.longestLifetime }
+        number = max(number + 1, now)
+        switch subject {
+        case .token(let token) where tokens.count < Self.tokenLimit: tokens[token.id] = token.expires
+        case .token(let token): revokeUser(token.name, until: max(now, token.issued))
+        case .user(let name): revokeUser(name, until: now)
+        }
+    }
+
+    private mutating func revokeUser(_ name: String, until time: Int64) {
+        users.merge([Self.key(ofUser: name): time], uniquingKeysWith: max)
     }
 }

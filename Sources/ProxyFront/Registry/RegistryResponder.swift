@@ -305,6 +305,8 @@ public final class RegistryResponder: Responder {
                 self.failures.note("\(repository)", status: refusal.status.code, reason: refusal.reason)
                 self.audit.record(
                     AuditEvent(.deny, "\(repository)", client: request.client, reason: refusal.reason))
+            } else if resource == .registry, request.bringsCredentials {
+                self.audit.record(AuditEvent(.deny, "login", client: request.client, reason: refusal.reason))
             }
             var error = RegistryError(refusal)
             if resource == .registry { RegistryToken.offer(&error.headers, to: request) }

@@ -33,6 +33,8 @@ package final class ContentOverviewCache: Sendable {
         var limit: Int
         /// Nil for anonymous callers.
         var user: String?
+        /// Tokens of one provider may have the same user and different rights.
+        var labels: [String]
     }
 
     private static let lifetime = Duration.seconds(30)
@@ -80,7 +82,8 @@ package final class ContentOverviewCache: Sendable {
     private func cachedOverview(of words: String, limit: Int, for viewer: StatusViewer) async
         -> ContentOverview?
     {
-        let question = Query(words: words, limit: limit, user: viewer.admission.user)
+        let question = Query(
+            words: words, limit: limit, user: viewer.admission.user, labels: viewer.admission.labels)
         if let overview = known.withLock({ $0.value(for: question, now: .now) }) { return overview }
         let found = try? await walks.run(question) { [store] () -> ContentOverview? in
             var query = ContentQuery()
