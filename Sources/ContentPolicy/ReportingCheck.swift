@@ -20,10 +20,13 @@ final class Reports: Sendable {
 
     func note(_ verdict: PolicyVerdict, on content: PolicyContent, name: String) {
         guard case .deny(let reason) = verdict else { return }
-        state.withLock {
+        let isNew = state.withLock {
+            guard $0.recent.value(for: content, now: .now) == nil else { return false }
             $0.recent.set((), for: content, until: .now + .seconds(3600))
             $0.count += 1
+            return true
         }
+        guard isNew else { return }
         audit.record(AuditEvent(.policy, name, reason: "report only: \(reason)"))
         logger.warning("the policy would deny: \(reason)")
     }

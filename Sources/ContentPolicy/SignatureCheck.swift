@@ -11,59 +11,54 @@ final class SignatureCheck: ContentCheck {
     private struct Key: Hashable {
         let repository: Repository
         let digest: Digest
+        var isBlob = false
     }
 
     private enum Finding {
-        /// A signed manifest lists it.
+        /// A manifest that is signed or in a trusted index, and whose own entries have been recorded; or one of its blobs.
+        case trusted
+        /// A manifest in a trusted index, whose own entries have not been recorded yet.
         case listed
-        /// A manifest that is signed or listed, and whose own entries have been recorded.
-        case signed
-        case attachment
         case denied(String)
     }
 
-    /// How long a deleted signature still counts, and how long a new one may go unnoticed.
+    /// How long a verdict is cached.
     private static let (allowedFor, deniedFor) = (Duration.seconds(3600), Duration.seconds(3))
-    private static let (depthLimit, signatureLimit, listerLimit, attachmentByteLimit) = (
-        4, 128, 1000, Int64(32 << 20)
-    )
-    private static let attachmentTypes = [
-        Signature.simpleSigningType, "application/vnd.dev.sigstore.bundle", "application/vnd.dsse.envelope",
-        "application/vnd.in-toto", "application/jose+json",
-        "text/spdx", "application/spdx", "application/vnd.cyclonedx", "application/vnd.syft",
-    ]
+    private static let (depthLimit, signatureLimit, listerLimit) = (4, 128, 1000)
+    /// For the large blobs of attachments, which are read whole.
+    private static let memory = MemoryBudget(capacity: Prefetcher.attachmentByteLimit)
 
     private let signers: Signers
     private let source: Watched<Prefetcher?>
     private let findings = Mutex(ExpiringCache<Key, Finding>(limit: 1 << 16))
+    /// Whether a manifest is an attachment.
+    private let attachments = Mutex(ExpiringCache<Key, Bool>(limit: 1 << 14))
     private let examinations = SingleFlight<PolicyContent, PolicyVerdict>()
 
     init(_ signers: Signers, source: Watched<Prefetcher?>) { (self.signers, self.source) = (signers, source) }
 
     func verdict(on content: PolicyContent) -> PolicyDecision {
-        let (key, isManifest): (Key, Bool)
+        let (key, mayBeAttachment): (Key, Bool)
         switch content {
-        case .manifest(let repository, _, let digest):
-            (key, isManifest) = (Key(repository: repository, digest: digest), true)
+        case .manifest(let repository, let tag, let digest):
+            // Otherwise an unsigned index or attachment could take the place of an image.
+            (key, mayBeAttachment) = (Key(repository: repository, digest: digest), tag?.isOfDigest ?? true)
         case .blob(let repository, let digest):
-            (key, isManifest) = (Key(repository: repository, digest: digest), false)
+            (key, mayBeAttachment) = (Key(repository: repository, digest: digest, isBlob: true), false)
         case .tag, .zip, .version: return .now(.allow)
         }
-        switch (finding(key), isManifest) {
-        case (.signed?, _), (.listed?, false), (.attachment?, false): return .now(.allow)
-        case (.denied(let reason)?, true): return .now(.deny(reason: reason))
+        switch finding(key) {
+        case .trusted?: return .now(.allow)
+        case .denied(let reason)? where !mayBeAttachment: return .now(.deny(reason: reason))
         default: break
         }
         return .later { [self] in
             let verdict = try? await examinations.run(content) { [self] in
                 guard let source = source.value else { return .deny(reason: "the node is starting") }
                 return await PolicyContent.$isExempt.withValue(true) {
-                    if isManifest { return await examine(manifest: key, depth: 0, source) }
-                    return await isListed(key, isBlob: true, depth: 0, source)
-                        ? .allow
-                        : .deny(
-                            reason:
-                                "no image with a trusted signature in \(key.repository) lists \(key.digest)")
+                    if key.isBlob { return await examine(blob: key, source) }
+                    if mayBeAttachment, await isAttachment(key, source) { return .allow }
+                    return await examine(manifest: key, depth: 0, source)
                 }
             }
             return verdict?.0 ?? .deny(reason: "the request was canceled")
@@ -72,17 +67,26 @@ final class SignatureCheck: ContentCheck {
 
     private func finding(_ key: Key) -> Finding? { findings.withLock { $0.value(for: key, now: .now) } }
 
-    private func record(_ finding: Finding, for digests: [Digest], in repository: Repository) {
+    private func record(_ finding: Finding, for key: Key) {
         let now = ContinuousClock.now
         findings.withLock { findings in
-            for key in digests.map({ Key(repository: repository, digest: $0) }) {
-                switch (findings.value(for: key, now: now), finding) {
-                case (.signed?, _), (.listed?, .attachment), (.listed?, .denied): break
-                case (_, .denied): findings.set(finding, for: key, until: now + Self.deniedFor)
-                default: findings.set(finding, for: key, until: now + Self.allowedFor)
-                }
+            switch (findings.value(for: key, now: now), finding) {
+            case (.trusted?, .listed), (.trusted?, .denied), (.listed?, .denied): break
+            case (_, .denied): findings.set(finding, for: key, until: now + Self.deniedFor)
+            default: findings.set(finding, for: key, until: now + Self.allowedFor)
             }
         }
+    }
+
+    private func allowBlobs(of manifest: Manifest, in repository: Repository) {
+        for blob in manifest.blobs {
+            record(.trusted, for: Key(repository: repository, digest: blob.digest, isBlob: true))
+        }
+    }
+
+    private func deny(_ key: Key, _ reason: String) -> PolicyVerdict {
+        record(.denied(reason), for: key)
+        return .deny(reason: reason)
     }
 
     private func read(
@@ -98,90 +102,93 @@ final class SignatureCheck: ContentCheck {
             parsing: try await read("manifests", digest, of: repository, limit: Manifest.limit, source))
     }
 
+    private func examine(blob key: Key, _ source: Prefetcher) async -> PolicyVerdict {
+        guard await isListed(key, depth: 0, source) else {
+            return deny(key, "no image with a trusted signature in \(key.repository) lists \(key.digest)")
+        }
+        record(.trusted, for: key)
+        return .allow
+    }
+
     private func examine(manifest key: Key, depth: Int, _ source: Prefetcher) async -> PolicyVerdict {
-        var reason: String
+        let prefix = "\(key.repository)@\(key.digest) needs a trusted signature, but "
+        switch finding(key) {
+        case .trusted?: return .allow
+        case .denied(let reason)?: return .deny(reason: reason)
+        case .listed?: break
+        case nil:
+            if await !isListed(key, depth: depth, source), let defect = await signatureDefect(of: key, source)
+            {
+                return deny(key, prefix + defect)
+            }
+        }
         do {
-            let known = finding(key)
-            if case .signed? = known { return .allow }
-            if case .denied(let reason)? = known { return .deny(reason: reason) }
             let manifest = try await manifest(key.digest, of: key.repository, source)
-            var defect: String?
-            if case .listed? = known {
-                defect = nil
-            } else if try await isAttachment(manifest, of: key.repository, source) {
-                record(
-                    .attachment, for: (manifest.layers + [manifest.config].compactMap(\.self)).map(\.digest),
-                    in: key.repository)
-                return .allow
-            } else if await !isListed(key, depth: depth, source) {
-                defect = await signatureDefect(of: key, source)
+            for entry in manifest.manifests {
+                record(.listed, for: Key(repository: key.repository, digest: entry.digest))
             }
-            guard let defect else {
-                record(.listed, for: manifest.children.map(\.digest), in: key.repository)
-                record(.signed, for: [key.digest], in: key.repository)
-                return .allow
-            }
-            reason = defect
-        } catch { reason = "it cannot be checked: \(error)" }
-        reason = "\(key.repository)@\(key.digest) needs a trusted signature, but \(reason)"
-        record(.denied(reason), for: [key.digest], in: key.repository)
-        return .deny(reason: reason)
+            allowBlobs(of: manifest, in: key.repository)
+        } catch { return deny(key, prefix + "it cannot be checked: \(error)") }
+        record(.trusted, for: key)
+        return .allow
     }
 
     /// Returns whether an allowed manifest lists the digest. A client that has the manifest asks only for the rest.
-    private func isListed(_ key: Key, isBlob: Bool = false, depth: Int, _ source: Prefetcher) async -> Bool {
-        func isCovered(by lister: Digest) async -> Bool {
-            guard let manifest = try? await source.store.parsedManifest(lister),
-                manifest.children.contains(where: { $0.digest == key.digest }),
-                await examine(
-                    manifest: Key(repository: key.repository, digest: lister), depth: depth + 1, source)
-                    == .allow
+    private func isListed(_ key: Key, depth: Int, _ source: Prefetcher) async -> Bool {
+        func isCovered(by digest: Digest) async -> Bool {
+            guard let manifest = try? await source.store.parsedManifest(digest),
+                (key.isBlob ? manifest.blobs : manifest.manifests).contains(where: { $0.digest == key.digest }
+                )
             else { return false }
-            if case .signed? = finding(Key(repository: key.repository, digest: lister)) {
-                record(.listed, for: [key.digest], in: key.repository)
-                return true
-            }
+            let lister = Key(repository: key.repository, digest: digest)
             // An attachment covers only its blobs.
-            return isBlob && !manifest.isIndex
+            if key.isBlob, await isAttachment(lister, source) { return true }
+            return await examine(manifest: lister, depth: depth + 1, source) == .allow
         }
         guard depth < Self.depthLimit else { return false }
         let last = try? await source.store.reference(key.repository.partName(of: key.digest))
         if let last, await isCovered(by: last.digest) { return true }
-        // The store records only the last manifest that lists a digest, and another one may be signed.
-        guard last != nil else { return false }
+        // The store records only the last manifest that lists a digest, and none for hosted content.
+        guard last != nil || source.directory.upstream(key.repository.registry)?.hosted != nil else {
+            return false
+        }
         let links =
             (try? await source.store.references(prefix: "\(Repository.prefix)\(key.repository)@")) ?? []
-        for link in links.filter(\.isOfManifest).sorted(by: { $0.learned > $1.learned }).prefix(
-            Self.listerLimit) where link.digest != last?.digest
-        {
+        let listers = links.filter {
+            $0.isOfManifest && $0.digest != last?.digest
+                && key.isBlob != [MediaType.index, MediaType.dockerList].contains($0.contentType ?? "")
+        }
+        for link in listers.sorted(by: { $0.learned > $1.learned }).prefix(Self.listerLimit) {
             if await isCovered(by: link.digest) { return true }
         }
         return false
     }
 
     /// Returns whether a manifest is a signature, an attestation, an SBOM, or an index of referrers, whose entries are
-    /// checked on their own. The layers must be text, so that no client can run them, whatever their media type says.
-    private func isAttachment(_ manifest: Manifest, of repository: Repository, _ source: Prefetcher)
-        async throws -> Bool
-    {
-        if manifest.isIndex {
-            return manifest.manifests.allSatisfy { $0.artifactType != nil && $0.platform == nil }
-                && manifest.children.count == manifest.manifests.count && manifest.artifactType == nil
-        }
-        guard (1...Self.signatureLimit).contains(manifest.layers.count),
-            manifest.layers.allSatisfy({
-                Self.attachmentTypes.contains(where: $0.mediaType.hasPrefix) && $0.urls.isEmpty
-                    && $0.size <= Self.attachmentByteLimit
-            })
-        else { return false }
-        for blob in manifest.layers + [manifest.config].compactMap(\.self) {
+    /// checked on their own. The blobs must be text, so that no client can run them, whatever their media type says.
+    private func isAttachment(_ key: Key, _ source: Prefetcher) async -> Bool {
+        func examine() async throws -> Bool {
             let bytes = try await read(
-                "blobs", blob.digest, of: repository, limit: Self.attachmentByteLimit, source)
-            guard bytes.count == blob.size, !bytes.contains(0),
-                String(validating: bytes, as: UTF8.self) != nil
-            else { return false }
+                "manifests", key.digest, of: key.repository, limit: Manifest.limit, source)
+            guard let manifest = Manifest(attachment: bytes, byteLimit: Prefetcher.attachmentByteLimit) else {
+                return false
+            }
+            for blob in manifest.blobs {
+                let reservation = blob.size > signatureByteLimit ? await Self.memory.reserve(blob.size) : nil
+                defer { reservation?.release() }
+                let text = try await read(
+                    "blobs", blob.digest, of: key.repository, limit: blob.size + 1, source)
+                guard text.count == blob.size, !text.contains(0),
+                    String(validating: text, as: UTF8.self) != nil
+                else { return false }
+            }
+            allowBlobs(of: manifest, in: key.repository)
+            return true
         }
-        return true
+        if let known = attachments.withLock({ $0.value(for: key, now: .now) }) { return known }
+        guard let found = try? await examine() else { return false }
+        attachments.withLock { $0.set(found, for: key, until: .now + Self.allowedFor) }
+        return found
     }
 
     /// Returns nil if the manifest has a trusted signature. Stored signatures are tried before the registry is asked.
@@ -219,7 +226,8 @@ final class SignatureCheck: ContentCheck {
             return nil
         }
         let (found, failure) = await source.findAttachments(
-            of: key.digest, in: key.repository, tags: Array(Tag.companions(of: key.digest).prefix(1)))
+            of: key.digest, in: key.repository, tags: Array(Tag.companions(of: key.digest).prefix(1)),
+            revalidates: true)
         if await hasSignature(among: found) { return nil }
         return failure.map { "its signatures cannot be fetched: \($0)" } ?? defect
     }

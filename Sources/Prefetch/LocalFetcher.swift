@@ -19,6 +19,8 @@ package struct LocalFetcher: Sendable {
     /// An error response, or a body that broke off.
     package struct Failure: Error, CustomStringConvertible {
         package let status: Int
+        /// Whether the upstream is unavailable, which can also have the status 404.
+        package let isTemporary: Bool
         package let description: String
     }
 
@@ -65,7 +67,7 @@ package struct LocalFetcher: Sendable {
             try Task.checkCancellation()
             guard isSuccess else {
                 throw Failure(
-                    status: response.status.code,
+                    status: response.status.code, isTemporary: response.headers["Retry-After"] != nil,
                     description: "\(response.status.code)\(errorSuffix(of: bytes))")
             }
             return Reply(headers: response.headers, body: bytes)

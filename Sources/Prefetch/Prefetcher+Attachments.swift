@@ -6,19 +6,22 @@ import Support
 extension Prefetcher {
     /// The most attachments of one image that are fetched or examined.
     package static let attachmentLimit = 64
+    /// The size limit of one attachment's blobs.
+    package static let attachmentByteLimit: Int64 = 32 << 20
 
     /// Asks the registry for the manifests that are attached to a manifest.
     /// - Returns: also the failure of a request, other than that there is nothing.
-    package func findAttachments(of digest: Digest, in repository: Repository, tags: [Tag]) async -> (
-        found: [Digest], failure: (any Error)?
-    ) {
+    package func findAttachments(
+        of digest: Digest, in repository: Repository, tags: [Tag], revalidates: Bool = false
+    ) async -> (found: [Digest], failure: (any Error)?) {
         let resources = ["referrers/\(digest)"] + tags.map { "manifests/\($0)" }
         return await withTaskGroup(of: ([Digest], (any Error)?).self) { group in
             for (index, resource) in resources.enumerated() {
                 group.addTask {
                     do {
                         let body = try await fetcher.get(
-                            repository.requestTarget(resource), keeping: Manifest.limit
+                            repository.requestTarget(resource), keeping: Manifest.limit,
+                            revalidates: revalidates
                         ).body
                         return (
                             index > 0
@@ -27,10 +30,8 @@ extension Prefetcher {
                                     \.digest), nil
                         )
                     } catch {
-                        return (
-                            [],
-                            (400..<500).contains((error as? LocalFetcher.Failure)?.status ?? 0) ? nil : error
-                        )
+                        let failure = error as? LocalFetcher.Failure
+                        return ([], failure?.status == 404 && failure?.isTemporary == false ? nil : error)
                     }
                 }
             }
@@ -47,24 +48,14 @@ extension Prefetcher {
             let (found, failure) = await findAttachments(
                 of: digest, in: image.repository, tags: Tag.companions(of: digest))
             for attachment in found {
-                try? await fetch(
-                    survey([ImageReference(image.repository, tag: nil, digest: attachment)]).missing
-                ) { _ in }
+                guard
+                    let parts = try? await survey([
+                        ImageReference(image.repository, tag: nil, digest: attachment)
+                    ]), parts.totalBytes <= Self.attachmentByteLimit
+                else { continue }
+                try? await fetch(parts.missing) { _ in }
             }
-            if failure != nil { return }
+            if (failure as? LocalFetcher.Failure)?.isTemporary == true || Task.isCancelled { return }
         }
-    }
-
-    /// Returns the pins of the images' stored attachments. They are by digest, so that a signature's tag can still move.
-    package func attachmentPins(of images: [ImageReference]) async throws -> [String] {
-        var pins: [String] = []
-        for image in images {
-            guard let digest = image.digest else { continue }
-            let repository = try storedRepository(of: image)
-            pins += try await store.attachments(of: digest, in: repository).prefix(Self.attachmentLimit).map {
-                repository.referenceName(of: $0).text
-            }
-        }
-        return pins
     }
 }

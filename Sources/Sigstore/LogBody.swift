@@ -3,7 +3,7 @@ import Support
 
 import struct FoundationEssentials.Data
 
-/// What a log entry records, in the kinds hashedrekord 0.0.1 and 0.0.2, dsse 0.0.1 and intoto 0.0.2.
+/// What a log entry records, in the kinds hashedrekord 0.0.1 and 0.0.2, dsse 0.0.1 and 0.0.2, and intoto 0.0.2.
 struct LogBody: Decodable {
     private struct Hash: Decodable { var algorithm: String, value: String }
     private struct Spec: Decodable {
@@ -16,6 +16,7 @@ struct LogBody: Decodable {
             struct Signed: Decodable { var content: Data, verifier: Verifier }
             var data: Hashed, signature: Signed
         }
+        struct SecondEnveloped: Decodable { var payloadHash: Second.Hashed, signatures: [Second.Signed] }
         struct Enveloped: Decodable { var signature: Data, verifier: Data }
         struct InToto: Decodable {
             struct Signed: Decodable { var sig: Data, publicKey: Data }
@@ -23,7 +24,7 @@ struct LogBody: Decodable {
             var envelope: Envelope, payloadHash: Hash
         }
 
-        var data: Hashed?, signature: Signed?, hashedRekordV002: Second?
+        var data: Hashed?, signature: Signed?, hashedRekordV002: Second?, dsseV002: SecondEnveloped?
         var payloadHash: Hash?, signatures: [Enveloped]?, content: InToto?
     }
 
@@ -42,18 +43,25 @@ struct LogBody: Decodable {
             bytes.elementsEqual(signature.bytes)
                 && Certificate.all(pem: String(decoding: pem, as: UTF8.self)).first?.der == certificate.der
         }
+        func hash(_ hashed: Spec.Second.Hashed) -> Hash {
+            Hash(algorithm: "sha" + hashed.algorithm.suffix(3), value: Hex.encode(Array(hashed.digest)))
+        }
+        func hasOwn(_ entries: [Spec.Second.Signed]) -> Bool {
+            entries.contains {
+                $0.content.elementsEqual(signature.bytes)
+                    && $0.verifier.x509Certificate.rawBytes.elementsEqual(certificate.der)
+            }
+        }
         switch (kind, apiVersion) {
         case ("hashedrekord", "0.0.1"):
             return isHash(spec.data?.hash, of: signature.message)
                 && spec.signature.map { isOwn($0.content, $0.publicKey.content) } == true
         case ("hashedrekord", "0.0.2"):
             guard let entry = spec.hashedRekordV002 else { return false }
-            return isHash(
-                Hash(
-                    algorithm: "sha" + entry.data.algorithm.suffix(3),
-                    value: Hex.encode(Array(entry.data.digest))), of: signature.message)
-                && entry.signature.content.elementsEqual(signature.bytes)
-                && entry.signature.verifier.x509Certificate.rawBytes.elementsEqual(certificate.der)
+            return isHash(hash(entry.data), of: signature.message) && hasOwn([entry.signature])
+        case ("dsse", "0.0.2"):
+            guard let entry = spec.dsseV002 else { return false }
+            return isHash(hash(entry.payloadHash), of: signature.payload) && hasOwn(entry.signatures)
         case ("dsse", "0.0.1"):
             return isHash(spec.payloadHash, of: signature.payload)
                 && spec.signatures?.contains { isOwn($0.signature, $0.verifier) } == true

@@ -9,7 +9,7 @@ struct LogEntry: Decodable {
     private struct Promise: Decodable { var signedEntryTimestamp: Data }
     private struct Proof: Decodable {
         struct Checkpoint: Decodable { var envelope: String }
-        var logIndex: Count?, treeSize: Count, rootHash: Data, hashes: [Data]?, checkpoint: Checkpoint
+        var logIndex: Count?, treeSize: Count, rootHash: Data, hashes: [Data]?, checkpoint: Checkpoint?
     }
 
     private var logIndex: Count?
@@ -87,7 +87,10 @@ struct LogEntry: Decodable {
         guard last == 0, hash.bytes.elementsEqual(proof.rootHash) else { throw invalid }
 
         // A checkpoint has its origin, size and root hash, an empty line, and then signatures.
-        let lines = proof.checkpoint.envelope.split(separator: "\n", omittingEmptySubsequences: false)
+        guard let checkpoint = proof.checkpoint else {
+            throw SignatureError("its log entry has no checkpoint")
+        }
+        let lines = checkpoint.envelope.split(separator: "\n", omittingEmptySubsequences: false)
         guard let end = lines.firstIndex(of: ""), end >= 3, lines[1] == "\(proof.treeSize.value)",
             lines[2] == "\(hash)"
         else {

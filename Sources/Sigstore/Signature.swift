@@ -6,7 +6,7 @@ import struct FoundationEssentials.Data
 /// A signature with its evidence, in either of cosign's formats. Nothing has been verified but what it is about.
 package struct Signature {
     private struct Bundle: Decodable {
-        struct Timestamp: Decodable { var signedTimestamp: Data }
+        struct Timestamp: Decodable { var signedTimestamp: String }
         struct Timestamps: Decodable { var rfc3161Timestamps: [Timestamp]? }
         struct Material: Decodable {
             var certificate: RawBytes?, x509CertificateChain: CertificateChain?
@@ -70,7 +70,7 @@ package struct Signature {
         }
         (certificate, entries) = (chain.first, Array((material.tlogEntries ?? []).prefix(Self.evidenceLimit)))
         timestamps = (material.timestampVerificationData?.rfc3161Timestamps ?? []).prefix(Self.evidenceLimit)
-            .map { Array($0.signedTimestamp) }
+            .map { Base64.decode($0.signedTimestamp.filter { !$0.isNewline }) ?? [] }
         if let file, let signed = bundle.messageSignature {
             guard
                 signed.messageDigest.map({

@@ -99,7 +99,10 @@ package struct ClientConfigResponder: Responder {
             metadata, nodes: urls, registries: fields.values("registry"),
             caFile: fields.values("ca").first)
         if let folder = fields.values("hosts-dir").first { try settings.look(in: folder) }
-        settings.fallsBack = fields.values("fallback") != ["no"]
+        guard fields.values("fallback").allSatisfy(["yes", "no"].contains) else {
+            throw CommandFailure(.usage, "fallback must be yes or no")
+        }
+        settings.fallsBack = !fields.values("fallback").contains("no")
         settings.replacesFiles = fields.values("replace") == ["yes"]
         if let client { return try ClientScript(client, settings) }
         let query = request.query.map { "?" + $0 } ?? ""

@@ -28,7 +28,9 @@ struct SignatureCommand: ParsableCommand {
                 [SignerIdentity(issuer: issuer, identity: identity)], trustedRoot
             )
         }
-        guard let signers = try requirements.readSigners() else {
+        guard [identity, issuer, trustedRoot].allSatisfy({ ($0 == nil) == requirements.identities.isEmpty }),
+            let signers = try requirements.readSigners()
+        else {
             throw CommandFailure(.usage, "specify --key, or --identity with --issuer and --trusted-root")
         }
         let contents = try [bundle, file].map { path in

@@ -82,6 +82,7 @@ actor RolloutPublisher {
         }
         var notes: [String] = []
         next.content = try await resolve(draft, notes: &notes)
+        await environment.value.prefetcher.fetchAttachments(of: next.content.imageReferences)
         refreshed[name] = .now
         refreshFailures[name] = nil
         if let current = own(name), (current.content, current.delivery) == (next.content, next.delivery) {
@@ -90,7 +91,6 @@ actor RolloutPublisher {
             try await save(record, for: name)
             return RolloutChange(name: name, revision: current.revision, changed: false, notes: notes)
         }
-        await environment.value.prefetcher.fetchAttachments(of: next.content.imageReferences)
         try await sign(next, draft: draft)
         return RolloutChange(name: name, revision: next.revision, notes: notes)
     }
@@ -180,11 +180,8 @@ actor RolloutPublisher {
 
     private func save(_ record: Record?, for name: String) async throws {
         let prefetcher = environment.value.prefetcher
-        var patterns: Set<String> = []
-        for revision in record?.history ?? [] {
-            patterns.formUnion(try await revision.content.pins(prefetcher))
-        }
-        try await pins.set(patterns, for: "published rollout \(name)")
+        let patterns = try (record?.history ?? []).flatMap { try $0.content.pins(prefetcher) }
+        try await pins.set(Set(patterns), for: "published rollout \(name)")
         var next = records
         next[name] = record
         try await file.write(json: next)

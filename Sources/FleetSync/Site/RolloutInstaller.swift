@@ -104,6 +104,7 @@ struct RolloutInstaller: Sendable {
         }
         if record?.active.content != content {
             await prefetcher.fetchAttachments(of: content.imageReferences)
+            try await checkRequirements(of: content)
         }
         try await checkSums(of: content)
         guard isDue(revision) else { return Self.progress(.waiting, survey, waitingForWindow.detail) }
@@ -156,6 +157,18 @@ struct RolloutInstaller: Sendable {
                 continue
             }
             throw Prefetcher.Failure("this node's policy denies \(image): \(reason)", isDenial: true)
+        }
+    }
+
+    /// Content that was already stored has not been requested, so a missing signature would otherwise go unnoticed.
+    private func checkRequirements(of content: Rollout.Content) async throws {
+        for image in content.imageReferences {
+            guard let digest = image.digest else { continue }
+            let manifest = PolicyContent.manifest(
+                try prefetcher.storedRepository(of: image), tag: image.tag, digest)
+            if case .deny(let reason) = await environment.policy.verdict(onContent: manifest).value {
+                throw Prefetcher.Failure("this node's policy denies \(image): \(reason)", isDenial: true)
+            }
         }
     }
 
@@ -250,7 +263,7 @@ struct RolloutInstaller: Sendable {
             patterns.formUnion(try content.tags(prefetcher).keys.map(\.text))
         }
         for content in installed + [pending].compactMap(\.self) {
-            patterns.formUnion(try await content.pins(prefetcher))
+            patterns.formUnion(try content.pins(prefetcher))
         }
         try await pins.set(patterns, for: owner)
     }

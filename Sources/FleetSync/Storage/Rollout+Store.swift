@@ -17,10 +17,8 @@ extension Rollout.Content {
     }
 
     /// The pins that protect all of the content.
-    func pins(_ prefetcher: Prefetcher) async throws -> Set<String> {
-        Set(
-            try await prefetcher.attachmentPins(of: imageReferences) + imageReferences.map(prefetcher.pin)
-                + moduleFiles().map(\.file.name.text))
+    func pins(_ prefetcher: Prefetcher) throws -> Set<String> {
+        Set(try imageReferences.map(prefetcher.pin) + moduleFiles().map(\.file.name.text))
     }
 
     /// The digest of each tag, by the tag's name in the store.
