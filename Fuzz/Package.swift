@@ -81,7 +81,8 @@ let package = Package(
             name: "HTTPFront",
             dependencies: ["Support", .product(name: "NIOCore", package: "swift-nio")],
             sources: [
-                "ByteClass", "BodyParser", "ByteSearch", "Conditions", "Exchange", "FieldSection",
+                "ByteClass", "BodyParser", "ByteSearch", "ClientCertificate", "Conditions", "Exchange",
+                "FieldSection",
                 "HTTPFuzzDriver", "HTTPServerMetrics", "HTTPMethod", "HeadWriter", "HeaderLines", "Headers",
                 "KnownFields", "Multipart", "PreparedResponse",
                 "RangeRequest", "Request", "RequestHead", "RequestLine", "RequestParser", "RequestTrace",
@@ -101,11 +102,30 @@ let package = Package(
             name: "Upstream", dependencies: ["Support"], sources: ["NetworkAddress.swift"],
             swiftSettings: settings),
         .target(
-            name: "OCI", dependencies: ["Support", "Upstream"], sources: ["Names"], swiftSettings: settings),
+            name: "OCI", dependencies: ["Support", "Upstream"],
+            exclude: ["Manifests/UpstreamErrorResponse+Text.swift"], sources: ["Names", "Manifests"],
+            swiftSettings: settings),
         .target(name: "Bandwidth", sources: ["WeekHours.swift"], swiftSettings: settings),
         .target(
             name: "Fleet", dependencies: ["Support", "Bandwidth", "Gossip", "OCI"], swiftSettings: settings),
         .executableTarget(name: "FuzzFleet", dependencies: ["Fleet", "Gossip"], swiftSettings: settings),
+        // Tokens and their keys, signatures and trusted roots, and the vulnerability database.
+        .target(name: "Certificates", dependencies: ["Support", "CCipher"], swiftSettings: settings),
+        .target(
+            name: "Identity", dependencies: ["Support", "Certificates", "Gossip"],
+            sources: ["JSONValue", "KeySet", "SignedDocument", "WebToken"].map { "Tokens/\($0).swift" },
+            swiftSettings: settings),
+        .executableTarget(name: "FuzzToken", dependencies: ["Identity", "Gossip"], swiftSettings: settings),
+        .target(
+            name: "Sigstore", dependencies: ["Support", "Certificates", "GoModule"], swiftSettings: settings),
+        .executableTarget(
+            name: "FuzzSignature", dependencies: ["Support", "OCI", "Sigstore"], swiftSettings: settings),
+        .target(
+            name: "Vulnerabilities", dependencies: ["Support", "Deflate", "GoModule"], swiftSettings: settings
+        ),
+        .executableTarget(
+            name: "FuzzVulnDB", dependencies: ["Deflate", "GoModule", "Vulnerabilities"],
+            swiftSettings: settings),
         // The replication of hosted content: its messages, its log entries, and the state that they change.
         .target(
             name: "HostedLog",

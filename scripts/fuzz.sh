@@ -34,10 +34,12 @@ fi
 for target in "${targets[@]}"; do
     name=$(tr '[:upper:]' '[:lower:]' <<<"${target#Fuzz}")
     mkdir -p "$corpus/$name"
+    # A trusted root and a bundle together exceed the usual length.
+    length=$([ "$target" = FuzzSignature ] && echo 16384 || echo 4096)
     echo "== $target: $runs executions"
     # Leaks are looked for by the tests; here the check would stop the process at every time-out. Freed memory is
     # kept from reuse for some dozen executions; for more, fresh pages for it would take most of the time.
-    ASAN_OPTIONS=detect_leaks=0:quarantine_size_mb=8 "$bin/$target" -runs="$runs" -seed="$seed" -max_len=4096 -print_final_stats=1 \
+    ASAN_OPTIONS=detect_leaks=0:quarantine_size_mb=8 "$bin/$target" -runs="$runs" -seed="$seed" -max_len="$length" -print_final_stats=1 \
         -artifact_prefix=".build/findings/$name-" "$corpus/$name" "../Tests/Corpus/$name" \
         >".build/findings/$name.log" 2>&1 || {
         tail -n 40 ".build/findings/$name.log"

@@ -3,7 +3,7 @@
 # micromamba; without it, their tests are skipped.
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
-schemas="kubernetes-validate==1.37.0 grafana-foundation-sdk==1769699998!10.1.0 oidc-provider-mock==0.3.4 cryptography"
+schemas="kubernetes-validate==1.37.0 grafana-foundation-sdk==1769699998!10.1.0 oidc-provider-mock==0.3.4 authlib==1.6.6 cryptography"
 conda="kubernetes-helm=4.1.3 kubernetes-server=1.34.3 etcd cosign=3.0.4 trivy=0.70.0"
 old_cosign=cosign=2.5.0
 # Debian 12's govulncheck cannot read today's database.

@@ -8,7 +8,7 @@ import Support
 import VulnerabilityMirror
 
 /// What the checks of all rules share. It outlasts a reload.
-package final class ContentPolicy: Sendable {
+package final class ContentPolicy: PolicyGeneration.Source {
     package let mirror: DatabaseMirror
     package let firstSeen: FirstSeenLog
     /// Reads through the node's current endpoints.
@@ -23,6 +23,10 @@ package final class ContentPolicy: Sendable {
         var urgent = prefetcher
         urgent?.fetcher.isPrefetch = false
         source.update { [urgent] in $0 = urgent }
+    }
+
+    package var generation: PolicyGeneration {
+        PolicyGeneration(database: mirror.database.value?.modified.timeIntervalSince1970)
     }
 
     /// Reads the files that the checks need, and returns the check of one rule.

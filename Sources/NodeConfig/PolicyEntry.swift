@@ -65,7 +65,7 @@ extension PolicyEntry: RebuiltSection {
         }
         if let requirements {
             let action = PolicyRule.Action.require(
-                hidesVersions: requirements.minimumAge != nil, isFixed: !requirements.deniesVulnerable)
+                hidesVersions: requirements.minimumAge != nil)
             return PolicyEntry(rule: PolicyRule(match, action), requirements: requirements)
         }
         switch (verb, webhook) {

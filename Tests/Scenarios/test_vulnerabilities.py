@@ -239,7 +239,7 @@ class Scan(VulnerabilityScenario):
         ]
         self.assertEqual((self.scan(node)["scanned"], self.scan(node)["modules"]), (3, expected))
         printed = json.loads(node.command("scan", "--json", check=False).stdout)
-        self.assertEqual((printed["modules"], printed["database_modified"]), (expected, self.scan(node)["databaseModified"]))
+        self.assertEqual((printed["modules"], printed["database_modified"]), (expected, self.scan(node)["database_modified"]))
         result = node.command("scan", check=False)
         self.assertEqual(result.returncode, 1)
         self.assertRegex(result.stdout, rf"{LIB} +v1.0.0 +v1.2.0 +GO-2020-0001 +v1.1.0")

@@ -29,8 +29,8 @@ class Comparison:
         self.median = result.table("Median latency", "ms", scale=1e-3)
         self.slow = result.table("99 % of latencies", "ms", scale=1e-3)
 
-    def run(self, case, competitors, paths, connections=64, **options):
-        """Each competitor, some times; the options are those of `load.wrk`."""
+    def run(self, case, competitors, paths, connections=64, tokens=None, **options):
+        """Each competitor, some times; the options are those of `load.wrk`. `tokens` has a bearer token for each."""
         self.bench.say(case)
         wait_until_calm(competitors.values())
 
@@ -38,7 +38,7 @@ class Comparison:
             with Meter(competitors[name]) as used:
                 try:
                     found = load.wrk(competitors[name].port, paths, connections, self.bench.choose(2, 1),
-                                     self.bench.folder, seed=round_ + 1, **options)
+                                     self.bench.folder, seed=round_ + 1, token=(tokens or {}).get(name, ""), **options)
                 except Failed as reason:
                     raise Failed(f"{name}: {reason}")
             return {"cpu": used.seconds / found["requests"], "rate": found["requests"] / found["microseconds"] * 1e6,

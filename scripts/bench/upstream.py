@@ -50,6 +50,8 @@ class Upstream:
         if found and found[1] == "manifests":
             with open(file) as manifest:
                 kind = json.load(manifest)["mediaType"]
+        elif "/manifests/" in path:
+            kind = "application/vnd.oci.image.manifest.v1+json"
         elif not found:
             kind = mimetypes.guess_type(file)[0] or "text/plain; charset=utf-8"
         await self.send_file(writer, method, file, kind, head, found and found[2])

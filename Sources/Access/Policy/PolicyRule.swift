@@ -9,10 +9,8 @@ public struct PolicyRule: Sendable, Equatable {
         case deny(reason: String)
         case ask(PolicyWebhook)
         /// Decides nothing, but the content must pass the rule's checks unless an earlier rule has allowed it.
-        /// - Parameters:
-        ///   - hidesVersions: whether the checks apply to lists of versions.
-        ///   - isFixed: whether content that has passed always will.
-        case require(hidesVersions: Bool, isFixed: Bool)
+        /// - Parameter hidesVersions: whether the checks apply to lists of versions.
+        case require(hidesVersions: Bool)
     }
 
     public var match: PolicyMatch

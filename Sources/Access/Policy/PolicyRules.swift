@@ -25,7 +25,11 @@ public final class PolicyRules: PolicyControl {
     /// The positions of the rules that have requirements.
     private let requiring: [Int]
     private let checks = Mutex<[Int: any ContentCheck]>([:])
-    public let isFixed: Bool
+    /// The content that has met its requirements in the current generation.
+    private let passed = Mutex<
+        (source: (any PolicyGeneration.Source)?, generation: PolicyGeneration?, contents: Set<PolicyContent>)
+    >((nil, nil, []))
+    private static let passedLimit = 16_384
     private let client: PolicyWebhookClient?
     private let logger: Logger
     private let now: @Sendable () -> ContinuousClock.Instant
@@ -60,7 +64,6 @@ public final class PolicyRules: PolicyControl {
         self.logger = logger
         self.now = now
         let asks = rules.contains { if case .ask = $0.action { true } else { false } }
-        isFixed = !asks && !rules.contains { if case .require(_, false) = $0.action { true } else { false } }
         client =
             asks
             ? try PolicyWebhookClient(group: group, certificateAuthorities: certificateAuthorities) : nil
@@ -70,7 +73,10 @@ public final class PolicyRules: PolicyControl {
     public func shutdown() async throws { try await client?.shutdown() }
 
     /// Sets the checks, by the positions of their rules. Until then, rules with requirements deny everything.
-    package func install(_ checks: [Int: any ContentCheck]) { self.checks.withLock { $0 = checks } }
+    package func install(_ checks: [Int: any ContentCheck], generation: any PolicyGeneration.Source) {
+        self.checks.withLock { $0 = checks }
+        passed.withLock { $0 = (generation, nil, []) }
+    }
 
     private func decidingRule(_ subject: PolicySubject) -> Int? {
         table.first(for: subject, text: subject.text) { rules[$0].match.covers(subject) }
@@ -78,6 +84,12 @@ public final class PolicyRules: PolicyControl {
 
     public func verdict(onContent content: PolicyContent) -> PolicyDecision {
         guard !requiring.isEmpty, !PolicyContent.isExempt else { return .now(.allow) }
+        let (generation, hasPassed) = passed.withLock { passed in
+            let generation = passed.source?.generation
+            if generation != passed.generation { (passed.generation, passed.contents) = (generation, []) }
+            return (generation, passed.contents.contains(content))
+        }
+        if hasPassed { return .now(.allow) }
         let subject = content.subject
         let end = decidingRule(subject).flatMap { rules[$0].action == .allow ? $0 : nil } ?? rules.count
         var decision = PolicyDecision.now(.allow)
@@ -85,6 +97,12 @@ public final class PolicyRules: PolicyControl {
             let check = checks.withLock { $0[position] }
             decision = decision.and {
                 check?.verdict(on: content) ?? .now(.deny(reason: "the node is starting"))
+            }
+        }
+        guard decision.allowsNow else { return decision }
+        passed.withLock {
+            if $0.generation == generation, $0.contents.count < Self.passedLimit {
+                $0.contents.insert(content)
             }
         }
         return decision
@@ -102,6 +120,8 @@ public final class PolicyRules: PolicyControl {
         }
     }
 
+    /// Only webhook verdicts can change within a `PolicyGeneration`.
+    public var isFixed: Bool { client == nil }
     public var allowsAll: Bool { rules.isEmpty }
 
     public func exceptions(of module: ModulePath) -> VersionExceptions {
@@ -115,7 +135,7 @@ public final class PolicyRules: PolicyControl {
     private func findExceptions(of module: ModulePath) -> VersionExceptions {
         var found = VersionExceptions.none
         for rule in rules {
-            if case .require(let hidesVersions, _) = rule.action {
+            if case .require(let hidesVersions) = rule.action {
                 if hidesVersions,
                     rule.match.speaksOfVersions(of: module)
                         || rule.match.covers(.module(module, version: nil))

@@ -39,11 +39,12 @@ final class ConfigurationReloader: Sendable {
 
     func responder() -> any Responder {
         let access = parts.configuration.access
-        let (router, proxies) = (
-            ClientLimitResponder.wrapping(
-                Router(parts.routes), settings: access.settings, rate: access.requestRate),
-            access.trustedProxies
-        )
+        var router: any Responder = Router(parts.routes)
+        if let generation = parts.policyGeneration {
+            router = PolicyGenerationResponder(router, generation: generation)
+        }
+        router = ClientLimitResponder.wrapping(router, settings: access.settings, rate: access.requestRate)
+        let proxies = access.trustedProxies
         return proxies.isEmpty ? router : TrustedProxyResponder(router, proxies: proxies)
     }
 

@@ -217,6 +217,8 @@ final class NodeComponents: Sendable {
         }
     }
 
+    var policyGeneration: (any PolicyGeneration.Source)? { serving.withLock { $0 }.policyGeneration }
+
     /// The routes that every HTTP server serves.
     var routes: [Router.Route] { serving.withLock { $0 }.routes(status, fleet) }
 

@@ -150,7 +150,7 @@ struct ServingComponents: Sendable {
             checks[position] = await persistent.contentPolicy.check(
                 requirements, signers: secrets.signers[position])
         }
-        accessControls.policy.install(checks)
+        accessControls.policy.install(checks, generation: persistent.contentPolicy)
         if configuration.vulndb.enabled { await persistent.contentPolicy.mirror.load() }
         let failures = persistent.failures
         modules = GoModuleResponder(
@@ -216,9 +216,8 @@ struct ServingComponents: Sendable {
             configuration.metrics.enabled || $0.path != "/metrics"
         }
         let hasSignOn = configuration.access.identity.providers.contains { $0.clientID != nil }
-        if hasSignOn, let index = pages.firstIndex(where: { $0.path == "/" }) {
-            pages[index] = Router.Route(
-                .exact("/"), about: "status page", CookieResponder(Router([pages[index]])))
+        for index in pages.indices where hasSignOn && !["/healthz", "/readyz"].contains(pages[index].path) {
+            pages[index] = pages[index].wrapped { CookieResponder($0) }
         }
         let scanner = ModuleScanner(persistent.store, mirror: persistent.contentPolicy.mirror)
         let scan = ScanResponder(access: access, scan: scanner.report)
@@ -235,6 +234,11 @@ struct ServingComponents: Sendable {
                 administration: pins, cluster: persistent.cluster, access: access, audit: persistent.audit
             ).routes
             + FleetResponder.routes(fleet.service, audit: persistent.audit) + [fetch] + contentRoutes
+    }
+
+    /// Nil unless a policy rule has requirements.
+    var policyGeneration: (any PolicyGeneration.Source)? {
+        configuration.effectivePolicy.contains { $0.requirements != nil } ? persistent.contentPolicy : nil
     }
 
     private var identity: IdentityResponder? {

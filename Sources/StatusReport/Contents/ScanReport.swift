@@ -25,6 +25,11 @@ package struct ScanReport: Codable, Sendable {
         }
     }
 
+    private enum CodingKeys: String, CodingKey {
+        case databaseModified = "database_modified"
+        case scanned, modules
+    }
+
     package static let path = "/api/v1/scan"
     package static let columns = ["module", "version", "latest", "vulnerability", "fixed in", "summary"]
 

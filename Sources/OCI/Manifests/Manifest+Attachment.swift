@@ -1,4 +1,3 @@
-import OCI
 import Support
 
 extension Manifest {
