@@ -1,5 +1,7 @@
 """The CPU time of a cache hit with single sign-on, signature rules and vulnerability rules on, and with all of them off."""
 
+# mypy: allow-untyped-calls
+
 import base64
 import hashlib
 import http.client
