@@ -5,6 +5,7 @@ import PullThrough
 import Sigstore
 import StatusReport
 import Support
+import Synchronization
 import VulnerabilityMirror
 
 /// What the checks of all rules share. It outlasts a reload.
@@ -26,7 +27,7 @@ package final class ContentPolicy: PolicyGeneration.Source {
     }
 
     package var generation: PolicyGeneration {
-        PolicyGeneration(database: mirror.database.value?.modified.timeIntervalSince1970)
+        PolicyGeneration(database: mirror.replacements.load(ordering: .acquiring))
     }
 
     /// Reads the files that the checks need, and returns the check of one rule.

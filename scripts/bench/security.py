@@ -14,6 +14,7 @@ from typing import Any
 
 from . import load, servers
 from .content import Content
+from .cpu import wait_until_calm
 from .hot_small import Comparison
 from .results import OURS, Result
 
@@ -143,6 +144,10 @@ deny_vulnerable = true
         listed = load.listed(str(folder), "paths", paths)
         for server in started.values():
             load.fill(server.port, listed, str(folder))
+        # This fills the response caches, which a node empties when it is idle.
+        wait_until_calm(started.values())
+        for server in started.values():
+            load.wrk(server.port, listed, 64, bench.choose(2, 1), str(folder), seed=0)
         compared.run(f"{case}, anonymous", started, listed)
         compared.run(f"{case}, with a token", started, listed, tokens={OURS: token, BASELINE: TOKEN})
     return result

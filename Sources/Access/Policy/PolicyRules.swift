@@ -14,6 +14,12 @@ public final class PolicyRules: PolicyControl {
     }
 
     /// The maximum number of cached webhook verdicts.
+    private struct Passed {
+        var source: (any PolicyGeneration.Source)?
+        var generation: PolicyGeneration?
+        var contents: Set<PolicyContent> = []
+    }
+
     private static let remembered = 16_384
     /// The maximum number of concurrent webhook requests. Further ones are treated as webhook failures.
     private static let questionsAtMost = 256
@@ -26,9 +32,7 @@ public final class PolicyRules: PolicyControl {
     private let requiring: [Int]
     private let checks = Mutex<[Int: any ContentCheck]>([:])
     /// The content that has met its requirements in the current generation.
-    private let passed = Mutex<
-        (source: (any PolicyGeneration.Source)?, generation: PolicyGeneration?, contents: Set<PolicyContent>)
-    >((nil, nil, []))
+    private let passed = Mutex(Passed())
     private static let passedLimit = 16_384
     private let client: PolicyWebhookClient?
     private let logger: Logger
@@ -75,11 +79,12 @@ public final class PolicyRules: PolicyControl {
     /// Sets the checks, by the positions of their rules. Until then, rules with requirements deny everything.
     package func install(_ checks: [Int: any ContentCheck], generation: any PolicyGeneration.Source) {
         self.checks.withLock { $0 = checks }
-        passed.withLock { $0 = (generation, nil, []) }
+        passed.withLock { $0 = Passed(source: generation) }
     }
 
     private func decidingRule(_ subject: PolicySubject) -> Int? {
-        table.first(for: subject, text: subject.text) { rules[$0].match.covers(subject) }
+        guard requiring.count < rules.count else { return nil }
+        return table.first(for: subject, text: subject.text) { rules[$0].match.covers(subject) }
     }
 
     public func verdict(onContent content: PolicyContent) -> PolicyDecision {

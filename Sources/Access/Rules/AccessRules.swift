@@ -48,6 +48,7 @@ public final class AccessRules: AccessControl {
     private let logins: SessionTokenIssuer
     private let checker: PasswordChecker?
     private let external: (any ExternalIdentities)?
+    private let admissions: AdmissionCache?
     private let networks: NamedNetworks
     /// Whether any rule denies public content to some client.
     private let withholds: Bool
@@ -88,6 +89,7 @@ public final class AccessRules: AccessControl {
         checker: PasswordChecker?, external: (any ExternalIdentities)? = nil, logger: Logger
     ) throws {
         (self.external, networks) = (external, NamedNetworks(settings))
+        admissions = external.map { _ in AdmissionCache() }
         (self.settings, self.logins) = (settings, logins)
         users = Dictionary(settings.users.map { ($0.name, $0) }) { first, _ in first }
         tokens = Dictionary(settings.tokens.map { ($0.digest, $0) }) { _, last in last }
@@ -132,7 +134,27 @@ public final class AccessRules: AccessControl {
         guard let header = request.headers["Authorization"] else {
             return .now(decide(.anybody(), request, resource))
         }
-        switch identify(request, header) {
+        guard let admissions, let epoch = external?.epoch, request.mayCarrySecrets,
+            request.clientCertificate == nil
+        else {
+            return admit(identify(request, header), request, to: resource)
+        }
+        let key = AdmissionCache.Key(header: header, client: request.client, resource: resource)
+        if let known = admissions[key, epoch] { return .now(.success(known)) }
+        let identification = identify(request, header)
+        let decision = admit(identification, request, to: resource)
+        if case .known(.known(let principal)) = identification, principal.kind == .external,
+            case .now(.success(let admission)) = decision
+        {
+            admissions[key, epoch] = admission
+        }
+        return decision
+    }
+
+    private func admit(_ identification: Identification, _ request: Request, to resource: AccessResource)
+        -> AccessDecision
+    {
+        switch identification {
         case .known(let identity): return .now(decide(identity, request, resource))
         case .unseen(let refusal): return .now(.failure(refusal))
         case .checked(let check): return .later { self.decide(await check(), request, resource) }

@@ -6,6 +6,8 @@ package protocol ExternalIdentities: Sendable {
     /// Called on the event loop: must not block.
     /// - Returns: nil if the text does not have the form of such a token.
     func identify(_ token: String) -> ExternalVerdict?
+    /// Changes every second and with every revocation. Until then, an accepted token need not be checked again.
+    var epoch: Int { get }
 }
 
 package enum ExternalVerdict: Sendable {

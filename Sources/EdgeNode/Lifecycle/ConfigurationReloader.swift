@@ -39,11 +39,9 @@ final class ConfigurationReloader: Sendable {
 
     func responder() -> any Responder {
         let access = parts.configuration.access
-        var router: any Responder = Router(parts.routes)
-        if let generation = parts.policyGeneration {
-            router = PolicyGenerationResponder(router, generation: generation)
-        }
-        router = ClientLimitResponder.wrapping(router, settings: access.settings, rate: access.requestRate)
+        let router = ClientGateResponder.wrapping(
+            Router(parts.routes), settings: access.settings, rate: access.requestRate,
+            source: parts.policyGeneration)
         let proxies = access.trustedProxies
         return proxies.isEmpty ? router : TrustedProxyResponder(router, proxies: proxies)
     }

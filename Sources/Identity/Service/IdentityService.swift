@@ -109,6 +109,8 @@ package final class IdentityService: ExternalIdentities {
 
     // MARK: tokens
 
+    package var epoch: Int { time(nil) &+ Int(truncatingIfNeeded: logins.generation) << 36 }
+
     package func identify(_ text: String) -> ExternalVerdict? {
         guard text.hasPrefix("ey") || text.hasPrefix(LoginToken.prefix) else { return nil }
         if let known = state.withLock({ $0.verified.value(for: text, now: .now) }),
