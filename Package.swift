@@ -101,6 +101,7 @@ let package = Package(
                 "Logging",
                 "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL",
             ]),
+        library("ObjectStorage", ["Support", "Upstream", "CCipher", "NIOCore", "NIOPosix"], compact),
         library("Gossip", ["Support", "CSodium", "Logging", "NIOCore", "NIOPosix"], optimized),
         library(
             "ChunkStore", ["Support", "Deflate", "CLZ4", "CSQLite", "CLinux", "DequeModule", "Logging"],
@@ -206,6 +207,10 @@ let package = Package(
                 "Prefetch", "Sigstore", "VulnerabilityMirror", "Logging", "NIOPosix",
             ], compact),
         library("HostedLog", ["Support", "OrderedCollections"], optimized),
+        library(
+            "BucketStore",
+            ["Support", "Upstream", "ChunkStore", "PullThrough", "HostedLog", "ObjectStorage", "Logging"],
+            compact),
         library("Retention", ["Support", "OCI", "Routing", "HostedLog"]),
         library(
             "Webhooks", ["Support", "Upstream", "StatusReport", "HostedLog", "DequeModule", "Logging"],
@@ -215,7 +220,8 @@ let package = Package(
             [
                 "Support", "Bandwidth", "Upstream", "ChunkStore", "PeerExchange", "PullThrough", "OCI",
                 "GoModule",
-                "Routing", "GoProxyCore", "RegistryCore", "HostedLog", "Logging",
+                "Routing", "GoProxyCore", "RegistryCore", "HostedLog", "ObjectStorage", "BucketStore",
+                "Logging",
             ]),
         library(
             "Hosting",
@@ -223,7 +229,7 @@ let package = Package(
                 "Support", "Bandwidth", "Deflate", "HTTPFront", "Upstream", "ChunkStore", "PeerExchange",
                 "PullThrough", "OCI", "GoModule", "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit",
                 "OCIClient", "RegistryCore", "DeltaTransfer", "HostedLog", "Retention", "Replication",
-                "DequeModule",
+                "BucketStore", "DequeModule",
                 "Logging", "NIOCore",
             ]),
         library(
@@ -256,7 +262,7 @@ let package = Package(
                 "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "OCI", "GoModule", "Access",
                 "Routing", "GoProxyCore", "GoGit", "OCIClient", "NIOCore", "NIOPosix", "TOMLKit",
                 "Webhooks", "Fleet", "Workloads", "Certificates", "Identity", "Sigstore", "ContentPolicy",
-                "VulnerabilityMirror",
+                "VulnerabilityMirror", "ObjectStorage",
             ], compact),
         program(
             "EdgeNode",
@@ -267,7 +273,7 @@ let package = Package(
                 "ProxyFront", "StatusUI",
                 "Bundles", "NodeConfig", "Webhooks", "Backup", "Fleet", "FleetSync", "Prefetch", "Workloads",
                 "RegistryCore", "Certificates", "AutoTLS", "Identity", "Sigstore", "ContentPolicy",
-                "VulnerabilityMirror", "CHeap", "CVersion",
+                "VulnerabilityMirror", "ObjectStorage", "BucketStore", "CHeap", "CVersion",
                 "ArgumentParser", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix",
             ], compact),
 

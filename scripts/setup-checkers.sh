@@ -4,7 +4,7 @@
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
 schemas="kubernetes-validate==1.37.0 grafana-foundation-sdk==1769699998!10.1.0 oidc-provider-mock==0.3.4 authlib==1.6.6 cryptography"
-conda="kubernetes-helm=4.1.3 kubernetes-server=1.34.3 etcd cosign=3.0.4 trivy=0.70.0"
+conda="kubernetes-helm=4.1.3 kubernetes-server=1.34.3 etcd cosign=3.0.4 trivy=0.70.0 minio-server=2025.01.20 seaweedfs=4.18"
 old_cosign=cosign=2.5.0
 # Debian 12's govulncheck cannot read today's database.
 govulncheck=http://deb.debian.org/debian/pool/main/g/golang-golang-x-vuln/govulncheck_1.0.4-1_amd64.deb
@@ -42,10 +42,10 @@ if command -v micromamba >/dev/null; then
     # shellcheck disable=SC2086
     install_conda conda $conda
     install_conda cosign2 "$old_cosign"
-    for program in helm kube-apiserver etcd trivy; do ln -s "../conda/bin/$program" "$target/bin/$program"; done
+    for program in helm kube-apiserver etcd trivy minio weed; do ln -s "../conda/bin/$program" "$target/bin/$program"; done
     ln -s ../conda/bin/cosign "$target/bin/cosign3"
     ln -s ../cosign2/bin/cosign "$target/bin/cosign2"
 else
-    say "note: the tests with helm, Kubernetes, cosign and Trivy will be skipped. To run them, install micromamba (https://mamba.readthedocs.io) and run make test again."
+    say "note: the tests with helm, Kubernetes, cosign, Trivy and S3 servers will be skipped. To run them, install micromamba (https://mamba.readthedocs.io) and run make test again."
 fi
 echo "$wanted" >"$target/.stamp"

@@ -1,4 +1,5 @@
 import HTTPFront
+import ObjectStorage
 import Routing
 import VulnerabilityMirror
 import Webhooks
@@ -18,6 +19,8 @@ package struct NodeConfiguration: Sendable, Equatable {
     }
     package var limits = LimitSettings()
     package var store = StoreSettings()
+    package var bucket = BucketSettings()
+    package var aws = AWSSettings()
     package var upstream = UpstreamSettings()
     package var bandwidth = BandwidthSettings()
     package var warm: [WarmSettings] = []
@@ -101,6 +104,9 @@ extension NodeConfiguration {
         go = GoSettings(reader.section(GoSettings.self), parents: upstream.parents, sumdbs: sumdbs)
         registry = RegistrySettings(
             reader.section(RegistrySettings.self), hasParents: !upstream.parents.isEmpty)
+        bucket = BucketSettings(
+            reader.section(BucketSettings.self), hostsContent: !registry.hosted.isEmpty || !go.hosted.isEmpty)
+        aws = AWSSettings(reader.section(AWSSettings.self), environment: environment)
         cluster = ClusterSettings(reader.section(ClusterSettings.self))
         access = AccessSection(reader.section(AccessSection.self), registry: registry, go: go)
         vulndb = VulnDBSettings(reader.section(VulnDBSettings.self))
@@ -124,6 +130,8 @@ extension NodeConfiguration {
         reload(\.node)
         reload(\.limits)
         reload(\.store)
+        reload(\.bucket)
+        reload(\.aws)
         reload(\.bandwidth)
         reload(\.warm)
         reload(\.keep)

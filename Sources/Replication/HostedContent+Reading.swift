@@ -13,8 +13,14 @@ extension HostedContent {
         package let isLost: Bool
         /// Whether it was replicated earlier, and its table no longer is.
         let wasReplicated: Bool
+        /// Whether the bucket should have it.
+        var isInBucket = false
 
         package var description: String {
+            if isInBucket {
+                return
+                    "\(name) is not stored on this node, and the bucket is unavailable; see `edgenode status`"
+            }
             if wasReplicated {
                 return "\(name) is not stored on this node, and its table no longer has `replicas`; "
                     + "set `replicas` again on all nodes, or push it again"
@@ -29,7 +35,14 @@ extension HostedContent {
     package func unavailable(_ name: String, part digest: Digest, of group: HostedGroup) -> Unavailable {
         Unavailable(
             name: name, isLost: peerReplica(of: digest, in: group) == .absent,
-            wasReplicated: !tables.isReplicated(group) && hosted.read { !$0.cursors.isEmpty })
+            wasReplicated: !tables.isReplicated(group) && hosted.read { !$0.cursors.isEmpty },
+            isInBucket: bucket?.contents { !$0.lost.contains(digest) } ?? false)
+    }
+
+    /// Throws if this node has no records and has never read its bucket's, so that "not found" would be a guess.
+    package func checkIsKnown(_ name: String) throws(Unavailable) {
+        guard bucket?.isRead == false, hosted.read({ $0.count == 0 }) else { return }
+        throw Unavailable(name: name, isLost: false, wasReplicated: false, isInBucket: true)
     }
 
     /// Returns a manifest that has no reference on this node. The peers are asked before the answer is nil.
@@ -51,7 +64,10 @@ extension HostedContent {
             }
         }
         if resolve() == nil { await replicator.catchUp(on: group) }
-        guard let (digest, record) = resolve() else { return nil }
+        guard let (digest, record) = resolve() else {
+            try checkIsKnown("\(repository)")
+            return nil
+        }
         let name = repository.reference(
             repository.referenceName(of: reference), to: digest, record, time: hosted.clock.milliseconds())
         if let object = try? await store.object(digest) { return NamedContent(name, object) }
@@ -59,19 +75,31 @@ extension HostedContent {
             guard let bytes = await replicator.manifestBytes(digest, of: group, from: peer) else { continue }
             return NamedContent(bytes, as: name, from: .peer)
         }
+        if let bytes = await bucket?.manifest(digest, size: record.size) {
+            return NamedContent(bytes, as: name, from: .upstream)
+        }
         // It may have been deleted in the meantime.
         guard resolve() != nil else { return nil }
         throw unavailable("\(repository)@\(digest)", part: digest, of: group)
     }
 
     /// Returns the request that fetches a blob from the reachable peers that have it, with the blob's size.
+    /// - Parameter isRead: whether the client wants the bytes. The bucket is then asked even if it lacked them before.
     /// - Returns: nil if the repository has no such blob.
     /// - Throws: `Unavailable`.
-    package func remoteBlob(_ digest: Digest, in repository: Repository) async throws(Unavailable) -> (
-        FetchRequest, size: Int64
-    )? {
+    package func remoteBlob(_ digest: Digest, in repository: Repository, isRead: Bool = false)
+        async throws(Unavailable) -> (
+            FetchRequest, size: Int64
+        )?
+    {
         let group = HostedGroup(repository)
-        let location = await replicator.locate([digest], in: group)[digest]
+        var location = await replicator.locate([digest], in: group)[digest]
+        if location == nil, isRead, bucket != nil {
+            if hosted.read({ !$0.uses.contains(digest, in: group) }) { await replicator.catchUp(on: group) }
+            try checkIsKnown("\(repository)")
+            location = hosted.read { $0.uses.contains(digest, in: group) ? $0.uses.size(of: digest) : nil }
+                .map { Replicator.Location(size: $0, holders: []) }
+        }
         if location != nil, hosted.read({ !$0.uses.contains(digest, in: group) }) {
             await replicator.catchUp(on: group)
         }
@@ -113,7 +141,9 @@ extension HostedContent {
     /// - Throws: `Unavailable`.
     package func fetchModule(_ group: HostedGroup) async throws(Unavailable) {
         if hosted.read({ $0.module(group.description) == nil }) { await replicator.catchUp(on: group) }
-        guard let files = hosted.read({ $0.module(group.description)?.files }) else { return }
+        guard let files = hosted.read({ $0.module(group.description)?.files }) else {
+            return try checkIsKnown(group.description)
+        }
         guard await replicator.fetch(files, of: group, preferring: nil) != .stored,
             let missing = files.first(where: { !hosted.holds($0.digest) })
         else { return }

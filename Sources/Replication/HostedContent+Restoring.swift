@@ -20,6 +20,7 @@ extension HostedContent {
         await hosted.merge(records)
         try await hosted.flush()
         await hosted.refresh()
+        try await bucket?.save(restored: records.map(\.key))
         // A peer reads the whole log, so one announcement for each registry or module path is enough.
         var announced: Set<Substring> = []
         for group in records.lazy.map(\.key.group)

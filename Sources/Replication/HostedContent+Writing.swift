@@ -6,48 +6,17 @@ import Routing
 import Support
 import Synchronization
 
-/// The reason why a change to hosted content is refused. Nothing has changed.
-package enum HostingRefusal: Error, Equatable, CustomStringConvertible {
-    case missingBlob(Digest, repository: String)
-    case deletedPlatform(Digest, repository: String)
-    /// An immutable tag would be moved or deleted.
-    case immutable(HostedKey, target: Digest)
-    /// A manifest or blob that an immutable tag needs would be changed or deleted.
-    case protected(Digest, by: HostedKey)
-    case notFound(HostedKey)
-    case quota(registry: RegistryHost, used: Int64, limit: Int64)
-    case tooManyParts(limit: Int)
-
-    package var description: String {
-        switch self {
-        case .missingBlob(let digest, let repository):
-            "\(repository) has no blob \(digest), which the manifest references; push the blob first"
-        case .deletedPlatform(let digest, let repository):
-            "the index lists \(repository)@\(digest), which was deleted together with another index; "
-                + "push that manifest first, or delete it by digest to push the index without it"
-        case .immutable(let key, let target):
-            "\(key) stays at \(target): the tag matches `immutable_tags` of \(key.group.registry ?? "")"
-        case .protected(let digest, let key):
-            "\(digest) belongs to \(key), which matches `immutable_tags` of \(key.group.registry ?? ""); "
-                + "remove that pattern to change or delete it"
-        case .notFound(let key): "\(key) does not exist"
-        case .quota(let registry, let used, let limit):
-            "quota exceeded: \(registry) uses \(used) of \(limit) bytes, and this upload does not fit; "
-                + "delete images, or raise `quota` of that [[registry.hosted]]"
-        case .tooManyParts(let limit):
-            "the manifest lists more than \(limit) layers and platforms, which is the limit in a replicated registry"
-        }
-    }
-}
-
 /// How many nodes store a write that was acknowledged.
 package struct Acknowledgement: Sendable, Equatable {
     package let replicas: Int
     package let wanted: Int
+    /// Whether the write waits for the bucket.
+    package var isQueued = false
 
-    /// A notice for the client if too few nodes were reachable.
+    /// A notice for the client if the bucket or too many nodes were unreachable.
     package var warning: String? {
-        replicas < wanted
+        if isQueued { return "queued: not in the bucket yet, because that is unavailable" }
+        return replicas < wanted
             ? "under-replicated: stored on \(replicas) of \(wanted) nodes, because no other is reachable"
             : nil
     }
@@ -97,6 +66,7 @@ extension HostedContent {
             try await hosted.commit { _ in [HostedChange(key, .live, .empty)] }
             await replicator.announce(group)
         }
+        try await bucket?.add(digest, to: group)
         // The blob may be one that existing images have lost.
         if hosted.read({ $0.uses.size(of: digest) != nil }) { await hosted.refresh([digest]) }
         if blob.size >= Self.earlyReplicationSize { replicator.placeEarly(blob, of: group) }
@@ -109,7 +79,8 @@ extension HostedContent {
     {
         let group = HostedGroup(push.repository)
         let parts = push.content.possibleBlobs
-        guard registry.replicas == 1 || parts.count + push.content.manifests.count <= Self.partLimit else {
+        guard !tables.isReplicated(group) || parts.count + push.content.manifests.count <= Self.partLimit
+        else {
             throw HostingRefusal.tooManyParts(limit: Self.partLimit)
         }
         try await replicator.prepareWrite(to: group)
@@ -122,9 +93,15 @@ extension HostedContent {
             try hosted.read { try $0.check(push, in: registry) }
             // The blobs are replicated first, so that no node serves a tag whose image could still be lost.
             let blobs = record.blobs + hosted.read { $0.blobs(ofPlatforms: record, in: group.description) }
-            if !blobs.isEmpty { try await replicator.place(blobs, of: group, readsLog: false) }
+            if !blobs.isEmpty, bucket == nil || registry.replicas > 1 {
+                try await replicator.place(blobs, of: group, readsLog: false)
+            }
             try await store.keep(push.bytes, expecting: push.digest, references: [], sync: true)
-            try await change(group, isWriteOnce: push.tags.contains(where: registry.isImmutable), by: user) {
+            let own = record.blobs + [HostedBlob(push.digest, size: record.size)]
+            try await bucket?.prepare(own)
+            try await change(
+                group, isWriteOnce: push.tags.contains(where: registry.isImmutable), needing: own, by: user
+            ) {
                 state in
                 try state.check(push, in: registry)
                 return state.pushing(
@@ -175,7 +152,7 @@ extension HostedContent {
     ) async throws -> Acknowledgement {
         let key = HostedKey.module(group.description)
         try await replicator.prepareWrite(to: group)
-        try await replicator.exclusively(group, isWriteOnce: true) { witnesses in
+        try await replicator.exclusively(group, isWriteOnce: true) { lock in
             // The existing files are kept if any node has them, so that a version's bytes never change.
             let existing = hosted.read { $0.module(group.description) }
             _ = await replicator.fetch(existing?.files ?? [], of: group, preferring: nil)
@@ -189,10 +166,11 @@ extension HostedContent {
                     }
                     // The files are replicated first, so that no peer lists a version that only this disk has. If
                     // that fails, `replicate` tries again and reports it.
-                    if existing == nil, tables.isReplicated(group) {
+                    if existing == nil, tables.replicas(of: group) ?? 1 > 1 {
                         _ = try? await replicator.place(record.files, of: group, readsLog: false)
                     }
-                    let changes = try await commit(to: group, witnesses: witnesses) { _ in
+                    try await bucket?.prepare(record.files)
+                    let changes = try await commit(to: group, under: lock) { _ in
                         [HostedChange(key, .live, .module(record), isWriteOnce: true)]
                     }
                     if existing == nil { await notify(changes, user) }
@@ -227,7 +205,8 @@ extension HostedContent {
         if case .blob(let repository, let digest) = key {
             await hosted.releaseUploads { $0.repository == repository && $0.blob.digest == digest }
         }
-        return Acknowledgement(replicas: replicas, wanted: tables.replicas(of: key.group) ?? 1)
+        return Acknowledgement(
+            replicas: replicas, wanted: tables.replicas(of: key.group) ?? 1, isQueued: isQueued(key))
     }
 
     /// Applies the deletions that `plan` chooses once all writes of reachable peers to the group are known.
@@ -249,11 +228,11 @@ extension HostedContent {
 
     @discardableResult
     private func change(
-        _ group: HostedGroup, isWriteOnce: Bool, by user: String?,
+        _ group: HostedGroup, isWriteOnce: Bool, needing blobs: [HostedBlob] = [], by user: String?,
         _ plan: (HostedState) throws -> [HostedChange]
     ) async throws -> [HostedChange] {
-        try await replicator.exclusively(group, isWriteOnce: isWriteOnce) { witnesses in
-            let changes = try await commit(to: group, witnesses: witnesses, plan)
+        try await replicator.exclusively(group, isWriteOnce: isWriteOnce, needing: blobs) { lock in
+            let changes = try await commit(to: group, under: lock, plan)
             // Under the lock, so that the handler sees a group's changes in their order.
             await notify(changes, user)
             return changes
@@ -265,13 +244,18 @@ extension HostedContent {
     }
 
     private func replicate(_ key: HostedKey) async throws -> Acknowledgement {
+        if tables.isReplicated(key.group) { await replicator.announce(key.group) }
         guard let wanted = tables.replicas(of: key.group), wanted > 1 else {
-            return Acknowledgement(replicas: 1, wanted: 1)
+            return Acknowledgement(replicas: 1, wanted: 1, isQueued: isQueued(key))
         }
-        await replicator.announce(key.group)
         let replicas = try await replicator.place(
             hosted.read { $0.blobs(of: key) }, of: key.group, readsLog: true)
-        return Acknowledgement(replicas: replicas, wanted: wanted)
+        return Acknowledgement(replicas: replicas, wanted: wanted, isQueued: isQueued(key))
+    }
+
+    private func isQueued(_ key: HostedKey) -> Bool {
+        guard let bucket, bucket.remote.bucket.settings.whenUnreachable == .queue else { return false }
+        return bucket.contents { !$0.isRead || $0.unsaved[key] != nil }
     }
 }
 

@@ -1,3 +1,4 @@
+import BucketStore
 import ChunkStore
 import HostedLog
 import Logging
@@ -30,11 +31,14 @@ package final class HostedContent: Sendable {
 
     /// Reads the log, migrates what an earlier release stored, and protects all of it from eviction.
     package init(
-        _ tables: HostedTables, coordinator: FetchCoordinator, audit: any AuditLog, logger: Logger
+        _ tables: HostedTables, bucket: BucketStore? = nil, coordinator: FetchCoordinator,
+        audit: any AuditLog, logger: Logger
     ) async throws {
         hosted = try await HostedStore(
             coordinator.store, clock: coordinator.clock, audit: audit, logger: logger)
-        replicator = Replicator(hosted, coordinator: coordinator, logger: logger)
+        replicator = Replicator(
+            hosted, bucket: bucket.map { [hosted] in HostedBucket($0, for: hosted) },
+            coordinator: coordinator, logger: logger)
         legacy = LegacyReplicator(replicator)
         self.logger = logger
         try await hosted.configure(tables, isFirst: true)
@@ -43,6 +47,7 @@ package final class HostedContent: Sendable {
 
     package var store: ChunkStore { hosted.store }
     package var tables: HostedTables { hosted.tables }
+    package var bucket: HostedBucket? { replicator.bucket }
 
     /// Applies the tables of a new configuration. Content whose table is gone stays protected.
     package func configure(_ tables: HostedTables) async throws {
@@ -66,21 +71,26 @@ package final class HostedContent: Sendable {
 
     /// Replicates, repairs and compacts until the task is cancelled. Start it again after `configure`.
     package func run() async {
-        guard !tables.isEmpty else { return }
+        guard !tables.isEmpty || bucket != nil else { return }
         let isReplicated = !tables.scope.isEmpty && replicator.client != nil
         await withDiscardingTaskGroup { tasks in
             tasks.addTask { await Self.repeating(every: .seconds(1)) { await self.keepUp() } }
+            if let bucket {
+                tasks.addTask { [replicator] in
+                    await bucket.run { _ = await replicator.fetch($0, of: $1, preferring: nil) }
+                }
+            }
+            for layers in isReplicated ? [false, true] : bucket == nil ? [] : [false] {
+                tasks.addTask {
+                    await Self.repeating(every: .seconds(1)) { await self.replicator.repair(layers: layers) }
+                }
+            }
             guard isReplicated else { return }
             tasks.addTask { [replicator] in
                 await replicator.waitUntilReady()
                 await Self.repeating(every: .seconds(1)) {
                     replicator.pollDuePeers()
                     return true
-                }
-            }
-            for layers in [false, true] {
-                tasks.addTask {
-                    await Self.repeating(every: .seconds(1)) { await self.replicator.repair(layers: layers) }
                 }
             }
             tasks.addTask {

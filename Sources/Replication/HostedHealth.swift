@@ -68,6 +68,9 @@ extension HostedContent {
 
     package func peerReplica(of digest: Digest, in group: HostedGroup) -> PeerReplica {
         guard tables.isReplicated(group) else { return .absent }
+        if let bucket, !bucket.contents({ $0.lost.contains(digest) }) {
+            return bucket.remote.failure == nil && bucket.contents { $0.has(digest) } ? .reachable : .possible
+        }
         guard knowsPeers else { return .possible }
         let unknown: PeerReplica = replicator.expectsFormerPeers ? .possible : .absent
         let holders = replicator.peers().filter {
@@ -79,7 +82,9 @@ extension HostedContent {
 
     /// Counts the replicas. If something is short, this examines every name, so call it on a thread that may block.
     package func health() -> HostedHealth {
-        let (isKnown, knowsPeers) = (replicator.isReady && !isEmptyAndCutOff, self.knowsPeers)
+        let (isKnown, knowsPeers) = (
+            replicator.isReady && (bucket?.isRead ?? !isEmptyAndCutOff), self.knowsPeers
+        )
         let counts = isKnown ? replicator.takeCensus().counts.filter(\.isShort) : []
         let (groups, tables, saveFailure) = hosted.memory.withLock {
             (Array($0.state.uses.groups), $0.tables, $0.saveFailure)

@@ -173,7 +173,9 @@ public final class HTTPUpstreamClient: UpstreamTransport {
 
     private func timeout(of request: UpstreamRequest) -> Duration {
         if request.isProbe { return min(Self.probeTimeout, configuration.firstByteTimeout) }
-        if case .change(let change) = request.method { return change.timeout }
+        if case .change(let change) = request.method {
+            return request.timeout ?? change.timeout
+        }
         return request.timeout ?? configuration.firstByteTimeout
     }
 
@@ -246,8 +248,12 @@ public final class HTTPUpstreamClient: UpstreamTransport {
         }
         metadata.authenticated = authenticated
         if isRedirected { metadata.landing = url }
+        if !request.ownHeaders.isEmpty {
+            metadata.date = response.headers.first(name: "date").map { String($0.prefix(64)) }
+        }
         if case .change = request.method {
             metadata.status = Int(response.status.code)
+            metadata.entityTag = response.headers.first(name: "etag").map { String($0.prefix(300)) }
             metadata.location = response.headers.first(name: "location").map { String($0.prefix(8192)) }
             metadata.range = response.headers.first(name: "range").map { String($0.prefix(64)) }
             metadata.minimumChunkLength = response.headers.first(name: "oci-chunk-min-length").flatMap {
@@ -279,7 +285,7 @@ public final class HTTPUpstreamClient: UpstreamTransport {
         var refusal = UpstreamErrorResponse(
             response.headers, metadata, upstream: upstream, status: Int(response.status.code),
             body: await Self.errorBody(body))
-        refusal.authenticated = authenticated
+        (refusal.authenticated, refusal.date) = (authenticated, metadata.date)
         refusal.landing = isRedirected ? url : nil
         throw .refused(refusal)
     }

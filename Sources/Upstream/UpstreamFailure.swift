@@ -25,6 +25,8 @@ public struct UpstreamErrorResponse: Sendable, Equatable {
     /// The final URL if the request was redirected. The error then came from that server, not from the
     /// upstream itself.
     public var landing: UpstreamURL?
+    /// `Date`, for requests with `ownHeaders`.
+    public var date: String?
 
     public init(
         upstream: String, status: Int, contentType: String? = nil, retryAfter: String? = nil,

@@ -19,6 +19,7 @@ extension HTTPClientRequest {
         message.headers.add(name: "User-Agent", value: userAgent)
         message.headers.add(name: "Accept-Encoding", value: "identity")
         if let via = request.via, isOwn { message.headers.add(name: "Via", value: via) }
+        if isOwn { message.headers.add(contentsOf: request.ownHeaders.map { ($0, $1) }) }
         if !request.accept.isEmpty {
             message.headers.add(name: "Accept", value: request.accept.joined(separator: ", "))
         }

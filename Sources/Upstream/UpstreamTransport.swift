@@ -2,8 +2,7 @@ import Bandwidth
 import NIOCore
 import Support
 
-/// A request to an upstream. It cannot carry arbitrary headers, so a client's headers are never forwarded
-/// implicitly.
+/// A request to an upstream. A client's headers are never forwarded implicitly.
 public struct UpstreamRequest: Sendable {
     public enum Method: Sendable, Equatable {
         case get
@@ -64,6 +63,8 @@ public struct UpstreamRequest: Sendable {
     public var via: String?
     /// The timeout for the response headers, or nil for the client's default.
     public var timeout: Duration?
+    /// Headers of the node's own, such as a signature. They are sent only to the origin of `url`.
+    package var ownHeaders: [String: String] = [:]
     /// Whether the request is a health probe, which uses a short timeout.
     package var isProbe = false
     /// How long a request with no alternative source waits for an open circuit breaker. If nil, it fails
@@ -107,6 +108,10 @@ public struct UpstreamMetadata: Sendable, Equatable {
     /// second (RFC 9110, section 8.8.2.2).
     public var validator: String?
     public var lastModified: String?
+    /// `Date`, for a request with `ownHeaders`.
+    public var date: String?
+    /// The `ETag` of the response to a write request, verbatim.
+    public var entityTag: String?
     /// Whether a credential was sent with the request or any redirect. A response from a parent counts as
     /// authenticated unless the parent reports it as public.
     public var authenticated = false

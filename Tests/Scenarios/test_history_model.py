@@ -42,12 +42,12 @@ def fault(kind, start, end, *nodes):
 
 
 class HistoryModel(unittest.TestCase):
-    def finds(self, invariants, *events, holders=None):
+    def finds(self, invariants, *events, holders=None, has_bucket=False):
         """`invariants` names all that the history violates, separated by commas."""
         events = [one for event in events for one in (event if isinstance(event, list) else [event])]
         writes, reads, faults = ([one for one in events if isinstance(one, kind)] for kind in (Write, Read, Fault))
         checkpoints = sorted({read.checkpoint for read in reads} - {None})
-        violations = Model(History(2, writes, reads, faults, checkpoints, holders or {})).violations()
+        violations = Model(History(2, writes, reads, faults, checkpoints, holders or {}, has_bucket)).violations()
         self.assertEqual(", ".join(sorted({one.invariant for one in violations})), invariants, violations)
 
     def accepts(self, *events, **fields):
@@ -160,3 +160,24 @@ class HistoryModel(unittest.TestCase):
     def test_blobs_have_enough_replicas(self):
         self.accepts(holders={"layer": ["n1", "n3"]})
         self.finds("replicas", holders={"layer": ["n1"]})
+
+    def test_with_a_bucket_no_wipe_excuses_a_loss(self):
+        for wipe in fault("wipe", 5, 6), fault("wipe all", 5, 6):
+            self.accepts(write(1, TAG, A), wipe, audit(9, TAG, A), has_bucket=True)
+            self.finds("lost", write(1, TAG, A), wipe, audit(9, TAG, None), has_bucket=True)
+            self.accepts(write(1, TAG, A, outcome=UNKNOWN), wipe, audit(9, TAG, None), has_bucket=True)
+
+    def test_with_a_bucket_no_split_excuses_two_contents(self):
+        for kind in "partition", "pause", "expire", "cut":
+            self.finds("write-once", publish(2, A, "n1"), publish(3, B, "n2"), fault(kind, 1, 5), has_bucket=True)
+
+    def test_with_a_bucket_a_failed_write_does_not_replace_a_write_once_name(self):
+        before = publish(2, A, "n1", outcome=UNKNOWN), publish(3, B, "n2"), fault("partition", 1, 5)
+        self.accepts(*before, audit(9, MODULE, A))
+        self.accepts(*before, audit(9, MODULE, B), has_bucket=True)
+        self.finds("write-once", *before, audit(9, MODULE, A), has_bucket=True)
+
+    def test_with_a_bucket_clocks_do_not_order_acknowledged_writes(self):
+        before = write(2, TAG, A), write(3, TAG, B, "n2"), fault("partition", 1, 5), fault("clock", 1, 5, "n2")
+        self.accepts(*before, audit(9, TAG, B), has_bucket=True)
+        self.finds("lost", *before, audit(9, TAG, A), has_bucket=True)

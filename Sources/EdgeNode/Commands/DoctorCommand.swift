@@ -49,7 +49,9 @@ package struct DoctorCommand: AsyncParsableCommand {
         let cluster = ClusterChecks(configuration: configuration, key: key)
         findings += cluster.papers()
         findings += await node(configuration, machine, cluster)
-        if !offline { findings += await UpstreamChecks.findings(configuration) }
+        if !offline {
+            findings += await UpstreamChecks.findings(configuration) + BucketChecks.findings(configuration)
+        }
         try show(findings)
     }
 

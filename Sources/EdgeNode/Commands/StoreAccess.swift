@@ -73,6 +73,8 @@ enum StoreAccess {
         try folder.enter()
         try folder.createAuditFolder(configuration.audit)
         let logger = LogOutput(LogSettings(format: .human, level: .warning), environment: [:]).logger("store")
+        let bucket = try BucketConnection(configuration.bucket.location, configuration, logger: logger)
+        defer { withExtendedLifetime(bucket) {} }
         let auditFile = try FileAuditLog.open(configuration, folder, logger: logger)
         let store: ChunkStore
         do {
@@ -88,7 +90,8 @@ enum StoreAccess {
             let coordinator = FetchCoordinator(
                 store: store, metrics: Metrics().content, audit: audit, logger: logger)
             let hosting = try await HostingService(
-                configuration.hostedTables, coordinator: coordinator, audit: audit, logger: logger)
+                configuration.hostedTables, bucket: bucket?.store, coordinator: coordinator, audit: audit,
+                logger: logger)
             hosting.content.setClusterMember(configuration.isClusterMember)
             // The node delivers the events at its next start.
             WebhookService.observing(hosting.content, configuration, logger: logger)

@@ -2,6 +2,7 @@ import Access
 import AutoTLS
 import Backup
 import Bandwidth
+import BucketStore
 import ChunkStore
 import ContentPolicy
 import DeltaTransfer
@@ -51,6 +52,8 @@ final class NodeComponents: Sendable {
         cluster: ClusterRuntime? = nil, output: LogOutput,
         progress: @escaping @Sendable (String) -> Void
     ) async throws -> NodeComponents {
+        let bucket = try BucketConnection(
+            configuration.bucket.location, configuration, logger: output.logger("bucket"))
         // Opening the store waits for the disk, so the other components are created concurrently.
         let opening = Task { [settings = configuration.storeConfiguration, logger = output.logger("store")] in
             try await ChunkStore.open(settings, logger: logger, progress: progress)
@@ -89,13 +92,17 @@ final class NodeComponents: Sendable {
             directory: folder.deltas, settings: configuration.deltaSettings, cores: System.coreCount,
             store: store,
             peers: peers, metrics: metrics.deltas, logger: output.logger("deltas"))
+        let bucketCache =
+            configuration.bucket.cacheFor > .zero ? bucket.map { BucketCache($0.store, store: store) } : nil
         let coordinator = FetchCoordinator(
             store: store, metrics: metrics.content, audit: audit, peers: peers, deltas: deltas,
+            secondTier: bucketCache,
             logger: output.logger("delivery"))
         let hosting: HostingService
         do {
             hosting = try await HostingService(
-                configuration.hostedTables, coordinator: coordinator, deltas: deltas, audit: audit,
+                configuration.hostedTables, bucket: bucket?.store, coordinator: coordinator, deltas: deltas,
+                audit: audit,
                 logger: output.logger("hosting"))
         } catch {
             await store.close()
@@ -118,7 +125,7 @@ final class NodeComponents: Sendable {
             contentPolicy: ContentPolicy(
                 mirror: DatabaseMirror(store, logger: output.logger("vulndb")),
                 firstSeen: FirstSeenLog(path: folder.firstSeen, logger: output.logger("policy")),
-                audit: audit, logger: output.logger("policy")))
+                audit: audit, logger: output.logger("policy")), bucket: bucket, bucketCache: bucketCache)
         do {
             var configuration = configuration
             configuration.inherited = names.table(for: configuration)
@@ -313,6 +320,7 @@ final class NodeComponents: Sendable {
 
     /// Runs background work until the task is cancelled.
     func maintain() async {
+        async let cache: Void? = persistent.bucketCache?.run()
         var work: Task<Void, Never>?
         for await parts in successions {
             work?.cancel()
@@ -325,6 +333,7 @@ final class NodeComponents: Sendable {
         }
         work?.cancel()
         await work?.value
+        await cache
     }
 
     /// Reports to the head office and installs rollouts until the task is cancelled.

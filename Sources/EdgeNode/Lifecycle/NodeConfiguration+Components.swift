@@ -39,7 +39,9 @@ extension NodeConfiguration {
         return configuration
     }
 
-    package var hostedTables: HostedTables { HostedTables(registries: registry.hosted, modules: go.hosted) }
+    package var hostedTables: HostedTables {
+        HostedTables(registries: registry.hosted, modules: go.hosted, hasBucket: bucket.location != nil)
+    }
 
     /// The memory budget of all in-memory caches.
     private var cacheBytes: Int {

@@ -1,5 +1,6 @@
 import Access
 import Bandwidth
+import BucketStore
 import ChunkStore
 import ContentPolicy
 import DeltaTransfer
@@ -45,6 +46,8 @@ struct PersistentComponents: Sendable {
     let names: NameLearner
     let webhooks: WebhookService
     let contentPolicy: ContentPolicy
+    let bucket: BucketConnection?
+    let bucketCache: BucketCache?
 
     var store: ChunkStore { coordinator.store }
     /// The prefix of the node's key, by which other nodes identify it.
@@ -176,8 +179,8 @@ struct ServingComponents: Sendable {
             pool: pool, ofModules: configuration.moduleUpstreams.upstreams + databases.flatMap(\.locations),
             registries: registry.client, ofRegistries: configuration.registryEndpoints,
             parents: configuration.parents, git: clients.git, pushes: registry.pushes,
-            checks: { [policy = persistent.contentPolicy] in
-                accessControls.checks + policy.checks(configuration)
+            checks: { [policy = persistent.contentPolicy, bucket = persistent.hosting.content.bucket] in
+                accessControls.checks + policy.checks(configuration) + (bucket?.checks ?? [])
             })
         names = NamesResponder(
             table: try configuration.nameTable(logins: Set(secrets.registries.keys)),

@@ -4,6 +4,7 @@ import Identity
 import NodeConfig
 import OCI
 import OCIClient
+import ObjectStorage
 import Routing
 import Sigstore
 import Support
@@ -76,10 +77,16 @@ package struct NodeSecrets: Sendable {
         }
         for provider in configuration.access.identity.providers { look(provider.checkFiles) }
         look { () throws(CommandFailure) in _ = try proxies(configuration.upstream) }
+        look { () throws(CommandFailure) in try check(configuration.aws) }
         for webhook in configuration.webhooks {
             look { () throws(CommandFailure) in _ = try secret(of: webhook) }
         }
         return found
+    }
+
+    /// Checks the secret key's file, which is read again when it is needed.
+    static func check(_ settings: AWSSettings) throws(CommandFailure) {
+        if let file = settings.secretKeyFile { _ = try token(in: file, key: "aws.secret_key_file") }
     }
 
     /// Returns the outbound proxies between the node and its upstreams.

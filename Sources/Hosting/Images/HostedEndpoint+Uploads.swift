@@ -48,7 +48,7 @@ extension HostedEndpoint {
         do { if try await mount(digest, in: source, admitted) { return true } } catch {
             throw refusal(error, admitted)
         }
-        guard let source, admitted.registry.replicas > 1 else { return false }
+        guard let source, admitted.registry.replicas > 1 || content.bucket != nil else { return false }
         return try await mountOnPeer(digest, from: source, admitted)
     }
 

@@ -1,3 +1,4 @@
+import BucketStore
 import ChunkStore
 import DeltaTransfer
 import HostedLog
@@ -27,11 +28,13 @@ package final class HostingService: Sendable {
     private let refused = Mutex<Set<Repository>>([])
 
     package init(
-        _ tables: HostedTables, coordinator: FetchCoordinator, deltas: DeltaService? = nil,
+        _ tables: HostedTables, bucket: BucketStore? = nil, coordinator: FetchCoordinator,
+        deltas: DeltaService? = nil,
         audit: any AuditLog, logger: Logger
     ) async throws {
         self.deltas = deltas
-        content = try await HostedContent(tables, coordinator: coordinator, audit: audit, logger: logger)
+        content = try await HostedContent(
+            tables, bucket: bucket, coordinator: coordinator, audit: audit, logger: logger)
         uploads = UploadSessions(in: coordinator.store)
         retention = RetentionRunner(
             content, uploads: uploads, clock: coordinator.clock, audit: audit, logger: logger)
@@ -90,5 +93,8 @@ package final class HostingService: Sendable {
                 || !active.contains($0.repository) && !recent.contains($0.repository)
         }
         try await content.hosted.deleteUnusedBlobs(linkedUpTo: .max)
+        do { try await content.bucket?.collect() } catch {
+            throw CommandFailure(.unavailable, "garbage collection in the bucket failed: \(error)")
+        }
     }
 }

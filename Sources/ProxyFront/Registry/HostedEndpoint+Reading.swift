@@ -77,7 +77,10 @@ extension HostedEndpoint {
             return blobs.cached(stored.object, admitted, as: stored.reference.access)
         }
         let remote: (FetchRequest, size: Int64)?
-        do { remote = try await content.remoteBlob(digest, in: admitted.repository) } catch {
+        do {
+            remote = try await content.remoteBlob(
+                digest, in: admitted.repository, isRead: admitted.request.method == .get)
+        } catch {
             // A client that checks before a push must be told to send the blob.
             guard admitted.request.method == .get else { throw missing(.blobUnknown, admitted) }
             throw unavailable(error, .blobUnknown)
@@ -157,6 +160,7 @@ extension HostedEndpoint {
             }
         }
         if !exists() { await content.replicator.catchUp(on: group) }
+        do { try content.checkIsKnown(name) } catch { throw unavailable(error, .nameUnknown) }
         guard exists() else { throw missing(.nameUnknown, admitted) }
         let tags = content.hosted.sortedTags(of: name)
         let start = page.last.map { last in tags.partitioningIndex { SortedNames.precedes(last, $0) } } ?? 0

@@ -10,9 +10,13 @@ public protocol BodySource: Sendable {
     func open(
         from offset: Int64, to end: Int64?, validator: String?
     ) async throws(UpstreamFailure) -> UpstreamResponse
+    /// Is called if a body that came from this source alone did not have its digest.
+    func sentBadData()
 }
 
 extension BodySource {
+    public func sentBadData() {}
+
     /// Resumes the body at `offset`. The response starts either at `offset` or at the beginning.
     /// - Throws: `.unusable` also if the source's body ends at or before `offset`, as with a captive portal
     ///   page. With a validator, such a response is valid and means that the resource has changed.

@@ -11,6 +11,7 @@ extension Download {
     func wrong(_ found: Digest, signer: PeerName?, in ingest: Ingest?) async -> FetchFailure {
         await convict(signer, "digest mismatch for \(order.name): the peer sent data with digest \(found)")
         suspect()
+        order.sources.first { contributors.names == [$0.member.name] }?.member.sentBadData()
         if let ingest { await clearSuspected(by: ingest) }
         return coordinator.caughtLying(contributors.names, about: order.name, found: found)
     }

@@ -88,6 +88,9 @@ package final class Download: Sendable {
         originalOrder = order
         var order = order
         if let expected = order.expected {
+            if let source = coordinator.secondTier?.source(for: order) {
+                order.sources.insert(.init(source, onAnyFailure: true), at: 0)
+            }
             order.sources = coordinator.wrongAnswers.ordered(order.sources, for: expected)
         }
         layer = coordinator.deltas?.transfer(for: order)

@@ -18,6 +18,7 @@ public final class FetchCoordinator: Sendable {
     /// The client for peers; nil on a standalone node.
     package let peers: (any PeerClient)?
     let deltas: (any LayerDeltas)?
+    let secondTier: (any SecondTier)?
     let wrongAnswers = BadSourceCache()
     let suspectParts = SuspectParts()
     let repeatedPulls = RepeatedPulls()
@@ -39,9 +40,9 @@ public final class FetchCoordinator: Sendable {
     package init(
         store: ChunkStore, policy: TransferPolicy = TransferPolicy(), clock: StoreClock = .system,
         metrics: ContentMetrics, audit: any AuditLog = NoAuditLog(), peers: (any PeerClient)?,
-        deltas: (any LayerDeltas)? = nil, logger: Logger
+        deltas: (any LayerDeltas)? = nil, secondTier: (any SecondTier)? = nil, logger: Logger
     ) {
-        (self.peers, self.deltas) = (peers, deltas)
+        (self.peers, self.deltas, self.secondTier) = (peers, deltas, secondTier)
         self.store = store
         self.policy = policy
         self.clock = clock

@@ -14,6 +14,8 @@ package final class HostedStore: Sendable {
         var state: HostedState
         var tables = HostedTables()
         var holdings = HoldingsJournal(epoch: .random(in: 1 ... .max))
+        /// Nil without a bucket.
+        var bucket: BucketContents?
         var tagLists = TagLists()
         var versionLists = VersionLists()
         /// The blobs that are about to become hosted content, with the number of operations that need each.
@@ -91,7 +93,8 @@ package final class HostedStore: Sendable {
 
     func isOriginal(_ digest: Digest) -> Bool {
         memory.withLock {
-            $0.state.uses.size(of: digest) != nil || $0.state.uploads.contains(digest)
+            $0.state.uses.size(of: digest) != nil && !$0.isEvictable(digest)
+                || $0.state.uploads.contains(digest)
                 || $0.reserved[digest] != nil
         }
     }

@@ -8,16 +8,19 @@ import Support
 package struct HostedTables: Sendable, Equatable {
     package let registries: [HostedRegistry]
     package let modules: [HostedModules]
+    /// Whether the content is kept in a bucket. The nodes of a cluster then exchange its records whatever `replicas` is.
+    let hasBucket: Bool
     /// The part that is replicated.
     let scope: ReplicationScope
 
-    package init(registries: [HostedRegistry] = [], modules: [HostedModules] = []) {
-        (self.registries, self.modules) = (registries, modules)
+    package init(registries: [HostedRegistry] = [], modules: [HostedModules] = [], hasBucket: Bool = false) {
+        (self.registries, self.modules, self.hasBucket) = (registries, modules, hasBucket)
         var scope = ReplicationScope(
-            registries: registries.filter { $0.replicas > 1 }.map(\.host.text).sorted(),
-            modules: modules.filter { $0.replicas > 1 }.flatMap(\.modules.patterns).map(\.text).sorted())
+            registries: registries.filter { hasBucket || $0.replicas > 1 }.map(\.host.text).sorted(),
+            modules: modules.filter { hasBucket || $0.replicas > 1 }.flatMap(\.modules.patterns).map(\.text)
+                .sorted())
         // The first table that matches applies, so one without replicas can hide modules from a later one.
-        if !scope.modules.isEmpty, modules.contains(where: { $0.replicas == 1 }) {
+        if !hasBucket, !scope.modules.isEmpty, modules.contains(where: { $0.replicas == 1 }) {
             let order = modules.map { "\($0.replicas > 1) \($0.modules.patterns.map(\.text))" }
             scope.exclusions = Digest(of: order.joined().utf8).shortID
         }
@@ -39,7 +42,9 @@ package struct HostedTables: Sendable, Equatable {
         registry(of: group)?.replicas ?? modules(of: group)?.replicas
     }
 
-    func isReplicated(_ group: HostedGroup) -> Bool { replicas(of: group) ?? 1 > 1 }
+    func isReplicated(_ group: HostedGroup) -> Bool {
+        replicas(of: group).map { hasBucket || $0 > 1 } ?? false
+    }
 
     func requiresReplicas(_ group: HostedGroup) -> Bool {
         registry(of: group)?.requiresReplicas ?? modules(of: group)?.requiresReplicas ?? false

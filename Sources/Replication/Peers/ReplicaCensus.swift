@@ -83,7 +83,15 @@ struct ReplicaCensus: Sendable {
             blob: HostedBlob(digest, size: size), group: group, wanted: wanted,
             isStoredHere: memory.holdings.contains(digest), isWantedEverywhere: isWantedEverywhere)
         count.reachable = count.isStoredHere ? 1 : 0
-        for peer in peers where wanted > 1 && peer.mayShare(group) {
+        if let bucket = memory.bucket, !bucket.lost.contains(digest) {
+            count.mayBeElsewhere = true
+            // The bucket stands for all replicas, and modules are fetched from it on demand.
+            if bucket.has(digest) {
+                count.reachable = wanted
+                return memory.isEvictable(digest) ? nil : count
+            }
+        }
+        for peer in peers where memory.tables.isReplicated(group) && peer.mayShare(group) {
             let hasIt = peer.holdings.contains(digest)
             if !peer.isReachable || !peer.isCounted {
                 if hasIt || !peer.isCounted { count.mayBeElsewhere = true }

@@ -9,7 +9,7 @@ import Upstream
 
 /// Finds hosted blobs on peers and fetches them.
 extension Replicator {
-    /// A blob that reachable peers can serve.
+    /// A blob that reachable peers or the bucket can serve.
     package struct Location: Sendable {
         package var size: Int64
         package var holders: [PeerName]
@@ -41,6 +41,9 @@ extension Replicator {
                 else { continue }
                 found[digest, default: Location(size: size, holders: [])].holders.append(peer.member.name)
             }
+        }
+        for blob in await bucket?.locate(digests.filter { found[$0] == nil }, in: group) ?? [] {
+            found[blob.digest] = Location(size: blob.size, holders: [])
         }
         return found
     }
@@ -118,7 +121,10 @@ extension Replicator {
         await Self.inParallel(blobs, atOnce: 4) { [self] blob, holders in
             if hosted.read({ $0.manifest(blob.digest, in: group.description) }) != nil {
                 for holder in holders where await fetchManifest(blob.digest, of: group, from: holder) {
-                    break
+                    return true
+                }
+                if let bytes = await bucket?.manifest(blob.digest, size: blob.size) {
+                    _ = try? await store.keep(bytes, expecting: blob.digest, references: [], sync: false)
                 }
             } else if let request = request(for: blob, of: group, holders: holders, announced: announced),
                 let failure = await coordinator.bring(request)
@@ -134,7 +140,7 @@ extension Replicator {
         try? ReferenceName("hosted-part/\(digest)")
     }
 
-    /// Returns the request that fetches a hosted blob from peers.
+    /// Returns the request that fetches a hosted blob from peers or the bucket.
     /// - Parameter announced: the `ModuleRecord.files` of a module version whose record is still to come.
     package func request(
         for blob: HostedBlob, of group: HostedGroup, holders: [PeerName], announced: [HostedBlob] = []
@@ -154,10 +160,13 @@ extension Replicator {
         var peers = PeerFetchRequest(
             ask: ContentRequest(.blob(blob.digest), under: remote), admitsPrivate: true)
         peers.holders = holders
+        let source: any BodySource =
+            bucket?.source(of: blob.digest) ?? PeerOnlySource(name: group.description)
         return FetchRequest(
             name: local, expected: blob.digest, limit: 1 << 40, contentType: MediaType.octets,
             access: .private,
-            peers: peers, sources: [Fallback(PeerOnlySource(name: group.description), onAnyFailure: true)],
+            peers: bucket != nil && holders.isEmpty ? nil : peers,
+            sources: [Fallback(source, onAnyFailure: true)],
             verifier: { DigestVerifier() })
     }
 

@@ -64,7 +64,8 @@ extension Replicator {
 
     /// The position up to which all peers that may replicate anything have read this node's log.
     var readByAll: UInt64 {
-        guard !hasFormerPeers else { return 0 }
+        // A bucket keeps every record, so a forgotten deletion would be undone.
+        guard !hasFormerPeers, bucket == nil else { return 0 }
         guard !hosted.tables.scope.isEmpty else { return hosted.read { $0.cursors.isEmpty } ? .max : 0 }
         return isReady
             ? peers().filter { $0.scope?.scope.isEmpty != true }.map(\.readPosition).min() ?? .max : 0

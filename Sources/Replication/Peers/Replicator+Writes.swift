@@ -3,6 +3,15 @@ import PullThrough
 import Support
 import Synchronization
 
+/// The parties that have agreed that this node may write to a group.
+struct GroupLock {
+    /// Including this one.
+    let nodes: Int
+    let bucket: BucketWrite?
+
+    var witnesses: Int { nodes + (bucket == nil ? 0 : 1) }
+}
+
 /// The steps that make a write agreed and replicated before it is acknowledged.
 extension Replicator {
     /// How long a write waits for another node's write to the same group.
@@ -13,9 +22,10 @@ extension Replicator {
     /// Runs `body` after this node has seen all writes of reachable peers to the group, and while none of them writes
     /// to it.
     /// - Parameter isWriteOnce: whether to wait even for peers that missed their last call.
-    /// - Parameter body: gets the number of nodes that took part, including this one.
+    /// - Parameter blobs: those that must be in the bucket before the write is made.
     func exclusively<Value: Sendable>(
-        _ group: HostedGroup, isWriteOnce: Bool, _ body: (_ witnesses: Int) async throws -> Value
+        _ group: HostedGroup, isWriteOnce: Bool, needing blobs: [HostedBlob] = [],
+        _ body: (GroupLock) async throws -> Value
     ) async throws -> Value {
         await waitUntilReady()
         let lock = groupLocks.withLock { locks in
@@ -39,7 +49,13 @@ extension Replicator {
                 try Task.checkCancellation()
                 includesSilent = false
                 switch LockDecision(ticket: ticket, others: replies.values.compactMap(\.ticket)) {
-                case .acquired: return try await body(1 + replies.count)
+                case .acquired:
+                    guard let bucket else {
+                        return try await body(GroupLock(nodes: 1 + replies.count, bucket: nil))
+                    }
+                    return try await bucket.exclusively(group, needing: blobs) {
+                        try await body(GroupLock(nodes: 1 + replies.count, bucket: $0))
+                    }
                 case .askAgain: try await Task.sleep(for: .milliseconds(3))
                 case .withdraw:
                     tickets.withLock { $0[group] = nil }
@@ -141,6 +157,7 @@ extension Replicator {
     /// Lets the nodes that will probably replicate an uploaded blob fetch it while the client sends the others.
     func placeEarly(_ blob: HostedBlob, of group: HostedGroup) {
         let wanted = hosted.tables.replicas(of: group) ?? 1
+        guard wanted > 1 else { return }
         for node in candidates(for: [blob], of: group).prefix(wanted).compactMap(\.self) {
             Task { _ = await ask(node.name, toStore: [blob], of: group, readsLog: false) }
         }

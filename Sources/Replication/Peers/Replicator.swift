@@ -25,6 +25,7 @@ package final class Replicator: Sendable {
     }
 
     let hosted: HostedStore
+    let bucket: HostedBucket?
     let coordinator: FetchCoordinator
     let logger: Logger
     let table = Mutex<[PeerName: ReplicaPeer]>([:])
@@ -40,8 +41,8 @@ package final class Replicator: Sendable {
     private let start = ContinuousClock.now
     private let hasStarted = Atomic(false)
 
-    init(_ hosted: HostedStore, coordinator: FetchCoordinator, logger: Logger) {
-        (self.hosted, self.coordinator, self.logger) = (hosted, coordinator, logger)
+    init(_ hosted: HostedStore, bucket: HostedBucket?, coordinator: FetchCoordinator, logger: Logger) {
+        (self.hosted, self.bucket, self.coordinator, self.logger) = (hosted, bucket, coordinator, logger)
     }
 
     var store: ChunkStore { hosted.store }
@@ -49,7 +50,11 @@ package final class Replicator: Sendable {
     var ownName: String { client?.own?.text ?? "" }
 
     /// Whether the peers have been asked since the start, so that their state is known as far as it can be.
-    var isReady: Bool { hasStarted.load(ordering: .relaxed) || client == nil || hosted.tables.scope.isEmpty }
+    var isReady: Bool { hasAskedPeers && bucket?.isReady != false }
+
+    private var hasAskedPeers: Bool {
+        hasStarted.load(ordering: .relaxed) || client == nil || hosted.tables.scope.isEmpty
+    }
 
     // MARK: peers
 
@@ -150,7 +155,8 @@ package final class Replicator: Sendable {
 
     /// Waits until the peers have been asked once after the start. Until then, this node's state may be outdated.
     package func waitUntilReady() async {
-        guard !isReady else { return }
+        await bucket?.waitUntilReady()
+        guard !hasAskedPeers else { return }
         _ = try? await startup.run(true) { [self] in
             let deadline = ContinuousClock.now + Self.startupTimeout
             while .now < deadline, !hasStarted.load(ordering: .relaxed) {
@@ -166,9 +172,10 @@ package final class Replicator: Sendable {
         }
     }
 
-    /// Reads the logs of the reachable peers that replicate a group.
+    /// Reads the logs of the bucket and of the reachable peers that replicate a group.
     package func catchUp(on group: HostedGroup) async {
         await waitUntilReady()
+        await bucket?.catchUp()
         _ = await each(reachablePeers(of: group)) { [self] peer in
             _ = try? await polls.run(peer, within: Self.silence * 2) { _ = await self.sync(with: peer) }
         }
@@ -176,6 +183,7 @@ package final class Replicator: Sendable {
 
     /// Reads the logs of all peers.
     package func syncAll() async {
+        _ = try? await bucket?.read()
         _ = await each(peers()) { await self.sync(with: $0) }
         hasStarted.store(true, ordering: .relaxed)
     }

@@ -1,5 +1,5 @@
 extension NodeStatus {
-    /// The state of something that security checks need, such as a provider's keys.
+    /// The state of something that the node depends on, such as a provider's keys or a bucket.
     package struct Check: Sendable, Codable, Equatable {
         package var name: String
         /// Never names content.

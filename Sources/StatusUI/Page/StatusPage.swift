@@ -36,7 +36,7 @@ struct StatusPage {
             \(fleet.section)\
             \(Markup.section("Rollouts", FleetPage.table(of: node.site?.rollouts ?? [:]).html(extras.order)))\
             \(Markup.section("Images in use", node.keep.map { "<p>\($0.summary)</p>" } ?? ""))\
-            \(Markup.section("Security checks", checks))\
+            \(Markup.section("Services", checks))\
             \(Markup.section("Nodes", peers))\
             <div class="cards">\(traffic)\(store)</div>
             \(Markup.section("Hosted content", hosted))\

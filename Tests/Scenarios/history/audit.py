@@ -10,8 +10,8 @@ from . import content
 from .client import Client, manifest_url, module_url, now
 from .faults import wait_until_serving
 from .model import agree
-from .nodes import REGISTRY
-from .records import LISTED, Read, is_manifest, is_tag, target_key
+from .nodes import BUCKET_PREFIX, REGISTRY
+from .records import LISTED, OK, Read, is_manifest, is_tag, target_key
 
 # How many seconds the cluster gets to restore its replicas, and then to converge.
 RECOVERY_TIMEOUT = 120
@@ -60,6 +60,10 @@ class Auditor:
             missing = registry["hosting"].get("lacking_copies"), status.get("modules", {}).get("lacking_copies")
             if missing != (0, 0):
                 return f"{node.name} reports missing replicas of {missing[0]} layers and {missing[1]} module versions"
+            if node.bucket:
+                [check] = [check for check in status["checks"] if check["name"] == "bucket"]
+                if check.get("problem") or "waiting" in check["summary"]:
+                    return f"{node.name} reports on its bucket: {check}"
         return None
 
     def link_problem(self, client):
@@ -120,8 +124,8 @@ class Auditor:
             self.history.reads += [read for read in reads if read.corrupt]
             time.sleep(1)
 
-    def count_replicas(self, injector):
-        """Restarts every node in isolation, where it can serve only what is on its own disk."""
+    def existing_parts(self):
+        """The digests of all that must be stored according to the audits, by URL."""
         audited = [read for read in self.history.reads if read.checkpoint is not None and read.value != LISTED]
         exists = {read.key: read.value for read in audited}
         parts = {}
@@ -132,6 +136,25 @@ class Auditor:
                 parts |= {f"/v2/{manifest.repository}/blobs/{digest}": digest for digest in manifest.blobs}
             elif not is_tag(key):
                 parts[module_url(key, ".zip")] = exists[key]
+        return parts
+
+    def inspect_bucket(self, bucket):
+        """Looks for the parts in the bucket itself, because the nodes' copies would hide a missing one.
+
+        Returns how many of the manifests that were acknowledged have been collected.
+        """
+        stored = {":".join(key.split("/")[-2:]) for key in bucket.keys(f"{BUCKET_PREFIX}/blobs/")}
+        for path, digest in self.existing_parts().items():
+            if digest in stored:
+                self.history.holders.setdefault(path, ["bucket"])
+            else:
+                self.history.holders[path] = []
+        pushed = {write.value for write in self.history.writes if write.outcome == OK and is_tag(write.key)}
+        return len(pushed - stored - {None})
+
+    def count_replicas(self, injector):
+        """Restarts every node in isolation, where it can serve only what is on its own disk."""
+        parts = self.existing_parts()
 
         def stored(client, node):
             wait_until_serving(node)

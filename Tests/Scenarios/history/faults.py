@@ -9,9 +9,14 @@ from concurrent.futures import ThreadPoolExecutor
 from harness import wait_until
 
 from .client import Client, now
+from .expiry import Contest
 from .records import Fault
 
 KINDS = ["kill", "pause", "partition", "full", "clock", "wipe"]
+BUCKET_KINDS = [*KINDS, "cut", "expire", "wipe all"]
+CUT_MODES = ["drop requests", "drop responses", "reset"]
+# The faults that stop a node's process.
+STOPS = {"kill", "pause", "expire", "wipe", "wipe all"}
 CLOCK_OFFSETS = [5, 30, 3600, 86_400, 365 * 86_400]
 # A node that takes this many seconds to answer a trivial request can also time out for its peers.
 STALL = 1.0
@@ -37,15 +42,23 @@ def random_round(generator, replicas):
     return kinds
 
 
+def random_bucket_round(generator):
+    kinds = ["clock"] * generator.randint(0, 2) + generator.sample(["kill", "pause", "full", "wipe"], 2)
+    kinds += generator.choice([[], ["partition"], ["partition"]])
+    kinds += generator.choice([["cut"], ["cut"], ["cut all"], ["expire"]])
+    return kinds + generator.choice([[], ["wipe all"]])
+
+
 class Injector:
-    def __init__(self, nodes, history, generator):
-        self.nodes, self.history, self.random = nodes, history, generator
+    def __init__(self, nodes, history, generator, workload):
+        self.nodes, self.history, self.random, self.workload = nodes, history, generator, workload
 
     def run_round(self, kinds, seconds):
         """Runs the faults at overlapping times. The cluster must have no missing replicas.
 
         Wipes come first, because the other faults can leave writes with a single replica. Each kill, pause, full disk
-        and wipe has a node of its own.
+        and wipe has a node of its own. "wipe all" comes last, and cuts and partitions last until then, so that no node
+        can save a write that it has acknowledged too early.
         """
         victims, skewed = (self.random.sample(self.nodes, len(self.nodes)) for _ in range(2))
         wiped = [victims.pop() for kind in kinds if kind == "wipe"]
@@ -55,25 +68,43 @@ class Injector:
                 fault = self.partition(self.random_links())
             elif kind == "clock":
                 fault = self.clock(skewed.pop(), self.random.choice(CLOCK_OFFSETS) * self.random.choice([-1, 1]))
-            elif kind != "wipe":
+            elif kind in ("cut", "cut all"):
+                count = len(self.nodes) if kind == "cut all" else self.random.randrange(1, len(self.nodes))
+                fault = self.cut(self.random.sample(self.nodes, count), self.random.choice(CUT_MODES))
+            elif kind not in ("wipe", "wipe all"):
                 fault = getattr(self, kind)(victims.pop())
             else:
                 continue
-            plan.append((fault, self.random.uniform(0, 0.3) * seconds, self.random.uniform(0.45, 0.7) * seconds))
+            times = self.random.uniform(0, 0.3) * seconds, self.random.uniform(0.45, 0.7) * seconds
+            plan.append((fault, *times, "wipe all" in kinds and kind in ("cut", "cut all", "partition")))
         if wiped:
             self.wipe(wiped)
 
-        def inject(fault, delay, duration):
+        may_end = threading.Event()
+
+        def inject(fault, delay, duration, lasts):
             time.sleep(delay)
             with fault:
                 time.sleep(duration)
+                if lasts:
+                    may_end.wait()
 
-        with ThreadPoolExecutor(len(kinds)) as pool:
-            jobs = [pool.submit(inject, *step) for step in plan] + [pool.submit(time.sleep, seconds)]
-            for node in wiped:
-                wait_until_serving(node)
+        with ThreadPoolExecutor(len(plan) + 1) as pool:
+            jobs = {pool.submit(inject, *step): step[-1] for step in plan} | {pool.submit(time.sleep, seconds): False}
+            try:
+                for node in wiped:
+                    wait_until_serving(node)
+                for job in [job for job, lasts in jobs.items() if not lasts]:
+                    job.result()
+                if "wipe all" in kinds:
+                    self.wipe(self.nodes, "wipe all")
+            finally:
+                may_end.set()
             for job in jobs:
                 job.result()
+        if "wipe all" in kinds:
+            for node in self.nodes:
+                wait_until_serving(node)
 
     @contextlib.contextmanager
     def recorded(self, kind, nodes, detail=""):
@@ -82,8 +113,8 @@ class Injector:
         yield
         fault.end = now()
 
-    def wipe(self, nodes):
-        with self.recorded("wipe", nodes):
+    def wipe(self, nodes, kind="wipe"):
+        with self.recorded(kind, nodes):
             for node in nodes:
                 node.kill()
             for node in nodes:
@@ -99,13 +130,29 @@ class Injector:
             wait_until_serving(node)
 
     @contextlib.contextmanager
-    def pause(self, node):
-        with self.recorded("pause", [node]):
+    def pause(self, node, kind="pause"):
+        with self.recorded(kind, [node]):
             node.is_running = False
             node.process.send_signal(signal.SIGSTOP)
             yield
             node.process.send_signal(signal.SIGCONT)
             node.is_running = True
+
+    @contextlib.contextmanager
+    def expire(self, node):
+        """Pauses a node while it has locks in the bucket, until other nodes have written the same names."""
+        with Contest(self.workload, node) as contest, self.pause(node, "expire"):
+            contest.overtake()
+        yield
+
+    @contextlib.contextmanager
+    def cut(self, nodes, mode):
+        with self.recorded("cut", nodes, mode):
+            for node in nodes:
+                node.block_bucket(mode)
+            yield
+            for node in nodes:
+                node.block_bucket(None)
 
     @contextlib.contextmanager
     def full(self, node):
@@ -161,7 +208,5 @@ class Injector:
                 job.result()
 
     def was_stopped(self, node, since):
-        return any(
-            fault.kind in ("kill", "pause", "wipe") and node.name in fault.nodes and fault.end >= since
-            for fault in self.history.faults
-        )
+        faults = self.history.faults
+        return any(fault.kind in STOPS and node.name in fault.nodes and fault.end >= since for fault in faults)

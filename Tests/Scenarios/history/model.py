@@ -1,5 +1,6 @@
-"""Checks a history against the promises of docs/hosting.md. It knows only what clients can observe.
+"""Checks a history against the promises of docs/hosting.md and docs/object-storage.md.
 
+It knows only what clients can observe.
 Every name is a register. A read must return the value of a write that no acknowledged write has overridden. Each
 checkpoint's audit fixes the value from which the register continues.
 """
@@ -14,9 +15,9 @@ from .records import LISTED, OK, REFUSED, Write, is_manifest, is_tag, target_key
 Violation = namedtuple("Violation", "invariant key message")
 
 # The faults that keep running nodes from reaching each other.
-SPLITS = {"partition", "pause", "stall"}
+SPLITS = {"partition", "pause", "expire", "stall"}
 # A wrong clock alone excuses nothing.
-OUTAGES = SPLITS | {"kill", "full", "wipe"}
+OUTAGES = SPLITS | {"kill", "full", "wipe", "wipe all", "cut"}
 # How long nodes may take to contact each other again after a stall. Other faults count until the next checkpoint.
 STALL_RECOVERY = 10
 # Writes that are closer together than this can have the same wall-clock time.
@@ -46,7 +47,8 @@ class Model:
 
     def violations(self):
         found = [violation for read in self.history.reads for violation in self.check_read(read)]
-        return found + [*self.check_convergence(), *self.check_write_once(), *self.check_replicas()]
+        found += [*self.check_convergence(), *self.check_write_once(), *self.check_decisions()]
+        return found + [*self.check_replicas()]
 
     # Faults
 
@@ -74,6 +76,8 @@ class Model:
 
     def may_be_lost(self, write):
         """Whether as many disks were wiped as the write had replicas, before those were restored."""
+        if self.history.has_bucket:
+            return False
         until = self.next_checkpoint(write.end)
         wipes = [fault for fault in self.history.faults if fault.kind == "wipe"]
         lost = {node for wipe in wipes if write.start <= wipe.end and wipe.start < until for node in wipe.nodes}
@@ -87,7 +91,7 @@ class Model:
             return True
         if earlier.outcome != OK or earlier.end >= later.start:
             return False
-        if self.is_undisturbed(earlier):
+        if self.history.has_bucket or self.is_undisturbed(earlier):
             return True
         if earlier.node == later.node and not self.overlaps({"wipe"}, earlier.start, later.end, later.node):
             return True
@@ -216,9 +220,21 @@ class Model:
                 was_known = first.outcome == OK and (
                     self.is_undisturbed(first) or self.next_checkpoint(first.end) < second.start
                 )
-                if was_known and first.end < second.start or not self.overlaps(SPLITS, first.start, end):
+                is_split = not self.history.has_bucket and self.overlaps(SPLITS, first.start, end)
+                if was_known and first.end < second.start or not is_split:
                     message = f"{first.node} accepted {first.value}, and {second.node} accepted {second.value}"
                     yield Violation("write-once", key, message)
+
+    def check_decisions(self):
+        """With a bucket, a failed write to a write-once name cannot replace an acknowledged one."""
+        for read in self.history.reads if self.history.has_bucket else []:
+            if read.value in (None, LISTED) or read.checkpoint is None and not self.is_undisturbed(read):
+                continue
+            writes = [write for write in self.writes.get(read.key, []) if write.is_write_once and write.key == read.key]
+            decided = {write.value for write in writes if write.outcome == OK and write.end < read.start}
+            if decided and read.value not in decided:
+                message = f"{read.node} at {read.start:.3f}: found {read.value}, but {min(decided)} was acknowledged"
+                yield Violation("write-once", read.key, message)
 
     def check_replicas(self):
         for blob, nodes in self.history.holders.items():

@@ -9,11 +9,16 @@ import os
 import shutil
 import struct
 import subprocess
+import tempfile
 import threading
 
+from buckets import S3Server
 from harness import PROGRAM, ROOT
 
 PORT = 4890
+# The address of the clients and of the S3 server.
+HOST = "10.77.0.100"
+BUCKET_PREFIX = "history"
 REGISTRY = "site"
 MODULES = "corp.example"
 CONFIGURATION = """sumdb = []
@@ -47,9 +52,9 @@ def run(*words, stdin=None):
 
 
 class Node:
-    def __init__(self, number, replicas, folder):
+    def __init__(self, number, replicas, folder, bucket=None):
         self.name, self.address = f"n{number}", f"10.77.0.{number}"
-        self.folder, self.process = folder, None
+        self.folder, self.process, self.bucket = folder, None, bucket
         self.disk = folder / self.name
         self.data = self.disk / "data"
         # Held while a command runs. Without a running node, a command opens the store and would block a start.
@@ -65,9 +70,10 @@ class Node:
         run("ip", "-netns", self.name, "-batch", "-", stdin=setup)
         self.file("clock").write_bytes(bytes(8))
         names = {"name": self.name, "data": self.data, "address": self.address, "port": PORT}
-        self.file("toml").write_text(
-            CONFIGURATION.format(**names, modules=MODULES, registry=REGISTRY, replicas=replicas)
-        )
+        configuration = CONFIGURATION.format(**names, modules=MODULES, registry=REGISTRY, replicas=replicas)
+        if bucket:
+            configuration += bucket.settings(self, BUCKET_PREFIX, 'collect_after = "0s"')
+        self.file("toml").write_text(configuration)
         self.inside = ["nsenter", f"--net=/run/netns/{self.name}"]
         self.environment = {
             "PATH": "/usr/bin:/bin",
@@ -79,6 +85,12 @@ class Node:
 
     def file(self, suffix):
         return self.folder / f"{self.name}.{suffix}"
+
+    def write(self, suffix, text):
+        """Writes a file that only its owner can read."""
+        self.file(suffix).touch(0o600)
+        self.file(suffix).write_text(text)
+        return self.file(suffix)
 
     def arguments(self, *words):
         return [*self.inside, PROGRAM, *words, "--config", self.file("toml")]
@@ -124,18 +136,38 @@ class Node:
 
     def block(self, peers):
         """Silently drops the packets from exactly these peers. Clients still reach the node."""
-        drops = "".join(f"ip saddr {peer.address} drop; " for peer in peers)
-        rules = f"flush ruleset\ntable ip cut {{ chain in {{ type filter hook input priority 0; {drops} }}; }}\n"
-        run(*self.inside, "nft", "-f", "-", stdin=rules)
+        self.filter("peers", "input", "".join(f"ip saddr {peer.address} drop; " for peer in peers))
+
+    def block_bucket(self, mode):
+        """`mode` is one of `faults.CUT_MODES`, or None to restore the connection."""
+        requests, responses = (f"ip {end}addr {HOST} tcp {end}port {self.bucket.port}" for end in "ds")
+        hook, rules = {
+            None: ("output", ""),
+            "drop requests": ("output", f"{requests} drop;"),
+            "drop responses": ("input", f"{responses} drop;"),
+            "reset": ("output", f"{requests} reject with tcp reset;"),
+        }[mode]
+        self.filter("bucket", hook, rules)
+
+    def filter(self, table, hook, rules):
+        """Replaces a table of the packet filter."""
+        chain = f"chain main {{ type filter hook {hook} priority 0; {rules} }};"
+        script = f"table ip {table}\ndelete table ip {table}\ntable ip {table} {{ {chain} }}\n"
+        run(*self.inside, "nft", "-f", "-", stdin=script)
 
 
 @contextlib.contextmanager
-def cluster(count, replicas, folder):
-    """Yields the nodes of a new cluster, which have not been started."""
+def cluster(count, replicas, folder, server=None):
+    """Yields the nodes of a new cluster, which have not been started. `server` is the kind of their S3 server."""
     run("mount", "-t", "tmpfs", "tmpfs", "/run")
     run("gcc", "-shared", "-fPIC", "-O1", "-o", "/run/clock.so", ROOT / "scripts/cluster/clock.c")
-    run("ip", "-batch", "-", stdin="link add lan type bridge\naddress add 10.77.0.100/24 dev lan\nlink set lan up\n")
-    nodes = [Node(number, replicas, folder) for number in range(1, count + 1)]
+    # Without an address of its own, a bridge takes that of a port, and may change it when a node is added.
+    bridge = f"link add lan address 02:00:00:00:00:01 type bridge\naddress add {HOST}/24 dev lan\nlink set lan up\n"
+    run("ip", "-batch", "-", stdin=f"link set lo up\n{bridge}")
+    # The S3 server's files end with the mount namespace.
+    tempfile.tempdir = "/run"
+    bucket = S3Server(server, HOST) if server else None
+    nodes = [Node(number, replicas, folder, bucket) for number in range(1, count + 1)]
 
     def command(node, *words, stdin=""):
         result = node.command(*words, stdin=stdin)
@@ -152,3 +184,5 @@ def cluster(count, replicas, folder):
         for node in nodes:
             if node.process:
                 node.process.kill()
+        if bucket:
+            bucket.close()

@@ -69,7 +69,7 @@ class Read:
 
 @dataclass
 class Fault:
-    """`kind` is kill, pause, partition, full, clock or wipe; or stall if a node was unresponsive without a fault."""
+    """`kind` is one of `faults.BUCKET_KINDS`, or stall if a node was unresponsive without a fault."""
 
     kind: str
     nodes: list[str]
@@ -87,7 +87,9 @@ class History:
     # The times at which no client or fault was active, and no node reported missing replicas.
     checkpoints: list[float] = field(default_factory=list)
     # For each blob that must exist in the end, the nodes that served it while they were cut off from all others.
+    # With a bucket, the only holder that counts is "bucket".
     holders: dict[str, list[str]] = field(default_factory=dict)
+    has_bucket: bool = False
 
     def save(self, path):
         """Writes one JSON object per line, in order of time."""

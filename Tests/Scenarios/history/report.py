@@ -11,7 +11,7 @@ from collections import Counter, namedtuple
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from .faults import KINDS
+from .faults import BUCKET_KINDS, KINDS
 from .records import OK, UNKNOWN
 
 Result = namedtuple("Result", "counts failure")
@@ -31,10 +31,13 @@ class Plan:
     clients: int
     # The mean time between two operations of one client, in seconds.
     delay: float
+    # The S3 server whose bucket the nodes share: "minio" or "seaweedfs".
+    server: str | None = None
 
 
-def summarize(model, violations, collections):
-    history, counts = model.history, Counter(gc=collections, blobs=len(model.history.holders))
+def summarize(model, violations, workload):
+    history = model.history
+    counts = Counter(gc=workload.collections, collected=workload.collected, blobs=len(history.holders))
     for write in history.writes:
         counts[write.outcome] += 1
         if write.outcome == OK:
@@ -50,15 +53,16 @@ def summarize(model, violations, collections):
 
 
 def count_faults(counts):
-    return sum(counts[kind] for kind in KINDS)
+    return sum(counts[kind] for kind in BUCKET_KINDS)
 
 
 def describe(counts):
     writes = ", ".join(f"{count} {name[6:]}" for name, count in sorted(counts.items()) if name.startswith("write "))
-    faults = ", ".join(f"{counts[kind]} {kind}" for kind in KINDS)
+    faults = ", ".join(f"{counts[kind]} {kind}" for kind in BUCKET_KINDS if kind in KINDS or counts[kind])
+    collected = f" that deleted {counts['collected']} manifests from the bucket" if counts["collected"] else ""
     return (
         f"  {counts[OK]} acknowledged writes ({writes}), of which {counts['under-replicated']} under-replicated\n"
-        f"  {counts[UNKNOWN]} writes with an unknown outcome, {counts['gc']} garbage collections\n"
+        f"  {counts[UNKNOWN]} writes with an unknown outcome, {counts['gc']} garbage collections{collected}\n"
         f"  {counts['pulls']} pulls ({counts['undisturbed pulls']} without a fault), {counts['audited']} audit reads, "
         f"replicas of {counts['blobs']} blobs counted\n"
         f"  {count_faults(counts)} faults ({faults}), {counts['stall']} stalls"
@@ -78,6 +82,7 @@ def run_cluster(plan):
     command = [*namespaces, sys.executable, "-B", "-m", "history", json.dumps(asdict(plan)), folder]
     process = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     title = f"seed {plan.seed}, {plan.nodes} nodes, replicas = {plan.replicas}"
+    title += f", {plan.server}" if plan.server else ""
     if process.returncode != 0:
         return Result(Counter(), f"{title}: the checker failed; logs are in {folder}\n{process.stderr}")
     summary = json.loads(process.stdout)

@@ -32,6 +32,8 @@ class Workload:
         self.numbers = itertools.count(1)
         self.pending = Counter()
         self.next_command, self.collections = 0, 0
+        # The number of manifests that garbage collection has deleted from the bucket.
+        self.collected = 0
         self.lock = threading.Lock()
         self.users = [User(self, random.Random(f"{seed}/{number}")) for number in range(clients)]
 
@@ -69,7 +71,7 @@ class User:
             self.race_module: 3,
             self.republish_module: 3,
             self.remove_module: 5,
-            self.collect_garbage: 3,
+            self.collect_garbage: 10 if self.shared.history.has_bucket else 3,
         }
         while not stop.wait(self.random.uniform(0, 2 * self.shared.delay)):
             [operation] = self.random.choices(list(weights), list(weights.values()))

@@ -8,6 +8,8 @@ package enum ReplicationError: Error, Equatable, CustomStringConvertible {
     case tooFewNodes(reachable: Int, wanted: Int)
     /// Another node did not finish its own write in time.
     case busy(HostedGroup)
+    /// The bucket did not take the write, for this reason.
+    case bucket(String)
 
     /// Whether the cause is a lack of disk space.
     package var isFull: Bool { if case .refused(_, _, _, true) = self { true } else { false } }
@@ -20,6 +22,7 @@ package enum ReplicationError: Error, Equatable, CustomStringConvertible {
         case .tooFewNodes(let reachable, let wanted):
             "only \(reachable) of the \(wanted) nodes that must store this content are reachable, and `require_replicas` "
                 + "is set; push again when `edgenode peers` shows the others as alive"
+        case .bucket(let reason): "the bucket did not store the change: \(reason)"
         case .busy(let group): "another node is still writing to \(group); try again"
         }
     }

@@ -1,0 +1,73 @@
+import ChunkStore
+import Logging
+import ObjectStorage
+import PullThrough
+import Support
+
+/// Copies the public layers that the node caches to the bucket, and offers them again after their eviction.
+///
+/// An object's key comes from the layer's name with its repository, because knowing a digest must not grant access.
+package final class BucketCache: SecondTier {
+    private static let (minimumSize, queueLimit): (Int64, Int) = (64 << 10, 10_000)
+    private static let expiryInterval = Duration.seconds(6 * 3600)
+
+    private let remote: BucketStore
+    private let store: ChunkStore
+
+    package init(_ remote: BucketStore, store: ChunkStore) { (self.remote, self.store) = (remote, store) }
+
+    private static func key(of name: ReferenceName, _ digest: Digest) -> String? {
+        name.text.hasPrefix("oci/") && name.text.hasSuffix("@\(digest)")
+            ? BucketStore.cache + Digest(of: name.text.utf8).hex : nil
+    }
+
+    package func source(for request: FetchRequest) -> (any BodySource)? {
+        guard remote.failure == nil, !request.isRefresh, request.access != .private,
+            request.size ?? .max >= Self.minimumSize,
+            let key = request.expected.flatMap({ Self.key(of: request.name, $0) })
+        else { return nil }
+        return BucketSource(key, in: remote.bucket, hidesFailures: true) { [remote] isCorrupt in
+            if isCorrupt { Task { try? await remote.bucket.delete(key) } }
+        }
+    }
+
+    /// Uploads and expires layers until the task is cancelled. Call it once.
+    package func run() async {
+        let (queue, arrivals) = AsyncStream<Reference>.makeStream(
+            bufferingPolicy: .bufferingNewest(Self.queueLimit))
+        store.observe { event in
+            guard case .named(let references) = event else { return }
+            for reference in references
+            where reference.access == .public && reference.size >= Self.minimumSize {
+                if reference.origin != .upstream(BucketSource.name) { arrivals.yield(reference) }
+            }
+        }
+        async let expiry: Void = expire()
+        for await reference in queue {
+            guard let key = Self.key(of: reference.name, reference.digest) else { continue }
+            while (try? await upload(reference.digest, as: key)) == nil,
+                (try? await Task.sleep(for: .seconds(10))) != nil
+            {}
+        }
+        await expiry
+    }
+
+    private func upload(_ digest: Digest, as key: String) async throws {
+        try await remote.monitoring {
+            guard try await remote.bucket.size(of: key) == nil, let object = try? await store.object(digest)
+            else { return }
+            try await remote.put(object, as: key)
+        }
+    }
+
+    private func expire() async {
+        var next = ContinuousClock.now
+        repeat {
+            try? await remote.monitoring {
+                guard .now >= next else { return try await remote.open(again: true) }
+                try await remote.expire(BucketStore.cache, after: remote.bucket.settings.cacheFor)
+                next = .now + Self.expiryInterval
+            }
+        } while (try? await Task.sleep(for: .seconds(10))) != nil
+    }
+}

@@ -1,0 +1,18 @@
+import Replication
+import StatusReport
+import Support
+
+extension HostedBucket {
+    var checks: [NodeStatus.Check] {
+        let (queued, problem) = status
+        let state = remote.failure != nil ? "unavailable" : remote.isOpen ? "available" : "not reached yet"
+        let notes = [
+            state, queued > 0 ? "\(pluralize(queued, "name")) waiting to be saved" : nil,
+            remote.bucket.clockWarning == nil ? nil : "this machine's clock is wrong",
+        ]
+        return [
+            NodeStatus.Check(
+                name: "bucket", summary: notes.compactMap(\.self).joined(separator: "; "), problem: problem)
+        ]
+    }
+}

@@ -1,0 +1,69 @@
+import Support
+
+extension Bucket {
+    private static let (partSize, partLimit): (Int64, Int64) = (8 << 20, 10_000)
+
+    /// Uploads an object of any size. It appears whole or not at all.
+    /// - Parameter read: returns a range of the object. It is called concurrently.
+    package func put(
+        _ key: String, size: Int64, read: @escaping @Sendable (Range<Int64>) async throws -> [UInt8]
+    ) async throws {
+        let length = max(Self.partSize, (size + Self.partLimit - 1) / Self.partLimit)
+        @Sendable func send(part: Int64, _ query: Signer.Fields) async throws -> String? {
+            func send() async throws -> String? {
+                let bytes = try await read(part * length..<min(size, (part + 1) * length))
+                let response = try await self.send(Call(verb: "PUT", key: key, query: query, body: bytes))
+                _ = try? await response.body.whole()
+                return response.metadata.entityTag
+            }
+            // Small objects do not queue behind the parts of large ones.
+            return size > 1 << 20 ? try await partSlots.withPermit(send) : try await send()
+        }
+        guard size > length else {
+            _ = try await send(part: 0, [:])
+            return
+        }
+        guard
+            let id = XMLFragment(
+                try await whole(Call(verb: "POST", key: key, query: ["uploads": ""], body: [])))["UploadId"]
+        else { throw invalid("upload ID") }
+        do {
+            let parts = try await Array(0..<(size + length - 1) / length).concurrentMap(atOnce: 4) { part in
+                let tag = try await send(part: part, ["partNumber": "\(part + 1)", "uploadId": id])
+                guard let tag, !tag.contains(where: "<&".contains) else { throw self.invalid("ETag") }
+                return "<Part><PartNumber>\(part + 1)</PartNumber><ETag>\(tag)</ETag></Part>"
+            }
+            let list = Array("<CompleteMultipartUpload>\(parts.joined())</CompleteMultipartUpload>".utf8)
+            let reply = XMLFragment(
+                try await whole(Call(verb: "POST", key: key, query: ["uploadId": id], body: list)))
+            // An error can follow the status 200.
+            guard !reply.elements("CompleteMultipartUploadResult").isEmpty else {
+                throw BucketError(
+                    .unavailable,
+                    "\(location): the server did not complete an upload: \(BucketError.quote(reply["Code"] ?? "no result"))"
+                )
+            }
+        } catch {
+            // The parts of an abandoned upload stay until it is aborted.
+            Task { _ = try? await whole(Call(verb: "DELETE", key: key, query: ["uploadId": id])) }
+            throw error
+        }
+    }
+}
+
+extension Array where Element: Sendable {
+    /// Like `map`, with several calls in progress. The first error cancels the others.
+    package func concurrentMap<Value: Sendable>(
+        atOnce: Int, _ transform: @escaping @Sendable (Element) async throws -> Value
+    ) async throws -> [Value] {
+        try await withThrowingTaskGroup(of: (Int, Value).self) { tasks in
+            var results = [Value?](repeating: nil, count: count)
+            for (index, element) in enumerated() {
+                if index >= atOnce, let (done, value) = try await tasks.next() { results[done] = value }
+                tasks.addTask { (index, try await transform(element)) }
+            }
+            for try await (done, value) in tasks { results[done] = value }
+            return results.compactMap(\.self)
+        }
+    }
+}

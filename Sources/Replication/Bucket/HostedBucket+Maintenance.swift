@@ -1,0 +1,132 @@
+import BucketStore
+import HostedLog
+import Logging
+import ObjectStorage
+import Support
+import Synchronization
+
+/// The background work on a bucket: polling, saving what it lacks, and garbage collection.
+extension HostedBucket {
+    typealias Fetch = @Sendable ([HostedBlob], HostedGroup) async -> Void
+
+    private static let batchSize = 256
+    private static let (firstCollection, collectionInterval) = (
+        Duration.seconds(600), Duration.seconds(6 * 3600)
+    )
+
+    /// Runs until the task is cancelled.
+    /// - Parameter fetch: gets blobs from peers.
+    func run(fetch: @escaping Fetch) async {
+        await waitUntilReady()
+        await withDiscardingTaskGroup { tasks in
+            tasks.addTask { [self] in
+                while (try? await Task.sleep(for: bucket.settings.poll)) != nil {
+                    do { try await log.compact(try await read()) } catch { remote.logger.debug("\(error)") }
+                }
+            }
+            tasks.addTask { [self] in
+                var pause = Self.firstCollection
+                while (try? await Task.sleep(for: pause)) != nil {
+                    do { try await collect() } catch {
+                        remote.logger.warning("garbage collection in the bucket failed: \(error)")
+                    }
+                    pause = Self.collectionInterval
+                }
+            }
+            // A name that has just changed is being saved by its writer, on this node or on a peer.
+            var (waiting, pause) = (Set<HostedKey>(), Duration.seconds(1))
+            while (try? await Task.sleep(for: pause)) != nil {
+                await findUnsaved()
+                guard remote.failure == nil, isRead else { continue }
+                let due = waiting
+                waiting = contents { Set($0.unsaved.keys) }
+                do {
+                    try await flush(waiting.intersection(due), fetch: fetch)
+                    for digest in contents(\.lost) where hosted.holds(digest) { try await upload(digest) }
+                    pause = .seconds(1)
+                } catch { pause = min(pause * 2, .seconds(30)) }
+            }
+        }
+    }
+
+    /// Saves names that the bucket lacks, in the order of their changes.
+    func flush(_ keys: Set<HostedKey>, fetch: Fetch) async throws {
+        let sorted = hosted.read { state in keys.map { (key: $0, position: state.position(of: $0) ?? 0) } }
+            .sorted { $0.position < $1.position }
+        var failure: (any Error)?
+        for start in stride(from: 0, to: sorted.count, by: Self.batchSize)
+        where remote.failure == nil && !Task.isCancelled {
+            let batch = await unsaved(including: sorted[start...].prefix(Self.batchSize).map(\.key))
+            guard !batch.isEmpty else { continue }
+            do {
+                // The uploads can take much longer than a lease.
+                let needs = contents { contents in
+                    batch.map { (group: $0.group, blobs: contents.unsaved[$0] ?? []) }
+                }
+                let missing = try await ensure(needs.flatMap(\.blobs))
+                for (group, blobs) in needs {
+                    let remote = blobs.filter { missing.contains($0.digest) }
+                    guard !remote.isEmpty else { continue }
+                    await fetch(remote, group)
+                    _ = try await ensure(remote)
+                }
+                try await locked(BucketLock.everything) { try await save(batch, under: $0) }
+            } catch { failure = error }
+        }
+        guard let failure = failure ?? remote.failure.map({ BucketError(.unavailable, $0) }) else { return }
+        if writeFailure.withLock({ exchange(&$0, with: "\(failure)") }) != "\(failure)" {
+            remote.logger.warning("failed to save hosted content: \(failure)")
+        }
+        throw failure
+    }
+
+    /// Deletes the blobs that no record needs, and notes those that are missing.
+    package func collect() async throws {
+        try await read()
+        let age = bucket.settings.collectAfter
+        try await remote.expire(BucketStore.uploads, after: age)
+        let expected = hosted.memory.withLock { memory in
+            memory.state.uses.digests.filter { memory.bucket?.has($0) == true }
+        }
+        let stored = try await bucket.list(BucketStore.blobs).compactMap { entry in
+            BucketStore.digest(ofKey: entry.key).map { (digest: $0, entry: entry) }
+        }
+        try await read()
+        for digest in Set(expected).subtracting(stored.map(\.digest))
+        where try await bucket.size(of: BucketStore.key(of: digest)) == nil {
+            setLost(digest, true)
+        }
+        let old = stored.filter { bucket.now.timeIntervalSince($0.entry.modified) + 1 >= age / .seconds(1) }
+            .map(\.digest)
+        let candidates = hosted.read { state in old.filter { state.uses.size(of: $0) == nil } }
+        for start in stride(from: 0, to: candidates.count, by: Self.batchSize / 4) {
+            try await locked(BucketLock.everything) { lock in
+                _ = try await unused(among: candidates[start...].prefix(Self.batchSize / 4)).concurrentMap(
+                    atOnce: 8
+                ) {
+                    try await self.bucket.delete(BucketStore.key(of: $0), before: lock.deadline)
+                }
+            }
+        }
+    }
+
+    /// Call it under the lock on everything.
+    private func unused(among digests: ArraySlice<Digest>) throws -> [Digest] {
+        guard log.corruptSegments.isEmpty else { throw BucketError(.refused, status.problem ?? "") }
+        return try hosted.memory.withLock { memory in
+            // A deletion counts only once the bucket has its record.
+            let changed =
+                Array((memory.bucket?.unsaved ?? [:]).keys)
+                + memory.state.keys(changedAfter: memory.bucket?.position ?? 0)
+            guard memory.bucket?.isRead == true, changed.allSatisfy({ memory.state.record($0)?.value != nil })
+            else {
+                throw BucketError(
+                    .unavailable, "\(bucket.location) does not have all deletions yet; try again later")
+            }
+            return digests.filter {
+                memory.state.uses.size(of: $0) == nil && !memory.state.uploads.contains($0)
+                    && memory.reserved[$0] == nil
+            }
+        }
+    }
+}

@@ -1,0 +1,21 @@
+import Foundation
+import Testing
+
+private func isInstalled(_ program: String) -> Bool {
+    access(scenarios + "/../../.cache/checkers/bin/" + program, X_OK) == 0
+}
+
+@Suite(
+    "Object storage, with real MinIO and SeaweedFS",
+    .enabled(
+        if: isInstalled("minio") && isInstalled("weed"), "needs minio and weed: run scripts/setup-checkers.sh"
+    ))
+struct BucketScenarioTests {
+    @Test(arguments: ["Core", "CoreOnSeaweedFS", "OneNode", "SeveralNodes"])
+    func content(_ name: String) async throws { try await runScenarios("test_bucket.\(name)") }
+
+    @Test(arguments: ["Outages", "Damage", "Locks", "LocksOnSeaweedFS", "PausedWriter"])
+    func faults(_ name: String) async throws { try await runScenarios("test_bucket_faults.\(name)") }
+
+    @Test func credentials() async throws { try await runScenarios("test_bucket_credentials.Credentials") }
+}

@@ -1,0 +1,105 @@
+"""Scenarios with nodes that share a prefix of a real bucket."""
+
+import contextlib
+import http.client
+import json
+import random
+import uuid
+
+from buckets import S3Server
+from cluster import status
+from harness import wait_until
+from hosted_images import APP, DeletionScenario, hosted
+from upstreams import Image, Server, module_zip
+
+MODULE = "corp.example/lib"
+TABLES = hosted('immutable_tags = ["fixed*"]') + '[[go.hosted]]\nmodules = ["corp.example/*"]\npush = ["anyone"]\n'
+FAST = 'poll = "200ms"\n'
+# The node reads the log only when a request needs it.
+NO_POLL = 'poll = "1h"\n'
+
+
+def large(seed, size=100_000):
+    return Image(seed, random.Random(seed).randbytes(size))
+
+
+def check(node):
+    return next(entry for entry in status(node)["checks"] if entry["name"] == "bucket")
+
+
+def await_saved(node):
+    wait_until(lambda: check(node)["summary"] == "available", "the bucket has everything", 30)
+
+
+def await_problem(node, text):
+    wait_until(lambda: text in check(node).get("problem", ""), f"the status says {text!r}", 30)
+
+
+def doctor(node):
+    findings = json.loads(node.command("doctor", "--json", check=False).stdout)
+    return "\n".join(f"{f['verdict']} {f['text']}" for f in findings if f["subject"] == "bucket")
+
+
+def is_on_disk(node, image):
+    return any(node.folder.rglob(f"store/blobs/*/*/{image.layer_digest.split(':')[1]}"))
+
+
+class Gateway(Server):
+    """Forwards requests to an S3 server unchanged, unless `hook` answers them."""
+
+    def __init__(self, server):
+        self.server = server
+        super().__init__()
+        self.port = self.listener.server_port
+
+    def answer(self, request):
+        with contextlib.closing(http.client.HTTPConnection(self.server.address, self.server.port, timeout=60)) as connection:
+            connection.request(request.command, request.path, request.body or None, dict(request.headers))
+            response = connection.getresponse()
+            skipped = ("date", "server", "transfer-encoding", "connection")
+            headers = {name.title(): value for name, value in response.getheaders() if name.lower() not in skipped}
+            return response.status, headers, response.read()
+
+
+class BucketScenario(DeletionScenario):
+    kind = "minio"
+
+    @classmethod
+    def setUpClass(cls):
+        cls.s3 = S3Server(cls.kind)
+        cls.addClassCleanup(cls.s3.close)
+
+    def setUp(self):
+        self.prefix = uuid.uuid4().hex[:8]
+
+    def office(self, more=FAST, port=None, tables=TABLES, node=None):
+        """Starts a node with an empty disk, or restarts `node`."""
+        node = node or self.node()
+        node.stop()
+        node.configure(tables + self.s3.settings(node, self.prefix, more, port))
+        node.start()
+        return node
+
+    def offices(self, count, more=NO_POLL):
+        return self.cluster(count, TABLES + self.s3.settings(self.node(), self.prefix, more))
+
+    def blob_key(self, digest):
+        return f"{self.prefix}/blobs/{digest.replace(':', '/')}"
+
+    def keys(self, prefix):
+        return self.s3.keys(f"{self.prefix}/{prefix}")
+
+    def publish(self, node, version="v1.0.0"):
+        return node.ask("PUT", f"/{MODULE}/@v/{version}.zip", body=module_zip(MODULE, version))
+
+    def assert_module(self, node, version="v1.0.0"):
+        self.assertEqual(self.expect(node.ask("GET", f"/{MODULE}/@v/{version}.zip"), 200).body, module_zip(MODULE, version))
+
+    def manifest(self, node, reference):
+        return node.ask("GET", f"/v2/{APP}/manifests/{reference}")
+
+    def layer(self, node, image, method="GET", repository=APP, **options):
+        return node.ask(method, f"/v2/{repository}/blobs/{image.layer_digest}", **options)
+
+    def remove(self, node, image):
+        return node.ask("DELETE", f"/v2/{APP}/manifests/{image.digest}")

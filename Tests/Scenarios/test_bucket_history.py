@@ -1,0 +1,46 @@
+"""Hosted content in a shared bucket under faults (docs/testing.md, "The history checker")."""
+
+import itertools
+import os
+import random
+import unittest
+
+from history.faults import BUCKET_KINDS
+from history.records import OK
+from history.report import Plan, count_faults, describe, run_cluster
+
+IS_SOAK = os.environ.get("EDGENODE_SOAK") == "1"
+SEED = int(os.environ.get("EDGENODE_SEED") or (random.randrange(10**6) if IS_SOAK else 1))
+ROUNDS = [["expire", "clock"], ["wipe", "pause", "partition", "cut"], ["kill", "full", "clock", "cut all", "wipe all"]]
+# For each server.
+SOAK_WRITES, SOAK_FAULTS = 5_000, 150
+
+
+@unittest.skipUnless(os.geteuid() == 0, "network namespaces need root")
+class BucketHistory(unittest.TestCase):
+    def test_minio(self):
+        self.check("minio")
+
+    def test_seaweedfs(self):
+        self.check("seaweedfs")
+
+    def check(self, server):
+        print(f"EDGENODE_SEED={SEED}", flush=True)
+        counts = self.run_plan(Plan(SEED, 3, 1, ROUNDS, 4, 5, clients=4, delay=0.03, server=server))
+        self.assertEqual([kind for kind in BUCKET_KINDS if not counts[kind]], [])
+        if IS_SOAK:
+            seeds = itertools.count(SEED)
+            while counts[OK] <= SOAK_WRITES or count_faults(counts) <= SOAK_FAULTS:
+                counts += self.run_plan(Plan(next(seeds), 3, 1, [[]] * 6, 5, 7, clients=8, delay=0.005, server=server))
+            print(f"total\n{describe(counts)}", flush=True)
+        # A command that always fails would otherwise go unnoticed.
+        self.assertGreater(counts["write remove module"], 0)
+        self.assertGreater(counts["gc"], 0)
+
+    def run_plan(self, plan):
+        counts, failure = run_cluster(plan)
+        if failure:
+            self.fail(failure)
+        for name in OK, "blobs", "collected":
+            self.assertGreater(counts[name], 0, name)
+        return counts
