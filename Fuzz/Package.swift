@@ -126,6 +126,10 @@ let package = Package(
         .executableTarget(
             name: "FuzzVulnDB", dependencies: ["Deflate", "GoModule", "Vulnerabilities"],
             swiftSettings: settings),
+        // The responses of S3 servers, and the segments of a bucket's log.
+        .target(name: "ObjectStorage", sources: ["XMLFragment.swift"], swiftSettings: settings),
+        .executableTarget(
+            name: "FuzzBucket", dependencies: ["ObjectStorage", "HostedLog"], swiftSettings: settings),
         // The replication of hosted content: its messages, its log entries, and the state that they change.
         .target(
             name: "HostedLog",

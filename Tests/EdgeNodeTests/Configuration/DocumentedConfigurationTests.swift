@@ -11,6 +11,7 @@ struct DocumentedConfigurationTests {
             "README.md", "docs/access.md", "docs/cluster.md", "docs/go-modules.md", "docs/hosting.md",
             "docs/bandwidth.md", "docs/offline.md", "docs/operations.md", "docs/registry.md",
             "docs/webhooks.md", "docs/identity.md", "docs/signatures.md", "docs/vulnerabilities.md",
+            "docs/object-storage.md",
         ])
     func pages(name: String) throws {
         let page = try String(contentsOfFile: PackagingTests.root + "/" + name, encoding: .utf8)
