@@ -22,8 +22,8 @@ def start(name, builder, started, result):
 class Comparison:
     """Loads the servers in turn, and books what they used."""
 
-    def __init__(self, bench, result):
-        self.bench, self.result = bench, result
+    def __init__(self, bench, result, rounds=4):
+        self.bench, self.result, self.rounds = bench, result, rounds
         self.cpu = result.table("CPU per request", "µs", scale=1e6)
         self.rate = result.table("Requests per second", "1/s", better="more")
         self.median = result.table("Median latency", "ms", scale=1e-3)
@@ -45,7 +45,7 @@ class Comparison:
                     "p50": found["p50"], "p99": found["p99"]}
 
         try:
-            samples = alternate(list(competitors), self.bench.choose(4, 1), one)
+            samples = alternate(list(competitors), self.bench.choose(self.rounds, 1), one)
         except Failed as reason:
             return self.result.missing.append(f"{case}: {reason}")
         for name, found in samples.items():

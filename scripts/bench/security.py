@@ -139,7 +139,8 @@ deny_vulnerable = true
         first.request("GET", path)
         first.getresponse().read()
     time.sleep(2)
-    compared = Comparison(bench, result)
+    # The difference is smaller than the noise of a single round.
+    compared = Comparison(bench, result, rounds=12)
     for case, paths in cases.items():
         listed = load.listed(str(folder), "paths", paths)
         for server in started.values():
