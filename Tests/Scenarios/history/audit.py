@@ -56,14 +56,15 @@ class Auditor:
                 return f"{node.name} does not answer"
             if sum(peer["state"] == "alive" for peer in status.get("peers") or []) < len(self.nodes) - 1:
                 return f"{node.name} does not see all of its peers"
-            [registry] = [registry for registry in status["registries"] if registry["name"] == REGISTRY]
-            missing = registry["hosting"].get("lacking_copies"), status.get("modules", {}).get("lacking_copies")
-            if missing != (0, 0):
-                return f"{node.name} reports missing replicas of {missing[0]} layers and {missing[1]} module versions"
             if node.bucket:
                 [check] = [check for check in status["checks"] if check["name"] == "bucket"]
                 if check.get("problem") or "waiting" in check["summary"]:
                     return f"{node.name} reports on its bucket: {check}"
+                continue
+            [registry] = [registry for registry in status["registries"] if registry["name"] == REGISTRY]
+            missing = registry["hosting"].get("lacking_copies"), status.get("modules", {}).get("lacking_copies")
+            if missing != (0, 0):
+                return f"{node.name} reports missing replicas of {missing[0]} layers and {missing[1]} module versions"
         return None
 
     def link_problem(self, client):
