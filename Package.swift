@@ -136,7 +136,8 @@ let package = Package(
                 "Support", "Certificates", "HTTPFront", "Upstream", "Gossip", "PeerExchange", "PullThrough",
                 "Access", "Logging", "NIOPosix",
             ], compact),
-        library("Routing", ["Support", "HTTPFront", "Upstream", "OCI", "GoModule", "Access"]),
+        library(
+            "Routing", ["Support", "ObjectStorage", "HTTPFront", "Upstream", "OCI", "GoModule", "Access"]),
         library("Fleet", ["Support", "Bandwidth", "Gossip", "OCI"], compact),
         library(
             "StatusReport",
@@ -160,7 +161,8 @@ let package = Package(
         library(
             "OCIClient",
             [
-                "Support", "HTTPFront", "Upstream", "ChunkStore", "PullThrough", "OCI", "Access", "Routing",
+                "Support", "ObjectStorage", "HTTPFront", "Upstream", "ChunkStore", "PullThrough", "OCI",
+                "Access", "Routing",
                 "StatusReport", "Logging",
             ]),
         library(
@@ -253,7 +255,8 @@ let package = Package(
         library(
             "Backup",
             [
-                "Support", "HTTPFront", "ChunkStore", "PullThrough", "OCI", "GoModule", "GoProxyCore",
+                "Support", "Upstream", "ObjectStorage", "BucketStore", "HTTPFront", "ChunkStore",
+                "PullThrough", "OCI", "GoModule", "GoProxyCore",
                 "RegistryCore", "HostedLog", "Replication", "NIOCore",
             ], compact),
         library(

@@ -3,7 +3,7 @@ import Support
 
 /// The store that is backed up or restored. It is open in this process or in a running node.
 ///
-/// Only the command opens the backup directory, because a node that runs as a service cannot see most of the file
+/// Only the command opens the backup, because a node that runs as a service cannot see most of the file
 /// system. All bytes pass through these calls.
 package protocol BackupNode: Sendable {
     /// Returns the current contents, after reading the logs of the reachable peers. Their blobs stay in the store until
@@ -11,7 +11,8 @@ package protocol BackupNode: Sendable {
     func contents() async throws -> (contents: NodeContents, lease: any BlobLease)
     /// Keeps blobs in the store until the lease ends, whether they are stored already or not yet.
     func reserve(_ digests: [Digest]) async throws -> any BlobLease
-    /// Returns a blob's bytes, which the caller must verify. A blob that only peers have is fetched first.
+    /// Returns a blob's bytes, which the caller must verify. A blob that only peers have is fetched first; one that only the
+    /// node's bucket has is streamed.
     /// - Throws: `CommandFailure` with the status `incomplete` if the blob is unavailable.
     func read(_ digest: Digest) async throws -> any BodyProducer
     /// Verifies blobs, and returns those that are corrupt or not stored.

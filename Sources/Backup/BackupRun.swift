@@ -1,6 +1,6 @@
 import Support
 
-/// Adds a snapshot of a node to a backup directory.
+/// Adds a snapshot of a node to a backup.
 package struct BackupRun {
     package struct Summary: Sendable {
         package var snapshot = 0
@@ -16,22 +16,28 @@ package struct BackupRun {
     private static let attemptLimit = 4
 
     private let node: any BackupNode
-    private let directory: BackupDirectory
+    private let repository: BackupRepository
     private let progress: (_ done: Int, _ total: Int) -> Void
     /// The blobs whose files this run has verified or written.
     private var saved: Set<Digest> = []
+    /// The sizes of the backup's blobs, if those are trusted instead of being read.
+    private var listed: [String: Int64]?
     private var summary = Summary()
 
     package init(
-        of node: any BackupNode, to directory: BackupDirectory,
+        of node: any BackupNode, to repository: BackupRepository,
         progress: @escaping (_ done: Int, _ total: Int) -> Void
     ) {
-        (self.node, self.directory, self.progress) = (node, directory, progress)
+        (self.node, self.repository, self.progress) = (node, repository, progress)
     }
 
     /// - Parameter time: in seconds since 1970.
     /// - Parameter files: reads the files of the data directory that belong to a backup.
-    package mutating func run(at time: Int64, files: () throws -> [String: [UInt8]]) async throws -> Summary {
+    /// - Parameter verifiesAll: reads the blobs that the backup has already, even from a bucket.
+    package mutating func run(at time: Int64, verifiesAll: Bool, files: () throws -> [String: [UInt8]])
+        async throws -> Summary
+    {
+        listed = verifiesAll ? nil : try await repository.storage.blobSizes()
         var (attempt, lastMissing) = (1, Set<Digest>())
         while true {
             let (contents, lease) = try await node.contents()
@@ -46,7 +52,7 @@ package struct BackupRun {
                 (attempt, lastMissing) = (attempt + 1, missing)
                 continue
             }
-            summary.snapshot = try directory.addSnapshot(
+            summary.snapshot = try await repository.addSnapshot(
                 contents, files: files, missing: Array(missing), time: time)
             (summary.names, summary.queuedPushes) = (index.names.count, index.queuedPushes.count)
             summary.blobs = blobs.count - missing.count
@@ -55,20 +61,27 @@ package struct BackupRun {
         }
     }
 
+    private func isSaved(_ digest: Digest, size: Int64) async throws -> Bool {
+        if saved.contains(digest) { return true }
+        if let listed { return listed[BackupRepository.name(of: digest)] == size }
+        return try await repository.defect(of: digest) == nil
+    }
+
     /// - Returns: the reason for each blob that could not be saved.
     private mutating func copy(_ blobs: [Digest: Int64]) async throws -> [Digest: String] {
         var failures: [Digest: String] = [:]
         for (done, (digest, size)) in blobs.sorted(by: { $0.key < $1.key }).enumerated() {
             progress(done, blobs.count)
-            if saved.contains(digest) || (try? directory.verify(digest)) != nil {
+            if try await isSaved(digest, size: size) {
                 saved.insert(digest)
                 continue
             }
             do {
-                guard try await directory.add(digest, from: try await node.read(digest)) else {
+                guard try await repository.add(digest, from: try await node.read(digest)) else {
                     // Once the node has noticed the damage, the next attempt fetches the blob from a peer.
                     _ = try await node.missing(among: [digest])
-                    failures[digest] = "could not be read from the node's store; run edgenode verify"
+                    failures[digest] =
+                        "could not be read from the node's store or bucket; run edgenode verify"
                     continue
                 }
                 saved.insert(digest)

@@ -1,3 +1,4 @@
+import BucketStore
 import ChunkStore
 import GoModule
 import GoProxyCore
@@ -5,11 +6,13 @@ import HTTPFront
 import HostedLog
 import NIOCore
 import OCI
+import ObjectStorage
 import PullThrough
 import RegistryCore
 import Replication
 import Support
 import Synchronization
+import Upstream
 
 extension BlobReservation: BlobLease {}
 
@@ -74,6 +77,13 @@ package struct LocalBackupNode: BackupNode {
 
     package func read(_ digest: Digest) async throws -> any BodyProducer {
         if let object = try await store.object(digest) { return BlobBody(object) }
+        // The bucket may hold more than the store, in which the lease would keep every fetched blob.
+        var bucketFailure = ""
+        do {
+            if let response = try await content.bucket?.remote.bucket.open(BucketStore.key(of: digest)) {
+                return BucketBody(response.body)
+            }
+        } catch { bucketFailure = " (\(error))" }
         let (groups, size) = content.hosted.read {
             ($0.uses.groups(of: digest), $0.uses.size(of: digest) ?? 0)
         }
@@ -85,7 +95,8 @@ package struct LocalBackupNode: BackupNode {
                 throw CommandFailure(.incomplete, "is not on this node, whose store has no space to fetch it")
             }
         }
-        throw CommandFailure(.incomplete, "is missing or corrupt on this node, and no reachable peer has it")
+        throw CommandFailure(
+            .incomplete, "is missing or corrupt on this node, and no reachable peer has it" + bucketFailure)
     }
 
     package func missing(among digests: [Digest]) async throws -> [Digest] {
@@ -123,6 +134,18 @@ package struct LocalBackupNode: BackupNode {
                 await ingest.abandon()
                 throw error
             }
+        }
+        try await repairInBucket(digest)
+    }
+
+    /// Replaces the bucket's copy of a hosted blob, which may be missing or corrupt. New blobs are uploaded with their records.
+    private func repairInBucket(_ digest: Digest) async throws {
+        guard let remote = content.bucket?.remote, remote.failure == nil,
+            content.hosted.read({ $0.uses.size(of: digest) != nil }),
+            let object = try await store.object(digest)
+        else { return }
+        do { try await remote.put(object, as: BucketStore.key(of: digest)) } catch let error as BucketError {
+            throw CommandFailure(.unavailable, error.description)
         }
     }
 
@@ -220,6 +243,19 @@ package struct LocalBackupNode: BackupNode {
             )
         }
     }
+}
+
+/// Streams a blob from the node's bucket.
+private final class BucketBody: BodyProducer {
+    private let body: any UpstreamBody
+
+    init(_ body: any UpstreamBody) { self.body = body }
+
+    deinit { body.cancel() }
+
+    func next() async throws -> BodyPart? { try await body.next().map { .bytes($0) } }
+
+    func cancelled() { body.cancel() }
 }
 
 /// Streams a stored blob.

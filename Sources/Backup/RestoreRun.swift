@@ -11,13 +11,14 @@ package struct RestoreSelection: Sendable {
 
     /// Looks up each name in the newest of the snapshots that has it completely, or else in the newest that has it.
     /// - Throws: `CommandFailure` if none has a name.
-    package static func find(_ names: [String], in numbers: [Int], of directory: BackupDirectory) throws
+    package static func find(_ names: [String], in numbers: [Int], of repository: BackupRepository)
+        async throws
         -> [RestoreSelection]
     {
         var (selections, pending) = ([RestoreSelection](), names)
         for acceptsIncomplete in [false, true] {
             for number in numbers.reversed() where !pending.isEmpty {
-                let snapshot = try directory.snapshot(number)
+                let snapshot = try await repository.snapshot(number)
                 var keys: [HostedKey] = []
                 pending.removeAll { name in
                     let found = snapshot.index.keys(named: name)
@@ -38,7 +39,7 @@ package struct RestoreSelection: Sendable {
             throw CommandFailure(
                 .noInput,
                 "the backup does not contain \(pending.joined(separator: ", ")); "
-                    + "edgenode restore --dry-run \(directory.path) lists the names")
+                    + "edgenode restore --dry-run \(repository.path) lists the names")
         }
         // Where selections overlap, the newest is pushed last.
         return selections.sorted { $0.snapshot < $1.snapshot }
@@ -79,15 +80,15 @@ package struct RestoreRun {
     private static let batchSize = 64
 
     private let node: any BackupNode
-    private let directory: BackupDirectory
+    private let repository: BackupRepository
     private let progress: (_ done: Int, _ total: Int) -> Void
     package private(set) var summary = Summary()
 
     package init(
-        from directory: BackupDirectory, to node: any BackupNode,
+        from repository: BackupRepository, to node: any BackupNode,
         progress: @escaping (_ done: Int, _ total: Int) -> Void
     ) {
-        (self.node, self.directory, self.progress) = (node, directory, progress)
+        (self.node, self.repository, self.progress) = (node, repository, progress)
     }
 
     /// Pushes a selection, which overrides later deletions and moves mutable tags.
@@ -150,8 +151,7 @@ package struct RestoreRun {
             for digest in try await node.missing(among: Array(digests[start...].prefix(Self.batchSize))) {
                 do {
                     // Verifying first attributes every read error to the backup's file.
-                    try directory.verify(digest)
-                    let file = try directory.file(of: digest)
+                    let file = try await repository.file(of: digest)
                     try await node.write(digest, from: file)
                     summary.copiedBlobs += 1
                     summary.copiedBytes += file.count
@@ -165,22 +165,23 @@ package struct RestoreRun {
     }
 }
 
-extension BackupDirectory {
+extension BackupRepository {
     /// Verifies the files that a snapshot needs, and returns one line for each that is corrupt or unreadable.
-    package func corruptFiles(of snapshot: Snapshot) -> [String] {
-        corruptFiles(
+    package func corruptFiles(of snapshot: Snapshot) async throws -> [String] {
+        try await corruptFiles(
             among: snapshot.index.blobs.keys.filter { !snapshot.missing.contains($0) } + snapshot.files.values
         )
     }
 
-    package func corruptFiles(of selection: RestoreSelection) -> [String] {
-        corruptFiles(among: Array(selection.blobs.keys))
+    package func corruptFiles(of selections: [RestoreSelection]) async throws -> [String] {
+        try await corruptFiles(among: selections.flatMap(\.blobs.keys))
     }
 
-    private func corruptFiles(among digests: [Digest]) -> [String] {
-        digests.sorted().compactMap { digest in
-            do { try verify(digest) } catch { return "\(error)" }
-            return nil
+    private func corruptFiles(among digests: [Digest]) async throws -> [String] {
+        var messages: [String] = []
+        for digest in digests.sorted() {
+            if let message = try await defect(of: digest) { messages.append(message) }
         }
+        return messages
     }
 }

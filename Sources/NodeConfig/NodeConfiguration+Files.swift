@@ -11,7 +11,7 @@ extension NodeConfiguration {
         for entry in registry.entries {
             switch entry.secret {
             case .password(_, let file), .token(let file): files.append(file)
-            case .helper, nil: break
+            case .helper, .ecr, nil: break
             }
             files += [entry.upstream.clientCertificateFile, entry.upstream.clientKeyFile]
             files += entry.upstream.caFiles

@@ -22,6 +22,8 @@ package enum RegistrySecret: Sendable, Equatable {
     case token(file: String)
     /// The program `docker-credential-<name>`.
     case helper(name: String)
+    /// Amazon ECR, with the node's AWS credentials. `api` overrides the region's endpoint.
+    case ecr(region: String, api: UpstreamURL?)
 }
 
 extension RegistryEntry {
@@ -39,7 +41,7 @@ extension RegistryEntry {
         upstream.rewrites = section.read("rewrites", .rewrites, or: upstream.rewrites)
         upstream.addsLibrary = section.read("library", .flag, or: upstream.addsLibrary)
         upstream.tokenHosts = section.read("token_hosts", .hostNames, or: upstream.tokenHosts)
-        let secret = readSecret(section)
+        let secret = readSecret(section, of: upstream)
         upstream.passesCredentials = section.read(
             "pass_credentials", .flag, or: upstream.passesCredentials)
         let pushers = section.read("push", .accessList, or: [])
@@ -72,7 +74,8 @@ extension RegistryEntry {
         return entry
     }
 
-    private static func readSecret(_ section: SectionReader) -> RegistrySecret? {
+    private static func readSecret(_ section: SectionReader, of upstream: RegistryUpstream) -> RegistrySecret?
+    {
         let user = section.read("user", .string, or: "").nilIfEmpty
         let passwordFile = section.read("password_file", .path, or: nil)
         let tokenFile = section.read("token_file", .path, or: nil)
@@ -87,11 +90,33 @@ extension RegistryEntry {
         }
         if let tokenFile { secrets.append(("token_file", .token(file: tokenFile))) }
         if let helper { secrets.append(("credential_helper", .helper(name: helper))) }
+        if let ecr = readECR(section, of: upstream) { secrets.append(("ecr", ecr)) }
         for extra in secrets.dropFirst() {
             section.refuse(
-                extra.key, "set only one of password_file (with user), token_file and credential_helper")
+                extra.key, "set only one of password_file (with user), token_file, credential_helper and ecr")
         }
         return secrets.first?.secret
+    }
+
+    private static func readECR(_ section: SectionReader, of upstream: RegistryUpstream) -> RegistrySecret? {
+        let isEnabled = section.read("ecr", .flag, or: false)
+        let region = section.read("ecr_region", .string, or: "").nilIfEmpty
+        let api = section.read("ecr_url", .url, or: nil)
+        guard isEnabled else {
+            if region != nil || api != nil {
+                section.refuse(region == nil ? "ecr_url" : "ecr_region", "needs ecr = true")
+            }
+            return nil
+        }
+        let hosts = [upstream.host.text] + upstream.endpoints.map(\.origin.host)
+        guard let region = region ?? hosts.compactMap(ECRAccount.region(ofHost:)).first else {
+            section.refuse("ecr", "the registry's host name contains no region; set ecr_region")
+            return nil
+        }
+        if !region.allSatisfy({ $0.isASCII && ($0.isLowercase || $0.isNumber || $0 == "-") }) {
+            section.refuse("ecr_region", "specify a region such as \"eu-west-1\"")
+        }
+        return .ecr(region: region, api: api)
     }
 
     /// Returns the most specific pattern first, because the first match applies.

@@ -105,6 +105,8 @@ public enum RegistryCredential: Sendable, Equatable {
     /// A program `docker-credential-<name>` on the PATH, queried for `server` (Docker's credential helper
     /// protocol).
     case helper(name: String, server: String)
+    /// A password that Amazon ECR issues for the node's AWS credentials.
+    case ecr(ECRAccount)
     /// Like `helper`, with a fallback for when the program has no credential.
     indirect case stored(name: String, server: String, otherwise: RegistryCredential)
     /// Credentials for the repositories at or below given paths, with a fallback for all others.

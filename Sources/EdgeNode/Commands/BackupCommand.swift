@@ -7,25 +7,32 @@ import Support
 package struct BackupCommand: AsyncParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "backup",
-        abstract: "Back up hosted content, keys and pins to a directory.",
+        abstract: "Back up hosted content, keys and pins to a directory or a bucket.",
         discussion: """
             Adds a consistent snapshot of everything that no upstream can provide again: hosted images and \
             modules, queued pushes, pins, pinned checksums, and the node's keys and cluster membership. Cached \
             content and the configuration are not included. Only new or damaged blobs are copied. Works with or \
-            without a running node. Exits with 1 if some content could not be saved.
+            without a running node. Exits with 1 if some content could not be saved. The backup contains the \
+            node's keys unencrypted.
 
-            EXAMPLE
+            EXAMPLES
               edgenode backup --keep 14 /srv/backup/edgenode
+              edgenode backup --keep 14 s3://backups/office
             """)
 
     @Argument(
-        help: ArgumentHelp("The backup directory. It is created if it is missing.", valueName: "directory"),
+        help: ArgumentHelp(
+            "A directory, which is created if it is missing, or s3://BUCKET/PREFIX.", valueName: "location"),
         completion: .directory)
     package var path: String
     @Option(
         help: ArgumentHelp(
             "After a complete backup, delete all but the newest snapshots.", valueName: "count"))
     package var keep: Int?
+    @Flag(
+        help: "In a bucket, download and verify the blobs of earlier backups. A directory is always verified."
+    )
+    package var verify = false
     @OptionGroup package var options: ConfigurationOptions
     package init() {}
 
@@ -41,12 +48,20 @@ package struct BackupCommand: AsyncParsableCommand {
             throw CommandFailure(
                 .noInput, "there is no store in \(files.folder.path); check --config and node.data_dir")
         }
-        let directory = try BackupDirectory(path, forWriting: true)
+        try await BackupLocation.open(path, forWriting: true, configuration: { configuration }) {
+            try await backUp(configuration, files, to: $0)
+        }
+    }
+
+    private func backUp(
+        _ configuration: NodeConfiguration, _ files: NodeFiles, to repository: BackupRepository
+    ) async throws {
         let line = ProgressLine()
         let summary = try await StoreAccess.withBackupNode(configuration) { node in
-            try checkOwner(of: directory, key: try files.read(NodeFiles.key))
-            var run = BackupRun(of: node, to: directory) { line.show("backing up: \($0) of \($1) blobs") }
-            return try await run.run(at: Int64(Date.now.timeIntervalSince1970), files: files.readAll)
+            try await checkOwner(of: repository, key: try files.read(NodeFiles.key))
+            var run = BackupRun(of: node, to: repository) { line.show("backing up: \($0) of \($1) blobs") }
+            return try await run.run(
+                at: Int64(Date.now.timeIntervalSince1970), verifiesAll: verify, files: files.readAll)
         }
         line.end()
         for reason in summary.incomplete { Terminal.printError("not saved: \(reason)") }
@@ -64,20 +79,22 @@ package struct BackupCommand: AsyncParsableCommand {
         }
         guard let keep else { return }
         let pruned: (snapshots: Int, bytes: Int64)
-        do { pruned = try directory.prune(keeping: keep) } catch let failure as CommandFailure {
+        do { pruned = try await repository.prune(keeping: keep) } catch let failure as CommandFailure {
             throw CommandFailure(failure.status, "the snapshot was saved, but --keep failed: \(failure)")
         }
         Terminal.show("deleted \(pluralize(pruned.snapshots, "snapshot")), \(ByteSize.rounded(pruned.bytes))")
     }
 
     /// Keeps another node, such as a reinstalled and still empty one, from displacing the snapshots.
-    private func checkOwner(of directory: BackupDirectory, key: [UInt8]?) throws {
-        let last = try directory.snapshotNumbers().reversed().lazy.compactMap { try? directory.snapshot($0) }
-            .first { _ in true }
+    private func checkOwner(of repository: BackupRepository, key: [UInt8]?) async throws {
+        var last: Snapshot?
+        for number in try await repository.snapshotNumbers().reversed() where last == nil {
+            last = try await repository.intactSnapshot(number)
+        }
         guard let saved = last?.files[NodeFiles.key], saved != key.map({ Digest(of: $0) }) else { return }
         throw CommandFailure(
             .cannotCreate,
-            "\(path) contains the backups of a node with another key; specify another directory, "
+            "\(path) contains the backups of a node with another key; specify another location, "
                 + "or become that node with edgenode restore --replace-identity")
     }
 }

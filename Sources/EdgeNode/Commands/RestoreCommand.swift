@@ -22,10 +22,12 @@ package struct RestoreCommand: AsyncParsableCommand {
             EXAMPLES
               edgenode restore /srv/backup/edgenode
               edgenode restore /srv/backup/edgenode site/app:v1 corp.example/lib@v1.2.0
-              edgenode restore --dry-run --snapshot 12 /srv/backup/edgenode
+              edgenode restore --dry-run --snapshot 12 s3://backups/office
             """)
 
-    @Argument(help: ArgumentHelp("The backup directory.", valueName: "directory"), completion: .directory)
+    @Argument(
+        help: ArgumentHelp("The backup: a directory or s3://BUCKET/PREFIX.", valueName: "location"),
+        completion: .directory)
     package var path: String
     @Argument(
         help: ArgumentHelp("The images and modules to restore. Default: everything.", valueName: "name"))
@@ -61,28 +63,34 @@ package struct RestoreCommand: AsyncParsableCommand {
     }
 
     package func run() async throws {
-        let directory = try BackupDirectory(path, forWriting: false)
-        let numbers = try snapshot.map { [$0] } ?? directory.snapshotNumbers()
+        try await BackupLocation.open(
+            path, forWriting: false, configuration: { try options.load().configuration }, run(from:))
+    }
+
+    private func run(from repository: BackupRepository) async throws {
+        let numbers = if let snapshot { [snapshot] } else { try await repository.snapshotNumbers() }
         guard let newest = numbers.last else {
             throw CommandFailure(.noInput, "\(path) contains no snapshot: no backup has finished there")
         }
-        if list { return try showSnapshots(numbers, of: directory) }
+        if list { return try await showSnapshots(numbers, of: repository) }
         if names.isEmpty {
-            let chosen = try suggestingOthers { try directory.snapshot(newest) }
-            if dryRun { return try show(chosen, of: directory) }
-            return try await restore(chosen, from: directory)
+            let chosen = try await suggestingOthers { try await repository.snapshot(newest) }
+            if dryRun { return try await show(chosen, of: repository) }
+            return try await restore(chosen, from: repository)
         }
-        let selections = try suggestingOthers { try RestoreSelection.find(names, in: numbers, of: directory) }
+        let selections = try await suggestingOthers {
+            try await RestoreSelection.find(names, in: numbers, of: repository)
+        }
         guard !dryRun else {
             for selection in selections {
                 Terminal.show("snapshot \(selection.snapshot)")
                 for (name, target) in selection.names { Terminal.show("\(name) \(target)") }
             }
-            return try Self.fail(ifCorrupt: selections.flatMap { directory.corruptFiles(of: $0) })
+            return try Self.fail(ifCorrupt: try await repository.corruptFiles(of: selections))
         }
         let line = ProgressLine()
         let summary = try await StoreAccess.withBackupNode(try options.load().configuration) { node in
-            var run = RestoreRun(from: directory, to: node) { line.show("restoring: \($0) of \($1) blobs") }
+            var run = RestoreRun(from: repository, to: node) { line.show("restoring: \($0) of \($1) blobs") }
             for selection in selections { try await run.push(selection) }
             return run.summary
         }
@@ -93,7 +101,7 @@ package struct RestoreCommand: AsyncParsableCommand {
             summary, "restored \(pluralize(summary.report.pushed.count, "name")) from snapshot \(used)")
     }
 
-    private func restore(_ snapshot: Snapshot, from directory: BackupDirectory) async throws {
+    private func restore(_ snapshot: Snapshot, from repository: BackupRepository) async throws {
         let configuration = try options.load().configuration
         let target = NodeFiles(folder: DataDirectory(configuration.node.dataDirectory))
         let (line, queued) = (ProgressLine(), snapshot.index.queuedPushes)
@@ -112,7 +120,7 @@ package struct RestoreCommand: AsyncParsableCommand {
             let installsIdentity =
                 savedKey != nil && (replaceIdentity || key == nil && !noIdentity && !isRunning)
             let restoresQueue = installsIdentity || queuedPushes
-            let files = try restoresQueue ? snapshot.files.mapValues { try directory.bytes(of: $0) } : [:]
+            let files = restoresQueue ? try await repository.files(of: snapshot) : [:]
             var local = snapshot.contents.local
             notes = []
             if !installsIdentity, key != savedKey {
@@ -132,7 +140,7 @@ package struct RestoreCommand: AsyncParsableCommand {
             let hasPeers =
                 installsIdentity
                 ? files[NodeFiles.membership] != nil : ClusterDirectory(target.folder).isJoined
-            var run = RestoreRun(from: directory, to: node) { line.show("restoring: \($0) of \($1) blobs") }
+            var run = RestoreRun(from: repository, to: node) { line.show("restoring: \($0) of \($1) blobs") }
             try await run.merge(snapshot, local: local) { hasRecords in
                 if hasRecords || hasPeers { try checkAge(of: snapshot) }
                 if restoresQueue { try target.addLogins(from: files) }
@@ -182,19 +190,19 @@ package struct RestoreCommand: AsyncParsableCommand {
         }
     }
 
-    private func suggestingOthers<Value>(_ body: () throws -> Value) throws -> Value {
-        do { return try body() } catch let failure as CommandFailure where failure.status == .badData {
+    private func suggestingOthers<Value>(_ body: () async throws -> Value) async throws -> Value {
+        do { return try await body() } catch let failure as CommandFailure where failure.status == .badData {
             throw CommandFailure(.badData, "\(failure); choose another snapshot with --list and --snapshot")
         }
     }
 
     // MARK: listing
 
-    private func showSnapshots(_ numbers: [Int], of directory: BackupDirectory) throws {
+    private func showSnapshots(_ numbers: [Int], of repository: BackupRepository) async throws {
         var corrupt: [String] = []
         for number in numbers {
             do {
-                let snapshot = try directory.snapshot(number)
+                let snapshot = try await repository.snapshot(number)
                 let incomplete = snapshot.incompleteNames.count
                 Terminal.show(
                     "\(number)  \(Self.time(of: snapshot))  \(pluralize(snapshot.index.names.count, "name")), "
@@ -207,7 +215,7 @@ package struct RestoreCommand: AsyncParsableCommand {
         try Self.fail(ifCorrupt: corrupt)
     }
 
-    private func show(_ snapshot: Snapshot, of directory: BackupDirectory) throws {
+    private func show(_ snapshot: Snapshot, of repository: BackupRepository) async throws {
         let (index, incomplete) = (snapshot.index, snapshot.incompleteNames)
         Terminal.show("snapshot \(snapshot.number) of \(Self.time(of: snapshot))")
         for key in index.names { Terminal.show("\(key) \(index.target(of: key) ?? "")") }
@@ -216,7 +224,7 @@ package struct RestoreCommand: AsyncParsableCommand {
         for name in snapshot.files.keys.sorted() { Terminal.show("file: \(name)") }
         Terminal.show(pluralize(snapshot.contents.local.checksums.count, "pinned checksum"))
         for name in incomplete { Terminal.printError("incomplete: \(name)") }
-        try Self.fail(ifCorrupt: directory.corruptFiles(of: snapshot))
+        try Self.fail(ifCorrupt: try await repository.corruptFiles(of: snapshot))
         guard incomplete.isEmpty else {
             throw CommandFailure(.incomplete, "the snapshot lacks \(pluralize(incomplete.count, "name"))")
         }

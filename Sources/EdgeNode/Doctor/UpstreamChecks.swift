@@ -46,18 +46,27 @@ package enum UpstreamChecks {
             pool: UpstreamPool(transport: client, metrics: metrics.upstreams, logger: logger),
             metrics: metrics,
             logger: logger)
-        return await registries.triedLogins().map { registry, failure in
-            guard let failure else { return .good("login", "\(registry) accepts this node's credentials") }
-            // An unreachable registry has already been reported.
-            if case .refused(let refusal) = failure, refusal.status == 401 || refusal.status == 403 {
-                return .warning(
-                    "login",
-                    "\(refusal.upstreamName) rejects this node's credentials for \(registry) (\(refusal.status))",
-                    "check the user, password_file, token_file or credential_helper of its "
-                        + "[[registry.upstream]], or registry.docker_config")
-            }
-            return .warning("login", "cannot test this node's credentials for \(registry): \(failure)")
+        let tried = await registries.triedLogins()
+        let failed = registries.ecrFailures.map { registry, reason in
+            Finding.warning(
+                "login", "the ECR login for \(registry) failed: \(reason)",
+                "check [aws] or the AWS_ variables, and ecr_region and ecr_url of its [[registry.upstream]]")
         }
+        return failed
+            + tried.map { registry, failure -> Finding in
+                guard let failure else {
+                    return .good("login", "\(registry) accepts this node's credentials")
+                }
+                // An unreachable registry has already been reported.
+                if case .refused(let refusal) = failure, refusal.status == 401 || refusal.status == 403 {
+                    return .warning(
+                        "login",
+                        "\(refusal.upstreamName) rejects this node's credentials for \(registry) (\(refusal.status))",
+                        "check the user, password_file, token_file, credential_helper or ecr of its "
+                            + "[[registry.upstream]], or registry.docker_config")
+                }
+                return .warning("login", "cannot test this node's credentials for \(registry): \(failure)")
+            }
     }
 
     /// Checks a parent in the cluster, which only the running node can probe.

@@ -23,7 +23,7 @@ extension NodeSecrets {
     ) -> RegistryCredentials {
         RegistryCredentials(credentials) {
             await again(logger: logger) { () throws(CommandFailure) in
-                try registries(configuration.registry)
+                try registries(configuration.registry, aws: configuration.aws)
             }
         }
     }

@@ -31,7 +31,7 @@ package struct NodeSecrets: Sendable {
     /// - Throws: `CommandFailure` naming the key, the file and the remedy.
     package static func read(for configuration: NodeConfiguration) throws(CommandFailure) -> NodeSecrets {
         var secrets = NodeSecrets(credentials: try credentials(for: configuration))
-        secrets.registries = try registries(configuration.registry)
+        secrets.registries = try registries(configuration.registry, aws: configuration.aws)
         secrets.access = try access(for: configuration)
         for upstream in configuration.registryUpstreams(secrets.registries) where upstream.hasCredentials {
             for index in secrets.access.lists.indices {
@@ -66,7 +66,7 @@ package struct NodeSecrets: Sendable {
         }
         for entry in configuration.registry.entries {
             rest.registry.entries = [entry]
-            look { () throws(CommandFailure) in _ = try registries(rest.registry) }
+            look { () throws(CommandFailure) in _ = try registries(rest.registry, aws: rest.aws) }
         }
         var unknownNames: [String] = []
         look { () throws(CommandFailure) in unknownNames = try access(for: configuration).unknownNames }
@@ -157,7 +157,7 @@ package struct NodeSecrets: Sendable {
     /// Returns the registry credentials. A registry's own credential takes precedence over the Docker
     /// configuration.
     static func registries(
-        _ settings: RegistrySettings
+        _ settings: RegistrySettings, aws: AWSSettings
     ) throws(CommandFailure) -> [RegistryHost: RegistryCredential] {
         let docker = try dockerConfig(settings)
         var credentials: [RegistryHost: RegistryCredential] = [:]
@@ -172,6 +172,10 @@ package struct NodeSecrets: Sendable {
                 credentials[host] = .fixed(.bearer(token: token))
             case .helper(let name):
                 credentials[host] = .helper(name: name, server: DockerConfig.server(of: host))
+            case .ecr(let region, let api):
+                try check(aws)
+                let api = if let api { api } else { try ecrEndpoint(in: aws.environment) }
+                credentials[host] = .ecr(ECRAccount(region: region, api: api, aws: aws))
             case nil: credentials[host] = docker?.credential(for: host)
             }
             if let file = entry.upstream.clientKeyFile {
@@ -179,6 +183,14 @@ package struct NodeSecrets: Sendable {
             }
         }
         return credentials
+    }
+
+    private static func ecrEndpoint(in environment: [String: String]) throws(CommandFailure) -> UpstreamURL? {
+        let variable = "AWS_ENDPOINT_URL_ECR"
+        guard let text = environment[variable], !text.isEmpty else { return nil }
+        do { return try UpstreamURL(parsing: text) } catch {
+            throw CommandFailure(.configuration, "\(variable): \(error)")
+        }
     }
 
     private static func dockerConfig(_ settings: RegistrySettings) throws(CommandFailure) -> DockerConfig? {

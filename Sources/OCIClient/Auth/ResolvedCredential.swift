@@ -17,7 +17,7 @@ public enum ResolvedCredential: Sendable, Hashable {
         switch credential {
         case .fixed(let credential): self.init(credential)
         case .identityToken(let token): self = .identityToken(token)
-        case .helper, .stored, .byPath: return nil
+        case .helper, .ecr, .stored, .byPath: return nil
         }
     }
 

@@ -34,6 +34,13 @@ extension RegistryClient {
         }
         return tried
     }
+
+    /// The registries for which the last request for an ECR password failed.
+    package var ecrFailures: [(registry: RegistryHost, reason: String)] {
+        connections.sorted { $0.upstream.host.text < $1.upstream.host.text }.compactMap { connection in
+            connection.logins.general.ecr?.failure.map { (connection.upstream.host, $0) }
+        }
+    }
 }
 
 extension RegistryConnection {

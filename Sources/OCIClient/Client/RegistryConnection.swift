@@ -65,7 +65,8 @@ package final class RegistryConnection: Sendable {
         self.metrics = metrics
         self.logger = logger
         logins = RepositoryCredentials(
-            upstream.credential, at: upstream.host, files: credentials, logger: logger)
+            upstream.credential, at: upstream.host, files: credentials, transport: pool.transport,
+            logger: logger)
         endpoints = try upstream.locations().map { location in
             Endpoint(
                 upstream: location,

@@ -2,9 +2,10 @@ import Logging
 import OCI
 import Routing
 import Synchronization
+import Upstream
 
-/// Provides the node's credentials for a registry, from the configuration or from a credential helper that is
-/// rerun periodically.
+/// Provides the node's credentials for a registry, from the configuration, from Amazon ECR, or from a credential
+/// helper that is rerun periodically.
 final class RegistryCredentialProvider: Sendable {
     private struct State {
         var latest: ResolvedCredential?
@@ -22,6 +23,7 @@ final class RegistryCredentialProvider: Sendable {
     /// repeated login failures.
     private static let sparedFor = Duration.seconds(300)
 
+    let ecr: ECRLogin?
     private let helper: (name: String, server: String)?
     /// The credentials to use if there is no helper, or if it has no credentials or fails.
     private let fixed: ResolvedCredential?
@@ -30,9 +32,16 @@ final class RegistryCredentialProvider: Sendable {
     private let helped = CredentialHelperCache()
     private let state: Mutex<State>
 
-    init(_ credential: RegistryCredential?, at registry: RegistryHost, logger: Logger) {
+    init(
+        _ credential: RegistryCredential?, at registry: RegistryHost, transport: any UpstreamTransport,
+        logger: Logger
+    ) {
         self.registry = registry
         self.logger = logger
+        ecr =
+            if case .ecr(let account) = credential {
+                ECRLogin(account, at: registry, transport: transport, logger: logger)
+            } else { nil }
         switch credential {
         case .helper(let name, let server): (helper, fixed) = ((name, server), nil)
         case .stored(let name, let server, let otherwise):
@@ -43,11 +52,12 @@ final class RegistryCredentialProvider: Sendable {
     }
 
     /// The last known credentials, without running the helper.
-    var latest: ResolvedCredential? { state.withLock { $0.latest } }
+    var latest: ResolvedCredential? { ecr?.latest ?? state.withLock { $0.latest } }
 
     /// Returns the node's credentials. Returns nil if it has none or its helper fails, so that public content
     /// is still served.
     func own() async -> ResolvedCredential? {
+        if let ecr { return await ecr.current() }
         guard let (name, server) = helper else { return latest }
         if let until = state.withLock({ $0.backoffUntil }), .now < until { return fixed }
         do throws(CredentialHelperError) {
@@ -81,10 +91,11 @@ final class RegistryCredentialProvider: Sendable {
 
     func spare() { state.withLock { $0.spared = .now + Self.sparedFor } }
 
-    /// Makes the helper run again if the rejected credentials came from it.
+    /// Has the credentials renewed if the rejected ones came from the helper or from ECR.
     /// - Parameter isSure: whether the registry rejected the credentials as invalid. Otherwise they may only
     ///   lack a permission.
     func refused(_ login: ResolvedCredential, isSure: Bool) {
+        ecr?.refused(login, isSure: isSure)
         if login == latest { helped.refused(isSure: isSure) }
     }
 }

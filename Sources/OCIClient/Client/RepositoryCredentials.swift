@@ -18,28 +18,39 @@ package final class RepositoryCredentials: Sendable {
         /// Overrides for the repositories at or below a path, with the longest path first.
         let narrower: [(path: String, logins: RegistryCredentialProvider)]
 
-        init(_ credential: RegistryCredential?, at registry: RegistryHost, logger: Logger) {
+        init(
+            _ credential: RegistryCredential?, at registry: RegistryHost, transport: any UpstreamTransport,
+            logger: Logger
+        ) {
             self.credential = credential
             var (general, narrow) = (credential, [String: RegistryCredential]())
             if case .byPath(let paths, let otherwise) = credential { (general, narrow) = (otherwise, paths) }
-            self.general = RegistryCredentialProvider(general, at: registry, logger: logger)
+            self.general = RegistryCredentialProvider(
+                general, at: registry, transport: transport, logger: logger)
             narrower = narrow.sorted { ($0.key.utf8.count, $0.key) > ($1.key.utf8.count, $1.key) }
-                .map { ($0.key, RegistryCredentialProvider($0.value, at: registry, logger: logger)) }
+                .map {
+                    (
+                        $0.key,
+                        RegistryCredentialProvider(
+                            $0.value, at: registry, transport: transport, logger: logger)
+                    )
+                }
         }
     }
 
     private let registry: RegistryHost
     /// Nil if the credentials never change after startup.
     private let files: RegistryCredentials?
+    private let transport: any UpstreamTransport
     private let logger: Logger
     private let page: Mutex<Page>
 
     init(
         _ credential: RegistryCredential?, at registry: RegistryHost, files: RegistryCredentials?,
-        logger: Logger
+        transport: any UpstreamTransport, logger: Logger
     ) {
-        (self.registry, self.files, self.logger) = (registry, files, logger)
-        page = Mutex(Page(credential, at: registry, logger: logger))
+        (self.registry, self.files, self.transport, self.logger) = (registry, files, transport, logger)
+        page = Mutex(Page(credential, at: registry, transport: transport, logger: logger))
     }
 
     /// The credentials for the registry as a whole.
@@ -62,7 +73,7 @@ package final class RepositoryCredentials: Sendable {
             let now = await files.renewed(known) ?? known
             page.withLock { page in
                 guard page.credential != now[registry] else { return }
-                page = Page(now[registry], at: registry, logger: logger)
+                page = Page(now[registry], at: registry, transport: transport, logger: logger)
                 logger.notice("reloaded the credentials for \(registry) from their file")
             }
         }

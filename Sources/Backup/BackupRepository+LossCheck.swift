@@ -1,17 +1,18 @@
 import HostedLog
 import Support
 
-extension BackupDirectory {
+extension BackupRepository {
     /// How long a node remembers a deletion, in seconds.
     private static let tombstoneLifetime: Int64 = 90 * 86400
 
     /// Throws if an older snapshot has content of which the newest has no record, not even a deletion. The node has then
     /// lost its store, and the older snapshot may be the last copy.
-    func checkNothingIsLost(byDeleting numbers: [Int], newest: Int?) throws {
+    func checkNothingIsLost(byDeleting numbers: [Int], newest: Int?) async throws {
         guard let newest, !numbers.isEmpty else { return }
-        let current = try snapshot(newest)
+        let current = try await snapshot(newest)
         for number in numbers.sorted(by: >) {
-            guard let older = try? snapshot(number), current.time - older.time < Self.tombstoneLifetime,
+            guard let older = try await intactSnapshot(number),
+                current.time - older.time < Self.tombstoneLifetime,
                 let lost = older.index.names.first(where: { current.index.state.record($0) == nil })
             else { continue }
             throw CommandFailure(
