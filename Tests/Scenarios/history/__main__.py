@@ -55,10 +55,12 @@ def exercise(plan, nodes, history, workload):
 def replace_cluster(nodes, auditor, workload):
     """Collects garbage, and then downloads everything from a new node that has only the bucket."""
     first = nodes[0]
+    workload.users[0].leave_garbage(nodes[-1])
     result = first.command("gc")
     assert result.returncode == 0, result.stderr
-    workload.collected = auditor.inspect_bucket(first.bucket)
+    workload.collections += 1
     auditor.checkpoint(is_last=True)
+    workload.collected = auditor.inspect_bucket(first.bucket)
     for node in nodes:
         node.kill()
     successor = Node(len(nodes) + 1, 1, first.folder, first.bucket)

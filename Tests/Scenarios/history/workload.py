@@ -247,3 +247,12 @@ class User:
         with self.command_turn(node) as may_run:
             if may_run and node.command("gc").returncode == 0:
                 self.shared.collections += 1
+
+    def leave_garbage(self, node):
+        """Creates and deletes an image and a module version, which the random operations of a short run may not do."""
+        image, version = self.new_image(), self.new_version()
+        self.push("image", node, image, self.new_tag())
+        self.client.delete(node, image.key)
+        self.client.publish("module", node, version, content.module_zip(version, self.data()))
+        self.client.remove_module(node, version)
+        self.client.close()
