@@ -12,9 +12,15 @@ package final class BucketLog: Sendable {
     /// This many segments below the same size limit are merged into one. Larger ones stay as they are.
     private static let (fanIn, sizeClasses): (Int, [Int64]) = (16, [2 << 10, 32 << 10, 512 << 10])
     private static let segmentSize = 8 << 20
+    /// A listing is no snapshot: it can miss both a new segment and those that are deleted just after it. So merged segments
+    /// stay for longer than a request may take.
+    private static let deletionDelay = Bucket.timeout + .seconds(1)
 
     private let bucket: Bucket
     private let state = Mutex((read: Set<String>(), corrupt: Set<String>()))
+
+    /// The segments that this node has merged, and when it may delete them.
+    private let replaced = Mutex<[String: ContinuousClock.Instant]>([:])
 
     package init(_ bucket: Bucket) { self.bucket = bucket }
 
@@ -71,7 +77,10 @@ package final class BucketLog: Sendable {
             return nil
         }
         if key.hasSuffix(Self.hash(bytes)), let records = try? RecordSegment.parse(bytes) { return records }
-        state.withLock { _ = $0.corrupt.insert(key) }
+        state.withLock { state in
+            state.read.remove(key)
+            state.corrupt.insert(key)
+        }
         return []
     }
 
@@ -84,12 +93,18 @@ package final class BucketLog: Sendable {
         }
     }
 
-    /// Merges small segments that this node has read, and deletes abandoned locks.
+    /// Merges small segments that this node has read, and deletes those merged earlier and abandoned locks.
     package func compact(_ listing: [Bucket.Entry]) async throws {
         for key in BucketLock.abandoned(among: listing, in: BucketStore.log, now: bucket.now) {
             try await bucket.delete(key)
         }
-        let read = state.withLock { state in listing.filter { state.read.contains($0.key) } }
+        let (now, replaced) = (ContinuousClock.now, self.replaced.withLock { $0 })
+        let due = replaced.filter { $0.value <= now }.map(\.key)
+        _ = try await due.concurrentMap(atOnce: 8) { try await self.bucket.delete($0) }
+        self.replaced.withLock { for key in due { $0[key] = nil } }
+        let read = state.withLock { state in
+            listing.filter { state.read.contains($0.key) && replaced[$0.key] == nil }
+        }
         for (limit, entries) in Dictionary(
             grouping: read, by: { entry in Self.sizeClasses.first { entry.size < $0 } })
         {
@@ -116,6 +131,6 @@ package final class BucketLog: Sendable {
         let key = Self.key(bytes, time: last + 1)
         try await bucket.put(key, bytes)
         state.withLock { _ = $0.read.insert(key) }
-        _ = try await keys.concurrentMap(atOnce: 8) { try await self.bucket.delete($0) }
+        replaced.withLock { for key in keys { $0[key] = .now + Self.deletionDelay } }
     }
 }

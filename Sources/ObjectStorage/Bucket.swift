@@ -29,7 +29,8 @@ package final class Bucket: Sendable {
         var deadline: Date?
     }
 
-    private static let timeout = Duration.seconds(10)
+    /// How long a request without a body waits for its response.
+    package static let timeout = Duration.seconds(10)
 
     package let location: BucketLocation
     package let settings: BucketSettings

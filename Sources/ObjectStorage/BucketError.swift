@@ -28,7 +28,7 @@ package struct BucketError: Error, Sendable, Equatable, CustomStringConvertible 
         let message = error["Message"].map { ": " + Self.quote($0) } ?? ""
         let (kind, text): (Kind, String) =
             switch code {
-            case "NoSuchBucket": (.refused, "the bucket does not exist; create it, or correct bucket.url")
+            case "NoSuchBucket": (.refused, "the bucket does not exist; create it, or correct the URL")
             case "InvalidAccessKeyId":
                 (
                     .credentials,

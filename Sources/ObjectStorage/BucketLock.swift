@@ -13,8 +13,15 @@ package struct BucketLock: Sendable {
     private static let margin = 3.0
 
     package let deadline: Date
+    /// The end of the lease by this machine's clock. `Bucket.now` is early after a pause, until a new response arrives.
+    private let end: ContinuousClock.Instant
     private let bucket: Bucket
     private let key: String
+    /// The object of the lease before this one. A listing during the renewal could otherwise miss both.
+    fileprivate var previous: String?
+
+    /// The seconds that are left of the lease.
+    package var remaining: Double { min(deadline.timeIntervalSince(bucket.now), (end - .now) / .seconds(1)) }
 
     /// Waits for the lock.
     /// - Parameters:
@@ -35,14 +42,18 @@ package struct BucketLock: Sendable {
                     && (other == scope || other == everything || scope == everything)
             }
         }
+        func isWide(_ key: String) -> Bool { key.hasPrefix("\(prefix)\(everything)-") }
+        // A lock on everything goes first, because it would never find a moment without other writers.
+        func rank(_ key: String) -> String { (isWide(key) ? "0" : "1") + key }
         repeat {
+            let giveWay = scope == everything ? min(end, .now + .seconds(2)) : end
             let deadline = Int64(bucket.now.timeIntervalSince1970) + lease.components.seconds
             let lock = BucketLock(
-                deadline: Date(timeIntervalSince1970: Double(deadline)), bucket: bucket,
+                deadline: Date(timeIntervalSince1970: Double(deadline)), end: .now + lease, bucket: bucket,
                 key: "\(prefix)\(scope)-\(deadline)-\(String(UInt64.random(in: 0 ... .max), radix: 16))")
             do throws(BucketError) {
                 try await bucket.put(lock.key, [])
-                // The contender with the lowest key stays while the others withdraw.
+                // The contender with the lowest rank stays while the others withdraw.
                 while true {
                     let entries = try await bucket.list(directory)
                     guard entries.contains(where: { $0.key == lock.key }) else {
@@ -51,9 +62,12 @@ package struct BucketLock: Sendable {
                             "\(bucket.location): a listing lacks an object that was just written; use a server with consistent listings"
                         )
                     }
-                    guard lock.deadline.timeIntervalSince(bucket.now) > lease / .seconds(2) else { break }
-                    guard let first = rivals(entries, of: lock.key).min() else { return (lock, entries) }
-                    guard lock.key < first, .now < end, (try? await Task.sleep(for: .milliseconds(10))) != nil
+                    guard lock.remaining > lease / .seconds(2) else { break }
+                    guard let first = rivals(entries, of: lock.key).map(rank).min() else {
+                        return (lock, entries)
+                    }
+                    guard rank(lock.key) < first, .now < giveWay,
+                        (try? await Task.sleep(for: .milliseconds(10))) != nil
                     else { break }
                 }
             } catch {
@@ -61,8 +75,10 @@ package struct BucketLock: Sendable {
                 throw error
             }
             await lock.release()
+            // Behind a crashed writer's lock, this leaves the others time to write between the attempts.
+            let retry = scope == everything ? ContinuousClock.now + .seconds(2) : end
             var pause = 10
-            while .now < end,
+            while .now < min(end, retry),
                 (try? await Task.sleep(for: .milliseconds(Int.random(in: pause...2 * pause)))) != nil,
                 !rivals(try await bucket.list(prefix), of: nil).isEmpty
             {
@@ -86,19 +102,22 @@ package struct BucketLock: Sendable {
         }
     }
 
-    /// Returns the same lock with a new lease, and releases this one.
+    /// Returns the same lock with a new lease, which replaces this one.
     package func renewed(for lease: Duration) async throws(BucketError) -> BucketLock {
         let seconds = Int64(bucket.now.timeIntervalSince1970) + lease.components.seconds
         var parts = key.split(separator: "-", omittingEmptySubsequences: false)
         parts[parts.count - 2] = "\(seconds)"
         let next = BucketLock(
-            deadline: Date(timeIntervalSince1970: Double(seconds)), bucket: bucket,
-            key: parts.joined(separator: "-"))
+            deadline: Date(timeIntervalSince1970: Double(seconds)), end: .now + lease, bucket: bucket,
+            key: parts.joined(separator: "-"), previous: key)
+        guard next.key != key else { return self }
         try await bucket.put(next.key, [], before: deadline)
-        if next.key != key { await release() }
+        if let previous { try? await bucket.delete(previous) }
         return next
     }
 
     /// If this fails, the lock expires. It also works in a cancelled task.
-    package func release() async { _ = await Task { try await bucket.delete(key) }.result }
+    package func release() async {
+        await Task { for key in [previous, key].compactMap(\.self) { try? await bucket.delete(key) } }.value
+    }
 }

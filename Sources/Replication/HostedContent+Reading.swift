@@ -39,9 +39,11 @@ extension HostedContent {
             isInBucket: bucket?.contents { !$0.lost.contains(digest) } ?? false)
     }
 
-    /// Throws if this node has no records and has never read its bucket's, so that "not found" would be a guess.
+    /// Throws if "not found" would be a guess: this node is still reading its bucket's records, or has none at all.
     package func checkIsKnown(_ name: String) throws(Unavailable) {
-        guard bucket?.isRead == false, hosted.read({ $0.count == 0 }) else { return }
+        guard let bucket, !bucket.isRead,
+            bucket.remote.isOpen && bucket.remote.failure == nil || hosted.read({ $0.count == 0 })
+        else { return }
         throw Unavailable(name: name, isLost: false, wasReplicated: false, isInBucket: true)
     }
 

@@ -8,7 +8,11 @@ extension HostedContent {
     func commit(
         to group: HostedGroup, under lock: GroupLock, _ plan: (HostedState) throws -> [HostedChange]
     ) async throws -> [HostedChange] {
-        let changes = try await hosted.commit(witnesses: 1, plan)
+        try await lock.bucket?.renewIfNeeded()
+        let changes = try await hosted.commit(witnesses: 1) { state in
+            guard lock.bucket?.isExpired != true else { throw ReplicationError.busy(group) }
+            return try plan(state)
+        }
         guard await lock.bucket?.save(changes) != false, lock.witnesses > 1,
             changes.contains(where: \.isWriteOnce)
         else { return changes }
@@ -17,7 +21,10 @@ extension HostedContent {
             // A write from another partition that has arrived in the meantime is not replaced.
             changes.filter { $0.isWriteOnce && state.record($0.key)?.versions.map(\.value) == [$0.value] }
         }
-        await lock.bucket?.save(confirmed)
+        guard await lock.bucket?.save(confirmed) == true else { return changes }
+        // If the bucket's lock expired, another node may have been given the name.
+        let kept = hosted.read { state in confirmed.count { state.record($0.key)?.value == $0.value } }
+        guard kept == changes.count(where: \.isWriteOnce) else { throw ReplicationError.busy(group) }
         return changes
     }
 }

@@ -158,7 +158,8 @@ extension HostedContent {
             _ = await replicator.fetch(existing?.files ?? [], of: group, preferring: nil)
             var isStored = false
             do {
-                let record = try await store(hosted.read { $0.record(key)?.winner?.value.module })
+                let last = hosted.read { $0.record(key)?.winner?.value.module }
+                let record = try await store(last)
                 isStored = true
                 try await hosted.reserving(record.files.map(\.digest)) {
                     guard try await self.store.absentBlobs(among: record.files.map(\.digest)).isEmpty else {
@@ -170,8 +171,14 @@ extension HostedContent {
                         _ = try? await replicator.place(record.files, of: group, readsLog: false)
                     }
                     try await bucket?.prepare(record.files)
-                    let changes = try await commit(to: group, under: lock) { _ in
-                        [HostedChange(key, .live, .module(record), isWriteOnce: true)]
+                    let changes = try await commit(to: group, under: lock) { state in
+                        // The bucket's lock may have expired during the upload.
+                        guard
+                            bucket == nil || [last, record].contains(state.record(key)?.winner?.value.module)
+                        else {
+                            throw ReplicationError.busy(group)
+                        }
+                        return [HostedChange(key, .live, .module(record), isWriteOnce: true)]
                     }
                     if existing == nil { await notify(changes, user) }
                 }

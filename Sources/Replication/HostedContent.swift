@@ -4,6 +4,7 @@ import HostedLog
 import Logging
 import PeerExchange
 import PullThrough
+import Routing
 import Support
 import Synchronization
 
@@ -48,6 +49,9 @@ package final class HostedContent: Sendable {
     package var store: ChunkStore { hosted.store }
     package var tables: HostedTables { hosted.tables }
     package var bucket: HostedBucket? { replicator.bucket }
+
+    /// Whether other nodes may serve and change a registry, as replicas or through the bucket.
+    package func isShared(_ registry: HostedRegistry) -> Bool { registry.replicas > 1 || bucket != nil }
 
     /// Applies the tables of a new configuration. Content whose table is gone stays protected.
     package func configure(_ tables: HostedTables) async throws {

@@ -2,18 +2,20 @@
 
 import contextlib
 import http.client
+import io
 import json
 import random
 import uuid
+import zipfile
 
 from buckets import S3Server
-from cluster import status
 from harness import wait_until
 from hosted_images import APP, DeletionScenario, hosted
 from upstreams import Image, Server, module_zip
 
 MODULE = "corp.example/lib"
 TABLES = hosted('immutable_tags = ["fixed*"]') + '[[go.hosted]]\nmodules = ["corp.example/*"]\npush = ["anyone"]\n'
+SMALL = TABLES + '[store]\ncapacity = "64 MiB"\n'
 FAST = 'poll = "200ms"\n'
 # The node reads the log only when a request needs it.
 NO_POLL = 'poll = "1h"\n'
@@ -23,8 +25,17 @@ def large(seed, size=100_000):
     return Image(seed, random.Random(seed).randbytes(size))
 
 
+def other_zip():
+    """Returns v1.0.0 of the module with other contents."""
+    output = io.BytesIO(module_zip(MODULE))
+    with zipfile.ZipFile(output, "a") as archive:
+        archive.writestr(zipfile.ZipInfo(f"{MODULE}@v1.0.0/a.go"), "package lib\n")
+    return output.getvalue()
+
+
 def check(node):
-    return next(entry for entry in status(node)["checks"] if entry["name"] == "bucket")
+    checks = json.loads(node.command("status", "--json").stdout)["node"]["checks"]
+    return next(entry for entry in checks if entry["name"] == "bucket")
 
 
 def await_saved(node):
@@ -68,6 +79,8 @@ class BucketScenario(DeletionScenario):
     def setUpClass(cls):
         cls.s3 = S3Server(cls.kind)
         cls.addClassCleanup(cls.s3.close)
+        # A new SeaweedFS can take longer for this write than a node waits.
+        cls.s3.put("first/object", b"x")
 
     def setUp(self):
         self.prefix = uuid.uuid4().hex[:8]

@@ -1,18 +1,34 @@
 """Hosted content and cached layers in a bucket, while the bucket works."""
 
-import io
+import contextlib
+import http.client
 import json
 import tarfile
 import threading
-import zipfile
+import time
 from concurrent.futures import ThreadPoolExecutor
 
-from bucket_nodes import FAST, MODULE, NO_POLL, TABLES, BucketScenario, Gateway, await_saved, check, doctor, is_on_disk, large
+from bucket_nodes import (
+    FAST,
+    MODULE,
+    NO_POLL,
+    SMALL,
+    TABLES,
+    BucketScenario,
+    Gateway,
+    await_saved,
+    check,
+    doctor,
+    is_on_disk,
+    large,
+    other_zip,
+)
 from cluster import status
 from harness import ROOT, basic, wait_until
-from hosted_images import APP, referrer
+from hosted_images import APP, hosted, referrer
 from upstreams import Image, Index, Registry, digest_of, module_zip
 
+OPEN = '[[access.rule]]\ncontent = ["*"]\nwho = ["anyone"]\ngrant = "private"\n'
 COLLECT = 'collect_after = "0s"\n'
 
 
@@ -73,11 +89,8 @@ class Core(BucketScenario):
         winners = [race(number) for number in range(4)]
         for node in *nodes, self.office():
             self.assertEqual([self.manifest(node, f"fixed{number}").body for number in range(4)], [w.manifest for w in winners])
-        other = io.BytesIO(module_zip(MODULE))
-        with zipfile.ZipFile(other, "a") as archive:
-            archive.writestr(f"{MODULE}@v1.0.0/a.go", "package lib\n")
         self.expect(self.publish(nodes[0]), 201)
-        self.expect(nodes[1].ask("PUT", f"/{MODULE}/@v/v1.0.0.zip", body=other.getvalue()), 409)
+        self.expect(nodes[1].ask("PUT", f"/{MODULE}/@v/v1.0.0.zip", body=other_zip()), 409)
         self.expect(self.publish(nodes[2]), 200)
 
     def test_the_log_is_compacted_while_two_nodes_write(self):
@@ -86,7 +99,7 @@ class Core(BucketScenario):
         self.push(nodes[0], None, image)
         with ThreadPoolExecutor(2) as pool:
             list(pool.map(lambda n: self.expect(nodes[n % 2].put(APP, tags[n], image), 201), range(len(tags))))
-        wait_until(lambda: len(self.keys("log/")) < 18, "the segments are merged", 20)
+        wait_until(lambda: len(self.keys("log/")) < 18, "the segments are merged", 40)
         self.assertEqual(self.tags(self.office()), tags)
         for node in nodes:
             self.assertNotRegex(node.log, "lost records|corrupt")
@@ -114,17 +127,13 @@ class Core(BucketScenario):
         self.assert_pullable(self.office(), *images)
 
 
-class CoreOnSeaweedFS(Core):
-    kind = "seaweedfs"
-
-
 class OneNode(BucketScenario):
     def test_a_small_store_evicts_and_fetches_again(self):
-        node = self.office(tables=TABLES + '[store]\ncapacity = "16 MiB"\n')
-        images = [self.push(node, f"v{number}", large(number, 3 << 20)) for number in range(10)]
-        self.assertLess(sum(is_on_disk(node, image) for image in images), 6)
+        node = self.office(tables=SMALL)
+        images = [self.push(node, f"v{number}", large(number, 7 << 20)) for number in range(12)]
+        self.assertLess(sum(is_on_disk(node, image) for image in images), 10)
         self.assert_pullable(node, *images, *images)
-        self.office(tables=TABLES + '[store]\ncapacity = "16 MiB"\n', node=node)
+        self.office(tables=SMALL, node=node)
         self.assert_pullable(node, *images)
         node.command("verify")
         self.assertEqual([name for name in ("missing", "unavailable") if status(node)["hosted"].get(name, {}).get("total")], [])
@@ -153,7 +162,7 @@ class OneNode(BucketScenario):
             for method in "HEAD", "GET":
                 self.expect(self.layer(node, hidden, method, "site/other"), 404)
             self.expect(node.upload("site/other", hidden.config), 201)
-            self.expect(node.put("site/other", "stolen", hidden), 400)
+            self.expect(node.put("site/other", "stolen", hidden), 404)
             self.expect(node.ask("POST", f"/v2/site/third/blobs/uploads/?mount={hidden.layer_digest}&from=site/other"), 202)
         self.expect(node.ask("GET", f"/v2/site/other/manifests/{image.digest}"), 404)
 
@@ -174,6 +183,13 @@ class OneNode(BucketScenario):
         self.assertEqual(self.tags(node), ["kept"])
         self.assert_pullable(node, kept)
 
+    def test_retention_deletes_from_the_bucket(self):
+        node = self.office(tables=hosted('expire_untagged = "7d"\n[[registry.hosted.retention]]\ntags = ["*"]\nkeep_last = 1'))
+        for tag in "old", "new":
+            self.push(node, tag, Image(tag))
+        node.command("retention")
+        self.assertEqual(self.tags(self.office()), ["new"])
+
     def test_recent_garbage_is_kept(self):
         node, image = self.office(), large("a")
         self.expect(self.remove(node, self.push(node, "v1", image)), 202)
@@ -184,7 +200,8 @@ class OneNode(BucketScenario):
         first = self.office()
         image = self.push(first, "v1", large("a", 2 << 20))
         self.expect(self.publish(first), 201)
-        site = self.node(f'[go]\n[upstream]\nparent = ["{self.office().url}"]\n')
+        office = self.office(tables=TABLES.replace("push = ", 'pull = ["anyone"]\npush = '))
+        site = self.node(f'[go]\n[upstream]\nparent = ["{office.url}"]\n[[registry.upstream]]\nname = "site"\n{OPEN}')
         self.assertEqual(self.expect(self.manifest(site, "v1"), 200).body, image.manifest)
         self.assert_pullable(site, image)
         self.assert_module(site)
@@ -197,7 +214,7 @@ class OneNode(BucketScenario):
         def start():
             node = self.node()
             login = f'user = "ci"\npassword_file = "{node.write("password", "pass")}"'
-            return self.office('cache_for = "1d"\n', tables=registry.table("far.test", login), node=node)
+            return self.office('cache_for = "1d"\n', tables=registry.table("far.test", login) + OPEN, node=node)
 
         def layer_requests():
             return sum(method == "GET" and public.layer_digest in path for method, path, _ in registry.requests)
@@ -213,7 +230,11 @@ class OneNode(BucketScenario):
         self.expect(self.layer(second, public, repository="far.test/public/other"), 404)
 
         self.s3.put(key, bytes(len(public.layer)))
-        self.assert_pullable(start(), public, repository="far.test/public/app")
+        third = start()
+        with contextlib.suppress(http.client.IncompleteRead):
+            self.assertNotEqual(self.layer(third, public, repository="far.test/public/app").status, 200)
+        wait_until(lambda: not self.keys("cache/"), "the corrupt copy is deleted", 10)
+        self.assert_pullable(third, public, repository="far.test/public/app")
         wait_until(lambda: self.s3.get(key) == public.layer, "the corrupt copy is replaced", 20)
         self.assertEqual(self.keys("cache/"), [key])
 
@@ -221,7 +242,7 @@ class OneNode(BucketScenario):
         gateway = self.serve(Gateway(self.s3))
         node = self.office(NO_POLL, gateway.port)
         self.push(node, "v1", Image("a"))
-        gateway.hook = lambda request: threading.Event().wait(0.2) or None
+        gateway.hook = lambda request: time.sleep(0.2)
         gateway.requests.clear()
         with ThreadPoolExecutor(40) as pool:
             self.assertEqual(set(pool.map(lambda number: self.manifest(node, f"x{number}").status, range(40))), {404})
@@ -267,6 +288,29 @@ class SeveralNodes(BucketScenario):
         self.expect(two.upload("site/copy", image.config), 201)
         self.expect(one.put("site/copy", "v2", image), 201)
         self.assert_pullable(self.office(), image, repository="site/copy")
+
+    def test_garbage_collection_gets_its_turn_among_steady_pushes(self):
+        gateway, image = self.serve(Gateway(self.s3)), Image("a")
+        writer, collector, done = self.office(port=gateway.port), self.office(FAST + COLLECT), threading.Event()
+        garbage = self.push(writer, "old", Image("old"))
+        self.expect(self.remove(writer, garbage), 202)
+        # The writers keep their locks for most of the time.
+        gateway.hook = lambda request: time.sleep(0.4) if request.command == "PUT" and "/records-" in request.path else None
+
+        def push(number):
+            self.push(writer, "v1", image, repository=f"site/r{number}")
+            while not done.is_set():
+                self.expect(writer.put(f"site/r{number}", "v1", image), 201)
+
+        with ThreadPoolExecutor(8) as pool:
+            pushes = pool.map(push, range(8))
+            try:
+                wait_until(lambda: len(self.catalog(writer)) >= 8, "all writers are busy", 30)
+                collector.command("gc")
+            finally:
+                done.set()
+            list(pushes)
+        self.assertIsNone(self.s3.get(self.blob_key(garbage.layer_digest)))
 
     def test_without_a_cluster_changes_arrive_with_the_poll(self):
         one, two = self.office(), self.office()

@@ -8,7 +8,15 @@ from urllib.parse import parse_qs
 from urllib.request import ProxyHandler, Request, build_opener
 from xml.etree import ElementTree
 
-from bucket_nodes import TABLES, BucketScenario, Gateway, await_problem, await_saved, check, doctor
+from bucket_nodes import (
+    TABLES,
+    BucketScenario,
+    Gateway,
+    await_problem,
+    await_saved,
+    check,
+    doctor,
+)
 from buckets import KEY, REGION, SECRET, signature
 from harness import ROOT
 from hosted_images import APP

@@ -7,11 +7,12 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import test_bucket
 from bucket_nodes import (
     FAST,
     MODULE,
     NO_POLL,
-    TABLES,
+    SMALL,
     BucketScenario,
     Gateway,
     await_problem,
@@ -20,6 +21,7 @@ from bucket_nodes import (
     doctor,
     is_on_disk,
     large,
+    other_zip,
 )
 from buckets import Relay
 from cluster import status
@@ -28,7 +30,6 @@ from hosted_images import APP
 from upstreams import Image
 
 QUEUE = FAST + 'when_unreachable = "queue"\n'
-SMALL = TABLES + '[store]\ncapacity = "16 MiB"\n'
 
 
 def is_segment_write(request):
@@ -104,7 +105,7 @@ class Outages(BucketScenario):
             if number == 2:
                 self.assertRegex(check(node)["summary"], r"unavailable; \d+ names waiting")
                 self.office(QUEUE, relay.port, SMALL, node)
-            image = large(number, 3 << 20)
+            image = large(number, 12 << 20)
             if (reply := node.push(APP, f"v{number}", image)).status != 201:
                 break
             self.assertIn("queued", reply.headers["Warning"])
@@ -114,7 +115,7 @@ class Outages(BucketScenario):
         self.assertTrue(all(is_on_disk(node, image) for image in queued))
         relay.state = "up"
         await_saved(node)
-        self.push(node, "fits", large("fits", 6 << 20))
+        self.push(node, "fits", large("fits", 12 << 20))
         node.stop()
         empty = self.office()
         self.assert_pullable(empty, *queued)
@@ -156,7 +157,7 @@ class Damage(BucketScenario):
         for image in corrupt, missing:
             with contextlib.suppress(http.client.IncompleteRead, ConnectionError):
                 self.assertGreaterEqual(self.layer(node, image).status, 400)
-        wait_until(lambda: status(node)["hosted"].get("missing", {}).get("total") == 2, "the status lists both", 30)
+        wait_until(lambda: status(node)["hosted"].get("missing", {}).get("total") == 2, "the status lists both", 10)
         self.assertIn(f"{APP}:corrupt, {APP}:missing", node.command("status").stdout)
         for tag, image in ("corrupt", corrupt), ("missing", missing):
             self.expect(self.layer(node, image, "HEAD"), 404)
@@ -242,7 +243,7 @@ class Locks(BucketScenario):
         self.assert_pullable(self.office(), image)
 
 
-class LocksOnSeaweedFS(Locks):
+class SeaweedFS(test_bucket.Core, Locks):
     kind = "seaweedfs"
 
 
@@ -265,3 +266,25 @@ class PausedWriter(BucketScenario):
         self.expect(paused.put(APP, "fixed", late), 409)
         for node in paused, other, self.office():
             self.assertEqual(self.manifest(node, "fixed").body, winner.manifest)
+
+    def test_a_module_whose_upload_outlasts_the_lock_is_decided_once(self):
+        gateway, resume = self.serve(Gateway(self.s3)), threading.Event()
+        self.addCleanup(resume.set)
+        slow, other = self.office(port=gateway.port), self.office()
+        versions = "v1.0.0", "v1.1.0"
+
+        def hook(request):
+            if "/blobs/" in request.path:
+                resume.wait(9)
+
+        gateway.hook = hook
+        with ThreadPoolExecutor(2) as pool:
+            contested, uncontested = (pool.submit(self.publish, slow, version) for version in versions)
+            wait_until(lambda: len(self.keys("log/lock-")) == 2, "the node has both locks", 5)
+            self.expect(other.ask("PUT", f"/{MODULE}/@v/v1.0.0.zip", body=other_zip()), 201)
+            resume.set()
+            self.expect(contested.result(), 409, 503)
+            self.expect(uncontested.result(), 201)
+        for node in slow, other, self.office():
+            self.assertEqual(node.ask("GET", f"/{MODULE}/@v/v1.0.0.zip").body, other_zip())
+            self.assert_module(node, "v1.1.0")

@@ -257,6 +257,8 @@ private struct DeltaSource: BodySource {
         guard end == nil else { return try await plain.open(from: offset, to: end, validator: validator) }
         return try await fetch.open(plain, from: offset)
     }
+
+    func sentBadData() { plain.sentBadData() }
 }
 
 /// The bytes of a layer from its delta, continued by the layer itself if the delta fails.

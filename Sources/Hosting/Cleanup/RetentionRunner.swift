@@ -109,7 +109,8 @@ package final class RetentionRunner: Sendable {
 
     /// Keeps track of the peers and applies the policies hourly, until the task is cancelled.
     func maintain() async {
-        guard content.tables.registries.contains(where: { $0.replicas > 1 || !$0.retention.isEmpty }) else {
+        guard content.tables.registries.contains(where: { content.isShared($0) || !$0.retention.isEmpty })
+        else {
             return
         }
         while (try? await Task.sleep(for: .seconds(5))) != nil {
@@ -181,7 +182,7 @@ package final class RetentionRunner: Sendable {
         var plan = try await pool.run { [usage] in planner.plan(usage: usage) }
         run.journal.unreferenced[repository] = plan.unreferenced
         // Peers can only give reasons to keep more, so they are asked only about the candidates.
-        if registry.replicas > 1, !plan.deleted.isEmpty {
+        if content.isShared(registry), !plan.deleted.isEmpty {
             let candidates = Set(plan.deleted)
             let digests = Set(candidates.map { graph.nodes[$0].digest }).sorted()
             usage.merge(try await peerUsage(of: digests, in: group, registry: registry.host.text, &run))

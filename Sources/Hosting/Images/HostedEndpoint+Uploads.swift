@@ -48,11 +48,11 @@ extension HostedEndpoint {
         do { if try await mount(digest, in: source, admitted) { return true } } catch {
             throw refusal(error, admitted)
         }
-        guard let source, admitted.registry.replicas > 1 || content.bucket != nil else { return false }
+        guard let source, content.isShared(admitted.registry) else { return false }
         return try await mountOnPeer(digest, from: source, admitted)
     }
 
-    /// Has a peer that stores the blob link it, so that no bytes are transferred.
+    /// Has a peer that stores the blob, or the bucket, link it, so that no bytes are transferred.
     private func mountOnPeer(
         _ digest: Digest, from source: Repository, _ admitted: AdmittedChange
     ) async throws(RegistryError) -> Bool {
@@ -68,7 +68,8 @@ extension HostedEndpoint {
             if case .refused(let error)? = reply { throw error }
             if case .done? = reply { return true }
         }
-        return false
+        guard let bucket = content.bucket, !admitted.registry.isExternal else { return false }
+        return await bucket.mount(digest, from: HostedGroup(source), to: HostedGroup(admitted.repository))
     }
 
     private func policyAllows(_ digest: Digest, from source: Repository, _ admitted: AdmittedChange) async

@@ -100,7 +100,7 @@ final class UploadRelayServer: Sendable {
     {
         let group = HostedGroup.repository(name)
         guard let repository = group.repository, let registry = service.content.tables.registry(of: group),
-            registry.replicas > 1
+            service.content.isShared(registry)
         else { return nil }
         return (repository, registry)
     }

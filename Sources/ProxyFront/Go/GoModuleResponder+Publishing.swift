@@ -117,6 +117,9 @@ extension GoModuleResponder {
         else { return nil }
         await content.replicator.waitUntilReady()
         guard let version = resource.version else {
+            do { try content.checkIsKnown(resource.module.text) } catch {
+                return GoResponses.problem(503, "\(error)")
+            }
             // `@latest` needs the files of the newest version. The list needs none.
             guard resource.kind == .latest,
                 let newest = CachedModule.newest(of: publishedVersions(of: resource.module))

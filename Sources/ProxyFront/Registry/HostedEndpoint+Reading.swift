@@ -117,6 +117,9 @@ extension HostedEndpoint {
         of digest: Digest, types: [String], _ admitted: AdmittedRequest
     ) async throws(RegistryError) -> Response {
         let fields = try RegistryRequest.all(of: admitted.request.query ?? "")
+        do { try content.checkIsKnown("\(admitted.repository)") } catch {
+            throw unavailable(error, .nameUnknown)
+        }
         await content.fetchReferrers(of: digest, in: admitted.repository)
         let prefix = admitted.repository.subjectPrefix(digest)
         let after = fields.first { $0.0 == "last" }.map { prefix + $0.1 } ?? ""

@@ -92,7 +92,9 @@ struct PushProbe: Sendable {
         var expected: Digest?
         if let registry = admitted.upstream.hosted {
             // Another replica may have moved the tag a moment ago.
-            if registry.replicas > 1, case .tag = reference, Self.containerdTypeCount(admitted.request) == 1 {
+            if hosted.content.isShared(registry), case .tag = reference,
+                Self.containerdTypeCount(admitted.request) == 1
+            {
                 throw missing(.manifestUnknown, admitted)
             }
         } else {

@@ -56,13 +56,13 @@ extension HostedBucket {
         var failure: (any Error)?
         for start in stride(from: 0, to: sorted.count, by: Self.batchSize)
         where remote.failure == nil && !Task.isCancelled {
-            let batch = await unsaved(including: sorted[start...].prefix(Self.batchSize).map(\.key))
-            guard !batch.isEmpty else { continue }
+            let batch = sorted[start...].prefix(Self.batchSize).map(\.key)
             do {
-                // The uploads can take much longer than a lease.
-                let needs = contents { contents in
-                    batch.map { (group: $0.group, blobs: contents.unsaved[$0] ?? []) }
+                let needs = try await unsaved(including: batch).map {
+                    (group: $0.record.key.group, blobs: $0.blobs)
                 }
+                guard !needs.isEmpty else { continue }
+                // The uploads can take much longer than a lease.
                 let missing = try await ensure(needs.flatMap(\.blobs))
                 for (group, blobs) in needs {
                     let remote = blobs.filter { missing.contains($0.digest) }

@@ -8,12 +8,27 @@ import Synchronization
 final class BucketWrite: Sendable {
     fileprivate let failure = Mutex<(any Error)?>(nil)
     private let bucket: HostedBucket
-    private let lock: BucketLock
-    private let verified: Set<Digest>
+    private let group: HostedGroup
+    /// The lock, and the blobs that were seen in the bucket under it.
+    private let current: Mutex<(lock: BucketLock, verified: Set<Digest>)>
 
-    /// - Parameter verified: the blobs that were seen in the bucket under the lock.
-    fileprivate init(_ bucket: HostedBucket, lock: BucketLock, verified: Set<Digest>) {
-        (self.bucket, self.lock, self.verified) = (bucket, lock, verified)
+    fileprivate init(_ bucket: HostedBucket, group: HostedGroup, lock: BucketLock, verified: Set<Digest>) {
+        (self.bucket, self.group) = (bucket, group)
+        current = Mutex((lock, verified))
+    }
+
+    fileprivate var lock: BucketLock { current.withLock { $0.lock } }
+
+    var isExpired: Bool { lock.remaining <= 0 }
+
+    /// Takes the lock again if an upload has used up most of its lease. Other nodes may write in between.
+    func renewIfNeeded() async throws {
+        guard lock.remaining < 3 else { return }
+        try await bucket.attempt {
+            await lock.release()
+            let next = try await bucket.acquire(HostedBucket.scope(of: group))
+            current.withLock { $0 = (next, []) }
+        }
     }
 
     /// Writes committed changes to the bucket. A failure is reported when the write ends.
@@ -21,11 +36,13 @@ final class BucketWrite: Sendable {
     @discardableResult
     func save(_ changes: [HostedChange]) async -> Bool {
         do {
-            let keys = await bucket.unsaved(including: changes.map(\.key))
+            let (keys, (lock, verified)) = (changes.map(\.key), current.withLock { $0 })
             do { try await bucket.save(keys, under: lock, verified: verified) } catch {
-                // An upload may have taken longer than the lease.
-                guard bucket.bucket.now >= lock.deadline else { throw error }
-                try await bucket.locked(BucketLock.everything) { try await bucket.save(keys, under: $0) }
+                // An upload or a pause may have taken longer than the lease.
+                guard isExpired else { throw error }
+                try await bucket.locked(HostedBucket.scope(of: group)) {
+                    try await bucket.save(keys, under: $0)
+                }
             }
             return true
         } catch {
@@ -41,7 +58,7 @@ extension HostedBucket {
     /// Runs a step of a client's write, which is skipped or may fail if pushes are queued.
     /// - Returns: whether the step was done.
     @discardableResult
-    private func attempt(_ step: () async throws -> Void) async throws -> Bool {
+    fileprivate func attempt(_ step: () async throws -> Void) async throws -> Bool {
         let queues = bucket.settings.whenUnreachable == .queue
         if queues, remote.failure != nil { return false }
         do {
@@ -66,6 +83,17 @@ extension HostedBucket {
             if size == nil { try await upload(digest) }
             try await bucket.put(BucketStore.key(ofUpload: digest, to: group.description), [])
         }
+    }
+
+    /// Makes a blob that the bucket has in one repository available to manifests in another.
+    /// - Returns: false if the client must upload it.
+    package func mount(_ digest: Digest, from source: HostedGroup, to group: HostedGroup) async -> Bool {
+        await catchUp()
+        guard remote.failure == nil, hosted.read({ !$0.isDeleted(blob: digest, in: group.description) }),
+            await !locate([digest], in: source).isEmpty,
+            (try? await bucket.size(of: BucketStore.key(of: digest))) != nil
+        else { return false }
+        return (try? await bucket.put(BucketStore.key(ofUpload: digest, to: group.description), [])) != nil
     }
 
     /// Uploads the blobs that a write needs, before it takes any lock.
@@ -96,27 +124,31 @@ extension HostedBucket {
         var (lock, write) = (BucketLock?.none, BucketWrite?.none)
         do {
             try await attempt {
-                let held = try await acquire(String(Digest(of: group.description.utf8).hex.prefix(16)))
+                let held = try await acquire(Self.scope(of: group))
                 lock = held
                 if let missing = try await ensure(blobs).first {
                     throw HostingRefusal.missingBlob(missing, repository: group.description)
                 }
-                write = BucketWrite(self, lock: held, verified: Set(blobs.map(\.digest)))
+                write = BucketWrite(self, group: group, lock: held, verified: Set(blobs.map(\.digest)))
             }
             let value = try await body(write)
             if let failure = write?.failure.withLock({ $0 }) { try await attempt { throw failure } }
             await findUnsaved()
-            await lock?.release()
+            await (write?.lock ?? lock)?.release()
             return value
         } catch {
             // The blobs of a change that was not saved must be protected before their reservation ends.
             await findUnsaved()
-            Task { [lock] in await lock?.release() }
+            Task { [lock = write?.lock ?? lock] in await lock?.release() }
             throw error
         }
     }
 
-    private func acquire(_ scope: String) async throws -> BucketLock {
+    fileprivate static func scope(of group: HostedGroup) -> String {
+        String(Digest(of: group.description.utf8).hex.prefix(16))
+    }
+
+    fileprivate func acquire(_ scope: String) async throws -> BucketLock {
         let (lock, listing) = try await BucketLock.acquire(
             scope, in: BucketStore.log, of: bucket, for: Self.lease, waiting: Self.lockTimeout)
         do {
@@ -137,16 +169,20 @@ extension HostedBucket {
         return try result.get()
     }
 
-    /// Returns those of the names, and of the names that they need, that the bucket lacks. The needed ones come first.
-    func unsaved(including keys: [HostedKey]) async -> [HostedKey] {
-        await findUnsaved()
-        return hosted.memory.withLock { memory in
-            var (found, seen) = ([HostedKey](), Set<HostedKey>())
+    /// Returns the records of those of the names, and of the names that they need, that the bucket lacks. The needed
+    /// ones come first.
+    func unsaved(including keys: [HostedKey]) async throws -> [(record: HostedRecord, blobs: [HostedBlob])] {
+        let found = await findUnsaved { memory -> [(record: HostedRecord, blobs: [HostedBlob])]? in
+            guard memory.bucket?.isRead == true else { return nil }
+            var (found, seen) = ([(record: HostedRecord, blobs: [HostedBlob])](), Set<HostedKey>())
             var pending = keys.reversed().map { (key: $0, isExpanded: false) }
             while let (key, isExpanded) = pending.popLast() {
-                if isExpanded { found.append(key) }
-                guard memory.bucket?.unsaved[key] != nil, seen.insert(key).inserted else { continue }
-                let (repository, value) = (key.group.description, memory.state.record(key)?.value)
+                guard let record = memory.state.record(key), let blobs = memory.bucket?.unsaved[key] else {
+                    continue
+                }
+                if isExpanded { found.append((record, blobs)) }
+                guard seen.insert(key).inserted else { continue }
+                let (repository, value) = (key.group.description, record.value)
                 let manifests = (value?.manifest?.children ?? []) + [value?.target].compactMap(\.self)
                 pending.append((key, true))
                 pending += manifests.map { (.manifest(repository: repository, $0), false) }
@@ -156,20 +192,16 @@ extension HostedBucket {
             }
             return found
         }
+        guard let found else {
+            throw BucketError(.unavailable, "\(bucket.location) has not been read yet; try again")
+        }
+        return found
     }
 
     /// Writes the records of unsaved names, after their blobs.
     /// - Throws: also if a blob is nowhere to be found. The names that do not need it are saved.
     func save(_ keys: [HostedKey], under lock: BucketLock, verified: Set<Digest> = []) async throws {
-        let entries = hosted.memory.withLock { memory in
-            keys.compactMap { key -> (record: HostedRecord, blobs: [HostedBlob])? in
-                // A later change is saved by its own writer.
-                guard let record = memory.state.record(key), let blobs = memory.bucket?.unsaved[key],
-                    memory.state.position(of: key) ?? 0 <= memory.bucket?.position ?? 0
-                else { return nil }
-                return (record, blobs)
-            }
-        }
+        let entries = try await unsaved(including: keys)
         let missing = try await ensure(entries.flatMap(\.blobs).filter { !verified.contains($0.digest) })
         var (records, skipped) = ([HostedRecord](), Set<HostedKey>())
         for (record, blobs) in entries {

@@ -23,6 +23,7 @@ package final class HostedBucket: Sendable {
     let writeFailure = Mutex<String?>(nil)
     private let reading = AsyncMutex()
     private let startup = SingleFlight<Bool, Void>()
+    private let lookups = SingleFlight<Bool, Void>()
     private let hasStarted = Atomic(false)
 
     init(_ remote: BucketStore, for hosted: HostedStore) {
@@ -42,18 +43,26 @@ package final class HostedBucket: Sendable {
     package var status: (queued: Int, problem: String?) {
         let queued = contents(\.unsaved.count)
         let corrupt = log.corruptSegments.first.map {
-            "\(bucket.location)/\($0) is corrupt, so names may be missing and garbage collection is off; restore that object, or delete it while a node that has read it is running"
+            "\(bucket.location)/\($0) is corrupt, so names may be missing and garbage collection is off; restart a node that has its records, so that it writes them again, and then delete that object"
         }
         return (queued, remote.failure ?? corrupt ?? (queued > 0 ? writeFailure.withLock { $0 } : nil))
     }
 
     // MARK: the log
 
-    /// Waits for the first attempt to read the log.
+    /// Waits for the first attempt to read the log. A node that has records does not wait long for a silent server.
     func waitUntilReady() async {
         guard !isReady else { return }
-        _ = try? await startup.run(true, within: Self.startupTimeout) { [self] in
-            _ = try? await read()
+        _ = try? await startup.run(true) { [self] in
+            let attempt = OneShot<Void>()
+            Task {
+                _ = try? await read()
+                attempt.fulfil(())
+            }
+            _ = try? await attempt.value(within: Self.lookupTimeout)
+            if remote.isOpen || hosted.read({ $0.count == 0 }) {
+                _ = try? await attempt.value(within: Self.startupTimeout)
+            }
             hasStarted.store(true, ordering: .relaxed)
         }
     }
@@ -61,8 +70,12 @@ package final class HostedBucket: Sendable {
     /// Reads the writes of other nodes, unless the bucket is known to be unavailable.
     func catchUp() async {
         guard remote.failure == nil else { return }
-        _ = try? await SingleFlight<Bool, Void>().run(true, within: Self.lookupTimeout) {
-            _ = try? await self.read()
+        // A listing that had already begun may lack a write that the caller knows of.
+        for _ in 0..<2 {
+            let result = try? await lookups.run(true, within: Self.lookupTimeout) {
+                _ = try? await self.read()
+            }
+            guard result?.joined == true else { return }
         }
     }
 
@@ -78,37 +91,50 @@ package final class HostedBucket: Sendable {
 
     func read(_ listing: [Bucket.Entry]) async throws {
         try await reading.locked {
-            var resaved: [HostedKey] = []
-            let hasLost = try await log.read(listing) { records in
-                let valid = records.filter(\.key.isValid)
-                await hosted.merge(valid)
-                hosted.memory.withLock { memory in
-                    let current = valid.filter { memory.state.record($0.key) == $0 }
-                    for record in current where memory.bucket?.unsaved[record.key] != nil {
-                        resaved.append(record.key)
-                    }
-                    memory.bucket?.received.formUnion(current.map(\.hashValue))
-                }
-            }
-            hosted.memory.withLock { memory in
-                guard !hasLost else {
-                    // The next read finds out which records the bucket still has.
-                    memory.bucket = BucketContents()
-                    return
-                }
-                memory.findUnsaved(also: resaved)
-                if memory.bucket?.isRead == false { memory.uncounted = nil }
-                memory.bucket?.isRead = true
-            }
-            if hasLost {
+            var listing = listing
+            while try await !merge(listing) {
                 remote.logger.warning("\(bucket.location) has lost records; this node writes its own again")
+                hosted.memory.withLock { $0.bucket = BucketContents() }
+                try await remote.open(again: true)
+                listing = try await bucket.list(BucketStore.log)
             }
         }
     }
 
+    /// - Returns: false if the log has lost segments, and must be read from its beginning.
+    private func merge(_ listing: [Bucket.Entry]) async throws -> Bool {
+        var resaved: [HostedKey] = []
+        let hasLost = try await log.read(listing) { records in
+            let valid = records.filter(\.key.isValid)
+            await hosted.merge(valid)
+            hosted.memory.withLock { memory in
+                let current = valid.filter { memory.state.record($0.key) == $0 }
+                for record in current where memory.bucket?.unsaved[record.key] != nil {
+                    resaved.append(record.key)
+                }
+                memory.bucket?.received.formUnion(current.map(\.hashValue))
+            }
+        }
+        guard !hasLost else { return false }
+        hosted.memory.withLock { memory in
+            memory.findUnsaved(also: resaved)
+            if memory.bucket?.isRead == false { memory.uncounted = nil }
+            memory.bucket?.isRead = true
+        }
+        return true
+    }
+
     /// Notes the records that have changed on this node.
-    func findUnsaved() async {
-        await reading.locked { hosted.memory.withLock { if $0.bucket?.isRead == true { $0.findUnsaved() } } }
+    func findUnsaved() async { await findUnsaved { _ in } }
+
+    /// - Parameter body: sees no change that has not been noted, provided that the log has been read.
+    func findUnsaved<Value: Sendable>(_ body: (HostedStore.Memory) -> Value) async -> Value {
+        await reading.locked {
+            hosted.memory.withLock { memory in
+                if memory.bucket?.isRead == true { memory.findUnsaved() }
+                return body(memory)
+            }
+        }
     }
 
     // MARK: blobs

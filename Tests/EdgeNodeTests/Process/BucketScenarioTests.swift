@@ -11,10 +11,10 @@ private func isInstalled(_ program: String) -> Bool {
         if: isInstalled("minio") && isInstalled("weed"), "needs minio and weed: run scripts/setup-checkers.sh"
     ))
 struct BucketScenarioTests {
-    @Test(arguments: ["Core", "CoreOnSeaweedFS", "OneNode", "SeveralNodes"])
+    @Test(arguments: ["Core", "OneNode", "SeveralNodes"])
     func content(_ name: String) async throws { try await runScenarios("test_bucket.\(name)") }
 
-    @Test(arguments: ["Outages", "Damage", "Locks", "LocksOnSeaweedFS", "PausedWriter"])
+    @Test(arguments: ["Outages", "Damage", "Locks", "PausedWriter", "SeaweedFS"])
     func faults(_ name: String) async throws { try await runScenarios("test_bucket_faults.\(name)") }
 
     @Test func credentials() async throws { try await runScenarios("test_bucket_credentials.Credentials") }
