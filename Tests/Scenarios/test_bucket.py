@@ -26,6 +26,7 @@ from bucket_nodes import (
 from cluster import status
 from harness import ROOT, basic, wait_until
 from hosted_images import APP, hosted, referrer
+from layer_updates import UpdateScenario, below, builds
 from upstreams import Image, Index, Registry, digest_of, module_zip
 
 OPEN = '[[access.rule]]\ncontent = ["*"]\nwho = ["anyone"]\ngrant = "private"\n'
@@ -264,6 +265,17 @@ class OneNode(BucketScenario):
         self.s3.put(f"{self.prefix}/version", b"edgenode bucket 2\n")
         self.assertIn(b"newer edgenode", self.expect(self.office().push(APP, "v1", Image("a")), 503).body)
         self.assertEqual(self.keys(""), [f"{self.prefix}/version"])
+
+
+class Deltas(BucketScenario, UpdateScenario):
+    def test_a_node_that_caches_in_a_bucket_gets_deltas_from_its_parent(self):
+        old, new = builds()
+        parent = self.node(self.upstream(self.registry(old, new)))
+        node = self.office('cache_for = "1d"\n', tables=below(parent.url))
+        self.pull(node, "v1", old)
+        self.pull(node, "v2", new)
+        self.assert_delta(node)
+        wait_until(lambda: len(self.keys("cache/")) == 2, "both layers are copied", 20)
 
 
 class SeveralNodes(BucketScenario):

@@ -88,13 +88,15 @@ package final class Download: Sendable {
         originalOrder = order
         var order = order
         if let expected = order.expected {
-            if let source = coordinator.secondTier?.source(for: order) {
-                order.sources.insert(.init(source, onAnyFailure: true), at: 0)
-            }
             order.sources = coordinator.wrongAnswers.ordered(order.sources, for: expected)
         }
         layer = coordinator.deltas?.transfer(for: order)
         order.sources = layer?.sources ?? order.sources
+        // The first source that a layer's transfer opens decides on a delta, and the second tier offers none.
+        if let expected = order.expected, let source = coordinator.secondTier?.source(for: order) {
+            order.sources.insert(.init(source, onAnyFailure: true), at: 0)
+            order.sources = coordinator.wrongAnswers.ordered(order.sources, for: expected)
+        }
         self.order = order
         flow = Flow(size: order.size)
         self.coordinator = coordinator

@@ -11,7 +11,7 @@ private func isInstalled(_ program: String) -> Bool {
         if: isInstalled("minio") && isInstalled("weed"), "needs minio and weed: run scripts/setup-checkers.sh"
     ))
 struct BucketScenarioTests {
-    @Test(arguments: ["Core", "OneNode", "SeveralNodes"])
+    @Test(arguments: ["Core", "OneNode", "Deltas", "SeveralNodes"])
     func content(_ name: String) async throws { try await runScenarios("test_bucket.\(name)") }
 
     @Test(arguments: ["Outages", "Damage", "Locks", "PausedWriter", "SeaweedFS"])
