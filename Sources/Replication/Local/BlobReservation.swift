@@ -14,11 +14,12 @@ package final class BlobReservation: Sendable {
 
     package func add(_ more: some Sequence<Digest>) { hosted.memory.withLock { add(more, to: &$0) } }
 
-    /// Returns the current state and reserves its blobs in one step, so that no deletion comes in between.
+    /// Returns the current state and reserves its stored blobs in one step, so that no deletion comes in between.
     package func addHostedBlobs() -> HostedState {
         hosted.memory.withLock { memory in
             let state = memory.state
-            add(state.uses.digests, to: &memory)
+            // Reserving a missing blob would keep its corrupt file in the quarantine after its deletion.
+            add(state.uses.digests.filter(memory.holdings.contains), to: &memory)
             return state
         }
     }
