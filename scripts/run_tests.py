@@ -29,7 +29,7 @@ from suite_results import Results, read_expected_skips, read_results, summarize
 APART = re.compile(r"(ClientTests|ClusterTests)\.")
 # Suites and system tests that take a minute or more, in any target. They start first, so that none runs alone at the end.
 SLOW = re.compile(
-    r"\.(AccessMatrix|FleetScenario|Hosted(History|HealthScenario|LifecycleScenario)|LayerDeltaScenario|Model|OperationScenario|PackageScenario|PlantedBug|PushScenario|RealCluster|Scenario)Tests$"
+    r"\.(AccessMatrix|Bucket(History|Scenario)|FleetScenario|Hosted(History|HealthScenario|LifecycleScenario)|LayerDeltaScenario|Model|OperationScenario|PackageScenario|PlantedBug|PushScenario|RealCluster|Scenario|SignatureScenario)Tests$"
     r"|/(completes|daily|moduleCache|strangers|threeTimes|warm)\("
 )
 EXPECTED_SKIPS = os.path.relpath(os.path.join(os.path.dirname(__file__), "expected-skips.txt"))
