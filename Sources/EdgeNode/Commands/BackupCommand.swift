@@ -48,7 +48,8 @@ package struct BackupCommand: AsyncParsableCommand {
             throw CommandFailure(
                 .noInput, "there is no store in \(files.folder.path); check --config and node.data_dir")
         }
-        try await BackupLocation.open(path, forWriting: true, configuration: { configuration }) {
+        let loaded = { @Sendable in configuration }
+        try await BackupLocation.open(path, forWriting: true, configuration: loaded) {
             try await backUp(configuration, files, to: $0)
         }
     }
