@@ -76,7 +76,7 @@ extension AccessSection: RebuiltSection {
             let name = label.drop { $0 != ":" }.dropFirst().prefix { $0 != "/" }
             if !identity.providers.contains(where: { $0.name == name }) {
                 section.warn(
-                    "oidc", "\"\(label)\" matches nobody, because no [[access.oidc]] is named \(name)")
+                    "oidc", "\"\(label)\" matches no client, because no [[access.oidc]] is named \(name)")
             }
         }
         if Self.requiresLogin(registry) || !identity.providers.isEmpty { settings.challenges = true }

@@ -79,8 +79,6 @@ class BucketScenario(DeletionScenario):
     def setUpClass(cls):
         cls.s3 = S3Server(cls.kind)
         cls.addClassCleanup(cls.s3.close)
-        # A new SeaweedFS can take longer for this write than a node waits.
-        cls.s3.put("first/object", b"x")
 
     def setUp(self):
         self.prefix = uuid.uuid4().hex[:8]

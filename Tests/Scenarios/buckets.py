@@ -70,7 +70,9 @@ class S3Server:
         except BaseException:
             self.close()
             raise
+        # A new SeaweedFS can block its next write for 20 seconds while it creates volumes, longer than a node waits.
         self.delete("ready")
+        self.put("warm-up/object", b"x")
 
     def close(self):
         self.process.kill()

@@ -23,8 +23,6 @@ class BucketBackupScenario(BackupScenario):
     def setUpClass(cls):
         cls.s3 = S3Server(cls.kind)
         cls.addClassCleanup(cls.s3.close)
-        # A new SeaweedFS can block its second write for 20 seconds, while it waits to create volumes.
-        cls.s3.put("warm-up", b"x")
 
     def setUp(self):
         super().setUp()

@@ -6,24 +6,6 @@ import Support
 import Synchronization
 import Upstream
 
-/// All settings of access control.
-public struct AccessSettings: Sendable, Equatable {
-    public var users: [AccessUser] = []
-    public var tokens: [AccessToken] = []
-    /// The first rule that matches both client and content applies. If none does, public content is granted.
-    public var rules: [AccessRule] = []
-    /// The access lists of hosted registries, hosted modules and push-through registries.
-    public var lists: [AccessList] = []
-    /// Whether status, metrics and catalog are shown to every client, or only to users and tokens.
-    public var showsStatusToAnyone = true
-    /// Whether the registry challenges clients without credentials before they name an image.
-    public var challenges = false
-    /// How long a correct password is accepted without being hashed again.
-    public var rememberFor: Duration = .seconds(600)
-
-    public init() {}
-}
-
 /// The node's access rules (docs/access.md).
 ///
 /// A client is a user, a token or anonymous. A client with invalid credentials is anonymous and carries a

@@ -1,0 +1,19 @@
+import Support
+
+/// All settings of access control.
+public struct AccessSettings: Sendable, Equatable {
+    public var users: [AccessUser] = []
+    public var tokens: [AccessToken] = []
+    /// The first rule that matches both client and content applies. If none does, public content is granted.
+    public var rules: [AccessRule] = []
+    /// The access lists of hosted registries, hosted modules and push-through registries.
+    public var lists: [AccessList] = []
+    /// Whether status, metrics and catalog are shown to every client, or only to users and tokens.
+    public var showsStatusToAnyone = true
+    /// Whether the registry challenges clients without credentials before they name an image.
+    public var challenges = false
+    /// How long a correct password is accepted without being hashed again.
+    public var rememberFor: Duration = .seconds(600)
+
+    public init() {}
+}
