@@ -3,6 +3,7 @@ import Logging
 import ObjectStorage
 import PullThrough
 import Support
+import Synchronization
 
 /// Copies the public layers that the node caches to the bucket, and offers them again after their eviction.
 ///
@@ -13,6 +14,8 @@ package final class BucketCache: SecondTier {
 
     private let remote: BucketStore
     private let store: ChunkStore
+    /// The keys of corrupt copies, which are not read again and are overwritten by the next upload.
+    private let corrupt = Mutex<Set<String>>([])
 
     package init(_ remote: BucketStore, store: ChunkStore) { (self.remote, self.store) = (remote, store) }
 
@@ -24,10 +27,11 @@ package final class BucketCache: SecondTier {
     package func source(for request: FetchRequest) -> (any BodySource)? {
         guard remote.failure == nil, !request.isRefresh, request.access != .private,
             request.size ?? .max >= Self.minimumSize,
-            let key = request.expected.flatMap({ Self.key(of: request.name, $0) })
+            let key = request.expected.flatMap({ Self.key(of: request.name, $0) }),
+            !corrupt.withLock({ $0.contains(key) })
         else { return nil }
-        return BucketSource(key, in: remote.bucket, hidesFailures: true) { [remote] isCorrupt in
-            if isCorrupt { Task { try? await remote.bucket.delete(key) } }
+        return BucketSource(key, in: remote.bucket, hidesFailures: true) { isCorrupt in
+            if isCorrupt { self.corrupt.withLock { _ = $0.insert(key) } }
         }
     }
 
@@ -54,9 +58,12 @@ package final class BucketCache: SecondTier {
 
     private func upload(_ digest: Digest, as key: String) async throws {
         try await remote.monitoring {
-            guard try await remote.bucket.size(of: key) == nil, let object = try? await store.object(digest)
-            else { return }
+            if !corrupt.withLock({ $0.contains(key) }), try await remote.bucket.size(of: key) != nil {
+                return
+            }
+            guard let object = try? await store.object(digest) else { return }
             try await remote.put(object, as: key)
+            corrupt.withLock { _ = $0.remove(key) }
         }
     }
 

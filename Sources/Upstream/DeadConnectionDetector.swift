@@ -28,6 +28,10 @@ package enum DeadConnectionDetector {
     /// connection may succeed.
     package static func isReason(_ error: any Error) -> Bool {
         if error as? HTTPClientError == .remoteConnectionClosed { return true }
+        // The server closed a pooled connection just before the request was written.
+        if let error = error as? ChannelError {
+            return [.ioOnClosedChannel, .alreadyClosed, .outputClosed, .inputClosed, .eof].contains(error)
+        }
         let codes = [ETIMEDOUT, ECONNRESET, EPIPE, EHOSTUNREACH, ENETUNREACH]
         return (error as? IOError).map { codes.contains($0.errnoCode) } ?? false
     }

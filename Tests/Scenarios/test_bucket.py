@@ -234,7 +234,6 @@ class OneNode(BucketScenario):
         third = start()
         with contextlib.suppress(http.client.IncompleteRead):
             self.assertNotEqual(self.layer(third, public, repository="far.test/public/app").status, 200)
-        wait_until(lambda: not self.keys("cache/"), "the corrupt copy is deleted", 10)
         self.assert_pullable(third, public, repository="far.test/public/app")
         wait_until(lambda: self.s3.get(key) == public.layer, "the corrupt copy is replaced", 20)
         self.assertEqual(self.keys("cache/"), [key])

@@ -26,6 +26,7 @@ struct DeadConnectionDetectorTests {
     @Test("has its request sent once more")
     func repeated() {
         #expect(DeadConnectionDetector.isReason(IOError(errnoCode: ETIMEDOUT, reason: "read")))
+        #expect(DeadConnectionDetector.isReason(ChannelError.ioOnClosedChannel))
         #expect(!DeadConnectionDetector.isReason(IOError(errnoCode: ECONNREFUSED, reason: "connect")))
         #expect(!DeadConnectionDetector.isReason(ChannelError.connectTimeout(.seconds(1))))
     }
