@@ -34,8 +34,7 @@ extension HostedStore.Memory {
     /// Whether the local copy of a hosted blob may be evicted. Manifests are kept, because their references are the index
     /// of repositories and referrers.
     func isEvictable(_ digest: Digest) -> Bool {
-        bucket?.has(digest) == true
-            && !state.uses.groups(of: digest).contains { state.manifest(digest, in: $0.description) != nil }
+        bucket?.has(digest) == true && !state.isManifest(digest)
     }
 
     /// Compares the records that have changed since the last call with those that the bucket has.

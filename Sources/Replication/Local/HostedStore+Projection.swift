@@ -80,6 +80,12 @@ extension HostedStore {
             for (digest, isStored) in difference.isStored {
                 memory.holdings.set(digest, isStored: isStored)
                 memory.recount(digest)
+                // A manifest is stored without an event, so a new tag may be the first name to find it.
+                if isStored {
+                    if memory.awaitedManifests.remove(digest) != nil { memory.staleBlobs.insert(digest) }
+                } else if memory.state.isManifest(digest) {
+                    memory.awaitedManifests.insert(digest)
+                }
             }
         }
         if !difference.removed.names.isEmpty { _ = try await store.remove(difference.removed) { _ in true } }
@@ -108,6 +114,11 @@ extension HostedStore {
 }
 
 extension HostedState {
+    /// Whether any repository has a manifest with this digest.
+    func isManifest(_ digest: Digest) -> Bool {
+        uses.groups(of: digest).contains { manifest(digest, in: $0.description) != nil }
+    }
+
     /// Returns the keys whose references point to a blob.
     fileprivate func keys(needing digest: Digest) -> [HostedKey] {
         uses.groups(of: digest).flatMap { group -> [HostedKey] in

@@ -31,6 +31,8 @@ package final class HostedStore: Sendable {
         var staleKeys: Set<HostedKey> = []
         var staleBlobs: Set<Digest> = []
         var isAllStale = false
+        /// The manifests that were not stored when their names were projected.
+        var awaitedManifests: Set<Digest> = []
         /// The blobs whose use or presence changed since replicas were last counted; nil if there are too many.
         var uncounted: Set<Digest>? = []
 

@@ -1,14 +1,15 @@
 import ChunkStore
 import Foundation
+import HostedLog
 import Hosting
 import PeerExchange
-import Replication
 import Routing
 import ServerTesting
 import Support
 import Testing
 
 @testable import ProxyTestSupport
+@testable import Replication
 
 @Suite("Replicas of hosted images")
 struct ReplicatedRegistryTests {
@@ -324,6 +325,25 @@ struct ReplicatedRegistryTests {
             for front in fronts {
                 #expect(try await front.ask("GET", "app/blobs/\(image.layerDigest(1))").status == 200)
             }
+        }
+    }
+
+    @Test("are listed as referrers if the record arrives first, and the manifest later with a tag")
+    func recordBeforeManifest() async throws {
+        let image = TestImage("signed", layerSizes: [3000])
+        let signature = TestImage("signature", artifactType: "application/x.signature", subject: image)
+        try await nodes(2) { mesh, fronts in
+            mesh.change(2) { $0.isStopped = true }
+            try await fronts[0].push(signature, to: "app", "signature")
+            let stores = fronts.map(\.front.node.hosting.content.hosted)
+            // A bucket delivers records without their manifests.
+            let record = stores[0].read { $0.record(.manifest(repository: "site/app", signature.digest)) }
+            await stores[1].merge([try #require(record)])
+
+            mesh.change(2) { $0.isStopped = false }
+            try await compare([fronts[1]])
+            let referrers = try await fronts[1].ask("GET", "app/referrers/\(image.digest)")
+            #expect(String(decoding: referrers.body, as: UTF8.self).contains("\(signature.digest)"))
         }
     }
 
