@@ -43,6 +43,12 @@ class Tokens(IdentityScenario):
         session = json.loads(self.expect(node.ask("GET", "/v2/token", login), 200).body)["token"]
         self.expect(self.read(node, bearer(session)), 200)
 
+    def test_a_wrong_password_is_refused_if_a_provider_is_the_only_source_of_accounts(self):
+        provider = self.serve(Provider())
+        node = self.node(provider.table())
+        self.expect(node.ask("GET", "/v2/token?account=bob", basic("bob", "wrong")), 401)
+        self.expect(node.ask("GET", "/v2/token?account=bob", basic("bob", provider.token())), 200)
+
     def test_invalid_tokens_are_refused_and_audited(self):
         provider, short = self.serve(Provider()), Key("short", bits=1024)
         provider.keys += [short, key("ES256", "ES256")]

@@ -41,7 +41,8 @@ struct RegistryComponents: Sendable {
         settings.pushCredentials = DataDirectory(configuration.node.dataDirectory).pushCredentials
         settings.loginRegistries = configuration.loginRegistries(
             hasAccounts: configuration.access.credentialsFile != nil || !configuration.registry.hosted.isEmpty
-                || !secrets.access.users.isEmpty || !secrets.access.tokens.isEmpty)
+                || !secrets.access.users.isEmpty || !secrets.access.tokens.isEmpty
+                || !configuration.access.identity.providers.isEmpty)
         responder = RegistryResponder(
             directory: directory, source: client, coordinator: coordinator, access: accessControls.access,
             policy: accessControls.policy, verifiedCredentials: accessControls.verifiedCredentials,
