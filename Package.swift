@@ -308,7 +308,11 @@ let package = Package(
         tests("DeflateTests", ["Support", "Deflate", "StoreTestSupport"], optimized),
         tests("LayerDeltaTests", ["Support", "Deflate", "LayerDelta", "StoreTestSupport"], optimized),
         tests(
-            "HTTPFrontTests", ["Support", "HTTPFront", "ServerTesting", "NIOCore", "NIOEmbedded", "NIOPosix"]),
+            "HTTPFrontTests",
+            [
+                "Support", "HTTPFront", "ServerTesting", "StoreTestSupport", "NIOCore", "NIOEmbedded",
+                "NIOPosix",
+            ]),
         tests(
             "UpstreamTests",
             [

@@ -7,6 +7,10 @@ extension ChunkStore {
         cache.reference(name)
     }
 
+    /// Like `hotReference`, but only for a small object that is public and not unverified. It is cheaper, because it does
+    /// not decode the reference.
+    package func hotPublicObject(_ name: ReferenceName) -> StoredObject? { cache.publicObject(name) }
+
     /// Watches a reference that was just looked up, so that a result derived from it can be reused until it
     /// changes. Returns nil if it has already changed. Never blocks.
     /// - Parameter version: the result of `version(of:)` before the lookup; passing it saves a second lookup.

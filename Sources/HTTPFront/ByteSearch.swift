@@ -63,7 +63,7 @@ enum ByteSearch {
 
     /// Whether `bytes` begin with `prefix`.
     @inline(__always)
-    static func starts(_ bytes: UnsafeBufferPointer<UInt8>, with prefix: [UInt8]) -> Bool {
+    static func starts(_ bytes: UnsafeRawBufferPointer, with prefix: [UInt8]) -> Bool {
         guard let base = bytes.baseAddress, bytes.count >= prefix.count else { return false }
         return prefix.withUnsafeBytes { memcmp(base, $0.baseAddress!, $0.count) == 0 }
     }

@@ -6,7 +6,7 @@ struct FieldSection {
     private(set) var known: KnownFields = []
     private var contentLength: Int64?
     private var coding = Coding.none
-    private var closes = false
+    private(set) var closes = false
     private var expectsContinue = false
 
     private enum Coding { case none, chunked, unsupported }

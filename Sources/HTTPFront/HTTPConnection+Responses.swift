@@ -101,6 +101,18 @@ extension HTTPConnection {
         return true
     }
 
+    /// Serves the next request if it is for a public file.
+    /// - Returns: False if the request has to be parsed.
+    func givePublicFile() -> Bool {
+        guard let responder = loop.responder, let file = reader.takePublicFile(from: responder) else {
+            return false
+        }
+        deadlines.requestCame()
+        file.bytes.withUnsafeBytes { write(PreparedResponse(headOf: file), false, body: $0) }
+        conclude(ResponseCount(status: 200, servedFrom: .local, bytes: Int64(file.bytes.count)))
+        return true
+    }
+
     /// Records a completed response.
     func conclude(_ answer: ResponseCount) {
         serverContext.metrics.count(answer)

@@ -205,7 +205,7 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
                 switch found {
                 case .answered(let answer): if give(answer, again: length) { continue }
                 case .wanted(let key): again = key
-                case .new: break
+                case .new: if givePublicFile() { continue }
                 }
             }
             do throws(RequestRejection) {

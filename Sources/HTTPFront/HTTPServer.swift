@@ -162,6 +162,8 @@ public final class HTTPServer: Sendable {
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             // Accepted connections inherit this option from the listener.
             .serverChannelOption(.tcpOption(.tcp_nodelay), value: 1)
+            // Accept a connection when its first bytes arrive, or after a second. That saves a wakeup and two system calls.
+            .serverChannelOption(.tcpOption(.init(rawValue: TCP_DEFER_ACCEPT)), value: 1)
             .serverChannelOption(.autoRead, value: false)
     }
 

@@ -11,6 +11,8 @@ final class HeaderLines: Sendable {
     /// Whether a request with these lines may get a cached response. It must have no credentials, because its
     /// response could be private, and no body, which would be left unread and parsed as the next request.
     let isPlain: Bool
+    /// Whether the lines are valid in HTTP/1.1, keep the connection open, and ask for neither a range nor a condition.
+    let allowsPublicFile: Bool
     let hash: UInt64
 
     /// The maximum size in bytes of the header lines that are kept.
@@ -22,6 +24,7 @@ final class HeaderLines: Sendable {
         self.wire = wire
         hash = wire.withUnsafeBytes { ByteSearch.hash($0) }
         isPlain = section.known.isDisjoint(with: [.authorization, .contentLength, .transferEncoding, .expect])
+        allowsPublicFile = section.known.subtracting(.connection) == .host && !section.closes
     }
 
     /// Returns the end of the head if `bytes` contain exactly these header lines at `start`, followed by the

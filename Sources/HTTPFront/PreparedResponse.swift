@@ -5,7 +5,7 @@ import Support
 /// no I/O; the connection sends it.
 struct PreparedResponse {
     /// Bodies up to this length in bytes are written together with the head.
-    fileprivate static let inlined = 32 << 10
+    static let inlined = 32 << 10
 
     enum Framing: Equatable {
         /// Neither length nor body: 204 and 304.
@@ -38,6 +38,12 @@ struct PreparedResponse {
     enum ContentRange: Equatable {
         case satisfied(Range<Int64>, length: Int64)
         case unsatisfied(length: Int64)
+    }
+
+    /// The head of the response to a GET without conditions or ranges.
+    init(headOf file: PublicFile) {
+        (status, headers) = (.ok, file.headers)
+        (framing, payload, acceptsRanges) = (.length(Int64(file.bytes.count)), .none, true)
     }
 
     init(_ response: Response, for exchange: borrowing Exchange, boundary: String) {

@@ -151,6 +151,24 @@ package struct RequestReader {
         }
     }
 
+    /// Consumes the next request if it is a simple GET of a public file, with the same header lines as the previous one.
+    mutating func takePublicFile(from responder: any Responder) -> PublicFile? {
+        guard parser.previous?.allowsPublicFile == true else { return nil }
+        let (method, version): (StaticString, StaticString) = ("GET ", " HTTP/1.1\r\n")
+        let found = inbound.withUnsafeReadableBytes { bytes -> (file: PublicFile, length: Int)? in
+            guard let ends = parser.repeatedEnds(in: bytes) else { return nil }
+            let (start, end) = (method.utf8CodeUnitCount, ends.line - version.utf8CodeUnitCount)
+            guard start < end, ByteSearch.starts(bytes, with: method),
+                ByteSearch.starts(UnsafeRawBufferPointer(rebasing: bytes[end...]), with: version)
+            else { return nil }
+            return responder.publicFile(at: UnsafeRawBufferPointer(rebasing: bytes[start..<end])).map {
+                ($0, ends.head)
+            }
+        }
+        if let found { inbound.moveReaderIndex(forwardBy: found.length) }
+        return found?.file
+    }
+
     /// The header lines of the last request that was read.
     var lines: HeaderLines? { parser.previous }
 

@@ -10,11 +10,29 @@ public protocol Responder: Sendable {
     func takesUpload(_ method: HTTPMethod, _ target: String) -> Bool
     /// Returns the client for which a trusted proxy has forwarded the request. Called on the event loop.
     func forwardedClient(of request: Request) -> SocketAddress?
+    /// Returns the response that `respond` would give to every GET of `target` without credentials, whatever the
+    /// client and its other headers. Returns nil if `respond` must decide. Called on the event loop.
+    /// - Parameter target: the bytes between the method and the version, which have not been validated.
+    func publicFile(at target: UnsafeRawBufferPointer) -> PublicFile?
 }
 
 extension Responder {
     public func takesUpload(_ method: HTTPMethod, _ target: String) -> Bool { false }
     public func forwardedClient(of request: Request) -> SocketAddress? { nil }
+    public func publicFile(at target: UnsafeRawBufferPointer) -> PublicFile? { nil }
+}
+
+/// A small local file that any client may read. It is served without building a `Request` or a `Response`.
+public struct PublicFile {
+    /// The response headers, without those that the server adds.
+    let headers: Headers
+    let bytes: [UInt8]
+
+    /// Returns nil if the body is too large to be written together with the head.
+    package init?(headers: Headers, bytes: [UInt8]) {
+        guard bytes.count <= PreparedResponse.inlined else { return nil }
+        (self.headers, self.bytes) = (headers, bytes)
+    }
 }
 
 /// An immediate response, or the asynchronous work that produces one.

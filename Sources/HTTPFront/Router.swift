@@ -74,16 +74,21 @@ public struct Router: Responder {
         responder(for: target)?.takesUpload(method, target) ?? false
     }
 
+    public func publicFile(at target: UnsafeRawBufferPointer) -> PublicFile? {
+        route(for: target).flatMap { responders[$0].publicFile(at: target) }
+    }
+
     /// Returns the responder for a path without a query, or nil if no route matches.
     public func responder(for target: String) -> (any Responder)? {
-        // Bytes are compared, not characters: targets are ASCII.
         var target = target
-        let location = target.withUTF8 { bytes in
-            paths.indices.first { location in
-                (location >= exactCount || bytes.count == paths[location].count)
-                    && ByteSearch.starts(bytes, with: paths[location])
-            }
+        return target.withUTF8 { route(for: UnsafeRawBufferPointer($0)) }.map { responders[$0] }
+    }
+
+    /// Bytes are compared, not characters: targets are ASCII.
+    private func route(for target: UnsafeRawBufferPointer) -> Int? {
+        paths.indices.first { index in
+            (index >= exactCount || target.count == paths[index].count)
+                && ByteSearch.starts(target, with: paths[index])
         }
-        return location.map { responders[$0] }
     }
 }

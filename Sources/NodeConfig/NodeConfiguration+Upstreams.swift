@@ -11,7 +11,8 @@ extension NodeConfiguration {
     }
 
     /// The upstreams for modules: the configured ones, followed by the parents as if after a comma in
-    /// GOPROXY. Parents replace the default public proxy, because every installed configuration lists it.
+    /// GOPROXY. Parents replace the default public proxy, because earlier releases installed a configuration
+    /// that lists it.
     package var moduleUpstreams: UpstreamList {
         let named = go.upstreams
         guard !parents.isEmpty, !named.entries.isEmpty, !named.endsWithOff else { return named }

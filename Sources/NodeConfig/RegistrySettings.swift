@@ -7,8 +7,8 @@ package struct RegistrySettings: Sendable, Equatable {
     /// The registry for image names without one, unless the client indicates another. If nil, such names are
     /// not found.
     package var defaultHost: RegistryHost? = .dockerHub
-    /// Whether a parent's default replaces `defaultHost`. Every installed configuration says `docker.io`, so
-    /// that value does not count as an explicit choice.
+    /// Whether a parent's default replaces `defaultHost`. Earlier releases installed a configuration with
+    /// `docker.io`, so that value does not count as an explicit choice.
     package var inheritsDefault = true
     /// Whether parents may have registries that are not listed here.
     var hasParents = false

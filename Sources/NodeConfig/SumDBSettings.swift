@@ -75,7 +75,7 @@ extension SumDBSettings: RebuiltSection {
             return nil
         }
         var settings = SumDBSettings(name: name, key: key, url: url, patterns: patterns)
-        // Every installed configuration lists the public URL, so it does not count as a custom one.
+        // A configuration installed by an earlier release lists the public URL, so it does not count as a custom one.
         settings.hasOwnAddress = section.has("url") && url != SumDBSettings.public.url
         do throws(SumDBConfigurationError) {
             _ = try settings.database

@@ -15,7 +15,8 @@ struct EmbeddedFront {
     init(
         _ responder: any Responder, limits: HTTPServerLimits = HTTPServerLimits(),
         timeouts: HTTPServerTimeouts = HTTPServerTimeouts(), metrics: HTTPServerMetrics = HTTPServerMetrics(),
-        accessLog: (@Sendable (AccessRecord) -> Void)? = nil, begun: AcceptedConnection.Begun? = nil
+        accessLog: (@Sendable (AccessRecord) -> Void)? = nil, begun: AcceptedConnection.Begun? = nil,
+        responseCache: Int? = nil
     ) throws {
         self.metrics = metrics
         front = HTTPServerContext(
@@ -23,8 +24,9 @@ struct EmbeddedFront {
             disk: disk)
         let loop = EmbeddedEventLoop()
         state = LoopState(
-            eventLoop: loop, index: 0, resolution: .milliseconds(100),
+            eventLoop: loop, index: 0, resolution: .milliseconds(100), answerBytes: responseCache ?? 1 << 20,
             wallClock: { 1_800_000_000 + Int64(loop.now.uptimeNanoseconds / 1_000_000_000) })
+        if responseCache != nil { state.replace(responder) }
         channel = try Self.connect(front, state, loop, begun)
     }
 

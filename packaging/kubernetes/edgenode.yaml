@@ -93,7 +93,7 @@ spec:
       initContainers:
         # The kubelet creates the data directory owned by root.
         - name: folder
-          image: localhost/edgenode:0.2.0
+          image: localhost/edgenode:0.3.0
           imagePullPolicy: IfNotPresent
           args: [data-folder, --owner, "65532"]
           securityContext:
@@ -105,7 +105,7 @@ spec:
             - {name: data, mountPath: /var/lib/edgenode}
       containers:
         - name: edgenode
-          image: localhost/edgenode:0.2.0
+          image: localhost/edgenode:0.3.0
           imagePullPolicy: IfNotPresent
           env:
             - {name: EDGENODE_NODE_LISTEN, value: "[::]:4890"}

@@ -79,10 +79,10 @@ def open_files_allowed():
 
 
 def nginx(folder, locations, tls=None, http="", workers="auto"):
-    """nginx's tuning guide: sendfile, tcp_nopush, long keep-alive, open_file_cache, no access log; a worker a core."""
+    """nginx's tuning guide: sendfile, tcp_nopush, deferred, long keep-alive, open_file_cache, no access log; a worker a core."""
     files = min(open_files_allowed(), 250_000)
     port = free_port()
-    listen = f"listen 127.0.0.1:{port} backlog=4096"
+    listen = f"listen 127.0.0.1:{port} backlog=4096 deferred"
     secure = ""
     if tls:
         listen += " ssl"

@@ -19,6 +19,8 @@ package struct TrustedProxyResponder: Responder {
         inner.takesUpload(method, target)
     }
 
+    package func publicFile(at target: UnsafeRawBufferPointer) -> PublicFile? { inner.publicFile(at: target) }
+
     package func respond(to request: Request) -> Answer {
         var request = request
         if request.wantsReuse, request.headers["X-Forwarded-For"] != nil { request.wantsReuse = false }

@@ -131,6 +131,8 @@ extension StoreConfiguration {
     public struct MemoryLimits: Sendable {
         /// The size of the compact table of all names, in bytes. Each name takes about 100.
         public var nameBytes: Int
+        /// Names that no cache hit reads, and that are therefore left out of that table.
+        package var skippedPrefixes: [String] = []
         /// The number of references that are also cached in decoded form.
         public var references: Int
         /// The size of the small object cache, in bytes.

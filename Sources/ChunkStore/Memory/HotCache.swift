@@ -41,7 +41,7 @@ final class HotCache: Sendable {
     private let clock: StoreClock
 
     init(limits: StoreConfiguration.MemoryLimits, packFiles: PackFiles, clock: StoreClock) {
-        names = ReferenceCache(limit: limits.nameBytes, changes: changes)
+        names = ReferenceCache(limit: limits.nameBytes, skipping: limits.skippedPrefixes, changes: changes)
         self.packFiles = packFiles
         self.clock = clock
         state = Mutex(
@@ -90,11 +90,29 @@ final class HotCache: Sendable {
             }
             return (cached.reference(name, to: digest, size: size), object.flatMap { sound($0, now) })
         case .record(let location, let proof):
-            guard let (object, seal) = packFiles.objectNow(location, proof) else { return nil }
-            if proof != .seal(seal) { names.setSeal(seal, of: name, at: location) }
-            if counts { state.withLock { $0.sample(name, object.digest, now: now) } }
+            guard let object = read(name, at: location, proof, counts: counts, now) else { return nil }
             return (cached.reference(name, to: object.digest, size: object.size), object)
         }
+    }
+
+    func publicObject(_ name: ReferenceName) -> StoredObject? {
+        let now = clock.milliseconds()
+        guard state.withLock({ $0.pendingReferences[name] == nil }),
+            let (location, proof, counts) = names.usePublicRecord(name, at: now)
+        else { return nil }
+        return read(name, at: location, proof, counts: counts, now)
+    }
+
+    /// Reads a name's record from the page cache.
+    /// - Parameter counts: whether the access is recorded.
+    private func read(
+        _ name: ReferenceName, at location: RecordLocation, _ proof: RecordVerifier, counts: Bool,
+        _ now: Int64
+    ) -> StoredObject? {
+        guard let (object, seal) = packFiles.objectNow(location, proof) else { return nil }
+        if proof != .seal(seal) { names.setSeal(seal, of: name, at: location) }
+        if counts { state.withLock { $0.sample(name, object.digest, now: now) } }
+        return object
     }
 
     private static func find(_ digest: Digest, in state: inout State) -> CachedObject? {

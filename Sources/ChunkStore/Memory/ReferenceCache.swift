@@ -15,12 +15,14 @@ final class ReferenceCache: Sendable {
     /// Sharding keeps event loops from contending, and shortens the pause while a shard grows.
     private let shards: [Shard]
     private let changes: ChangeCounters
+    private let skippedPrefixes: [String]
     private let round = Atomic<UInt8>(0)
 
     /// - Parameters:
     ///   - limit: the maximum size in bytes; 0 disables the cache.
     ///   - changes: incremented on every change of a name, atomically with the change in this cache.
-    init(limit: Int, changes: ChangeCounters) {
+    init(limit: Int, skipping skippedPrefixes: [String], changes: ChangeCounters) {
+        self.skippedPrefixes = skippedPrefixes
         let count = limit < 1 << 20 ? 1 : 64
         shards = (0..<count).map { _ in Shard(limit: limit / count) }
         self.changes = changes
@@ -42,10 +44,21 @@ final class ReferenceCache: Sendable {
         shards[Int(key.second >> 58) & (shards.count - 1)]
     }
 
+    private func isSkipped(_ name: ReferenceName) -> Bool {
+        skippedPrefixes.contains { name.text.utf8.starts(with: $0.utf8) }
+    }
+
     /// - Returns: the cached reference, and whether the access should be counted.
     func use(_ name: ReferenceName, at now: Int64) -> (CachedReference, counts: Bool)? {
         let (key, round) = (Self.key(name), round.load(ordering: .relaxed))
         return shard(key).names.withLock { $0.use(key, at: now, round: round) }
+    }
+
+    func usePublicRecord(_ name: ReferenceName, at now: Int64) -> (
+        RecordLocation, RecordVerifier, counts: Bool
+    )? {
+        let (key, round) = (Self.key(name), round.load(ordering: .relaxed))
+        return shard(key).names.withLock { $0.usePublicRecord(key, at: now, round: round) }
     }
 
     func cached(_ name: ReferenceName) -> CachedReference? {
@@ -72,6 +85,7 @@ final class ReferenceCache: Sendable {
 
     /// Caches a committed reference.
     func commit(_ cached: CachedReference, as name: ReferenceName, at now: Int64) {
+        if isSkipped(name) { return changes.raise(name) }
         let key = Self.key(name)
         shard(key).names.withLock { names in
             changes.raise(name)
@@ -89,6 +103,7 @@ final class ReferenceCache: Sendable {
 
     /// Caches the result of an index lookup, unless the name has changed since `version`.
     func fill(_ cached: CachedReference, as name: ReferenceName, at now: Int64, version: UInt32) {
+        if isSkipped(name) { return }
         let key = Self.key(name)
         shard(key).names.withLock { names in
             guard changes.count(slot: ChangeCounters.slot(name)) == version else { return }
@@ -102,6 +117,7 @@ final class ReferenceCache: Sendable {
     func load(_ cached: CachedReference, as name: ReferenceName, usedAt used: Int64, versions: [UInt32])
         -> Bool
     {
+        if isSkipped(name) { return true }
         let key = Self.key(name)
         return shard(key).names.withLock { names in
             let slot = ChangeCounters.slot(name)

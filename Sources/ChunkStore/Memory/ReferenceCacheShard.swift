@@ -37,17 +37,33 @@ package struct ReferenceCacheShard: Sendable {
         static let none = UInt32.max
         static let sealedFlag: UInt8 = 0x08
         static let usedFlag: UInt8 = 0x80
+
+        var verified: Verification { Verification(rawValue: Int(metadata & 3)) ?? .unverified }
+        var access: Visibility { metadata & 4 != 0 ? .public : .private }
+        var verifier: RecordVerifier { metadata & Self.sealedFlag != 0 ? .seal(proof) : .digest(proof) }
+
+        /// - Returns: whether the access should be counted.
+        mutating func use(at now: Int64, round: UInt8) -> Bool {
+            used = parts(now)
+            metadata |= Self.usedFlag
+            if self.round != round { (self.round, uses) = (round, 0) }
+            guard uses < usesNoted else { return false }
+            uses += 1
+            return true
+        }
     }
 
     /// More accesses in one round make no difference to eviction.
     private static let usesNoted: UInt8 = 3
+    private static let extrasBlock = 32 << 10
 
     /// The maximum size in bytes.
     private let limit: Int
-    private var entries: [Entry] = []
+    private var entries = BlockArray<Entry>(blockSize: 512)
     /// An open-addressing table of entry positions plus one; 0 marks a free slot.
     private var slots: [UInt32] = []
-    private var extras: [UInt8] = []
+    /// The data of one entry never crosses the end of a block.
+    private var extras = BlockArray<UInt8>(blockSize: Self.extrasBlock)
     private var deadExtras = 0
     private var hand = 0
     private var origins = Shared<Origin>()
@@ -70,14 +86,20 @@ package struct ReferenceCacheShard: Sendable {
     /// - Returns: the cached reference, and whether the access should be counted. Only the first few of each
     ///   round are.
     package mutating func use(_ key: Key, at now: Int64, round: UInt8) -> (CachedReference, counts: Bool)? {
-        guard let location = position(key) else { return nil }
-        entries[location].used = Self.parts(now)
-        entries[location].metadata |= Entry.usedFlag
-        if entries[location].round != round { (entries[location].round, entries[location].uses) = (round, 0) }
-        let counts = entries[location].uses < Self.usesNoted
-        if counts { entries[location].uses += 1 }
-        let entry = entries[location]
-        return (cached(entry), counts)
+        guard let position = position(key) else { return nil }
+        let counts = entries[position].use(at: now, round: round)
+        return (cached(entries[position]), counts)
+    }
+
+    /// Like `use`, but only for a record that is public and not unverified.
+    mutating func usePublicRecord(_ key: Key, at now: Int64, round: UInt8) -> (
+        RecordLocation, RecordVerifier, counts: Bool
+    )? {
+        guard let position = position(key) else { return nil }
+        let entry = entries[position]
+        guard entry.access == .public, entry.verified != .unverified, let location = Self.location(entry)
+        else { return nil }
+        return (location, entry.verifier, entries[position].use(at: now, round: round))
     }
 
     /// Records that the record at `slot` was verified against its digest.
@@ -96,18 +118,9 @@ package struct ReferenceCacheShard: Sendable {
         remove(key)
         guard limit > 0, var entry = entry(cached, key, now) else { return false }
         let own = Self.ownBytes(cached)
-        if !own.isEmpty {
-            entry.extras = UInt32(extras.count)
-            if extras.count + own.count > extras.capacity {
-                extras.reserveCapacity(extras.count + own.count + extras.count / 4)
-            }
-            extras += own
-        }
+        if !own.isEmpty { entry.extras = addExtras(own[...]) }
         if isFull { growSlots() }
-        if entries.count == entries.capacity {
-            entries.reserveCapacity(entries.count + entries.count / 4 + 8)
-        }
-        entries.append(entry)
+        entries.append(contentsOf: CollectionOfOne(entry))
         put(entries.count - 1)
         while byteCount > limit, entries.count > 1 { evict() }
         guard byteCount <= limit else {
@@ -256,11 +269,10 @@ package struct ReferenceCacheShard: Sendable {
 
     private func cached(_ entry: Entry) -> CachedReference {
         var own = Own()
-        if entry.extras != Entry.none { own = Own(extras[Int(entry.extras)...]) }
+        if entry.extras != Entry.none { own = Own(extras.run(from: Int(entry.extras))) }
         let blob: CachedReference.Blob
         if let location = Self.location(entry) {
-            let isSealed = entry.metadata & Entry.sealedFlag != 0
-            blob = .record(location, isSealed ? .seal(entry.proof) : .digest(entry.proof))
+            blob = .record(location, entry.verifier)
         } else if let digest = own.digest {
             blob = .other(digest, size: own.size)
         } else {
@@ -270,8 +282,7 @@ package struct ReferenceCacheShard: Sendable {
             learned: Self.joined(entry.learned), checked: Self.joined(entry.checked),
             origin: origins.values[Int(entry.origin)], validator: own.validator,
             contentType: contentTypes.values[Int(entry.contentType)],
-            verified: Verification(rawValue: Int(entry.metadata & 3)) ?? .unverified,
-            access: entry.metadata & 4 != 0 ? .public : .private, h1: own.h1, blob: blob)
+            verified: entry.verified, access: entry.access, h1: own.h1, blob: blob)
     }
 
     /// Interns values that many names share and refers to them by number.
@@ -337,18 +348,26 @@ package struct ReferenceCacheShard: Sendable {
     }
 
     private func ownCount(_ entry: Entry) -> Int {
-        Int(UInt16(littleEndian: extras[Int(entry.extras)...], at: 0))
+        Int(UInt16(littleEndian: extras.run(from: Int(entry.extras)), at: 0))
+    }
+
+    /// - Returns: the offset of the bytes in `extras`.
+    private mutating func addExtras(_ bytes: ArraySlice<UInt8>) -> UInt32 {
+        if bytes.count > extras.roomInBlock {
+            deadExtras += extras.roomInBlock
+            extras.append(contentsOf: repeatElement(0, count: extras.roomInBlock))
+        }
+        extras.append(contentsOf: bytes)
+        return UInt32(extras.count - bytes.count)
     }
 
     private mutating func compact() {
-        var kept: [UInt8] = []
-        kept.reserveCapacity(extras.count - deadExtras)
+        let old = extras
+        (extras, deadExtras) = (BlockArray(blockSize: Self.extrasBlock), 0)
         for position in entries.indices where entries[position].extras != Entry.none {
-            let start = Int(entries[position].extras)
-            let count = ownCount(entries[position])
-            entries[position].extras = UInt32(kept.count)
-            kept += extras[start..<start + count]
+            let run = old.run(from: Int(entries[position].extras))
+            let offset = addExtras(run.prefix(Int(UInt16(littleEndian: run, at: 0))))
+            entries[position].extras = offset
         }
-        (extras, deadExtras) = (kept, 0)
     }
 }

@@ -9,7 +9,8 @@ package struct ClusterGrantCommand: AsyncParsableCommand {
         discussion: """
             A member with the private role receives private content from its peers. A member with the \
             resolver role is trusted on its own to resolve tags and lists while the upstream is \
-            unreachable.
+            unreachable. A member with the rollout role signs rollouts and receives the reports of the \
+            others. A member with the issuer role issues their TLS certificates and login tokens.
 
             Requires the root key and a running node. The change reaches all members; a member that is down \
             receives it when it returns. The member's certificate is also renewed.

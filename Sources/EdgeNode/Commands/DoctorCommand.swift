@@ -11,8 +11,8 @@ package struct DoctorCommand: AsyncParsableCommand {
             "Diagnose problems with the disk, key, clock, certificates, hosted content, upstreams and peers.",
         discussion: """
             If a node is running, also tests UDP and TCP connectivity to and from every cluster member, \
-            with datagrams of normal and maximum size. Changes nothing. Exits with 1 if any check is marked \
-            PROBLEM.
+            with datagrams of normal and maximum size. Changes nothing, except that it writes and deletes a \
+            lock in the bucket. Exits with 1 if any check is marked PROBLEM.
 
             EXAMPLES
               edgenode doctor

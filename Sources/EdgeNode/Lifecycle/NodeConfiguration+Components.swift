@@ -35,6 +35,7 @@ extension NodeConfiguration {
         configuration.hostsContent = !hostedTables.isEmpty
         configuration.maintenance.scrubRate = store.scrubRate
         configuration.memory = ChunkStore.MemoryLimits(bytes: cacheBytes - answerBytes)
+        configuration.memory.skippedPrefixes = [PinnedSums.prefix]
         configuration.memory.openFiles = OpenFilesLimit.blobs
         return configuration
     }

@@ -62,7 +62,7 @@ extension HostedContent {
         guard let list = Self.list(names) else { return nil }
         let remedy =
             switch groups.map({ peerReplica(of: digest, in: $0) }).max() {
-            case .reachable?: "which is repaired from a peer"
+            case .reachable?: "which is repaired from a peer or the bucket"
             case .possible?:
                 "which is repaired from a peer once one with a replica is reachable; if there is none, "
                     + HostedStatus.lossRemedy

@@ -201,6 +201,15 @@ public final class GoModuleResponder: Responder {
         return answer
     }
 
+    public func publicFile(at target: UnsafeRawBufferPointer) -> PublicFile? {
+        guard let file = ImmutableFileName(target.assumingMemoryBound(to: UInt8.self)),
+            openFiles.contain(file.name),
+            let object = coordinator.store.hotPublicObject(file.name), case .bytes(let bytes) = object.body
+        else { return nil }
+        return PublicFile(
+            headers: GoResponses.headers(ofOpen: file.kind, digest: object.digest), bytes: bytes)
+    }
+
     /// The fast path for most requests: a cached, immutable `go.mod` or `.info` for a client without
     /// credentials.
     private func plain(_ request: Request) -> Response? {

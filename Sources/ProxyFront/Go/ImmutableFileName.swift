@@ -13,38 +13,35 @@ struct ImmutableFileName {
     /// query.
     init?(_ target: String) {
         var target = target
-        let found = target.withUTF8 { bytes -> (text: String, kind: GoResource.Kind)? in
-            guard let at = bytes.firstIndex(of: UInt8(ascii: "@")), at > 2, at + 3 < bytes.count,
-                bytes[at - 1] == UInt8(ascii: "/"), bytes[at + 1] == UInt8(ascii: "v"),
-                bytes[at + 2] == UInt8(ascii: "/"), bytes.allSatisfy(Self.isPlain)
-            else { return nil }
-            let (module, file) = (bytes[1..<at - 1], bytes[(at + 3)...])
-            let kind: GoResource.Kind
-            if file.suffix(4).elementsEqual(".mod".utf8) {
-                kind = .mod
-            } else if file.suffix(5).elementsEqual(".info".utf8), Self.isVersion(file.dropLast(5), of: module)
-            {
-                kind = .info
-            } else {
-                return nil
-            }
-            let count = module.count + file.count + 4
-            let text = String(unsafeUninitializedCapacity: count) { text in
-                var rest = UnsafeMutableRawBufferPointer(text)
-                func put(_ part: some Collection<UInt8>) {
-                    rest.copyBytes(from: part)
-                    rest = UnsafeMutableRawBufferPointer(rebasing: rest[part.count...])
-                }
-                put("go/".utf8)
-                put(module)
-                put("@".utf8)
-                put(file)
-                return count
-            }
-            return (text, kind)
+        guard let file = target.withUTF8({ Self($0) }) else { return nil }
+        self = file
+    }
+
+    init?(_ bytes: UnsafeBufferPointer<UInt8>) {
+        guard let at = bytes.firstIndex(of: UInt8(ascii: "@")), at > 2, at + 3 < bytes.count,
+            bytes[0] == UInt8(ascii: "/"), bytes[at - 1] == UInt8(ascii: "/"),
+            bytes[at + 1] == UInt8(ascii: "v"),
+            bytes[at + 2] == UInt8(ascii: "/")
+        else { return nil }
+        let (module, file) = (bytes[1..<at - 1], bytes[(at + 3)...])
+        if file.suffix(4).elementsEqual(".mod".utf8) {
+            kind = .mod
+        } else if file.suffix(5).elementsEqual(".info".utf8), Self.isVersion(file.dropLast(5), of: module) {
+            kind = .info
+        } else {
+            return nil
         }
-        guard let found, let name = try? ReferenceName(found.text) else { return nil }
-        (self.name, kind) = (name, found.kind)
+        let count = module.count + file.count + 4
+        guard count <= ReferenceName.maximumByteCount, bytes.allSatisfy(Self.isPlain) else { return nil }
+        let text = String(unsafeUninitializedCapacity: count) { text in
+            (text[0], text[1]) = (UInt8(ascii: "g"), UInt8(ascii: "o"))
+            _ = text[2...].update(fromContentsOf: UnsafeBufferPointer(rebasing: bytes[..<(at - 1)]))
+            text[at + 1] = UInt8(ascii: "@")
+            _ = text[(at + 2)...].update(fromContentsOf: UnsafeBufferPointer(rebasing: file))
+            return count
+        }
+        guard let name = try? ReferenceName(text) else { return nil }
+        self.name = name
     }
 
     /// Returns whether a byte is written the same way in a path and in a reference name.

@@ -82,6 +82,11 @@ package struct NameGate: Responder {
         inner.takesUpload(method, target)
     }
 
+    package func publicFile(at target: UnsafeRawBufferPointer) -> PublicFile? {
+        checker.noteActivity()
+        return inner.publicFile(at: target)
+    }
+
     package func respond(to request: Request) -> Answer {
         checker.noteActivity()
         let answer = inner.respond(to: request)

@@ -50,6 +50,8 @@ package final class DownloadReader: BodyProducer {
             leave()
             return nil
         }
+        // Indexing the layers that have just arrived would take CPU time from the rest of the pull.
+        download.coordinator.store.postponeIndexing()
         // The ranges of one response share a subscription, and only one of them is read at a time.
         download.moved(reader, to: position)
         do {

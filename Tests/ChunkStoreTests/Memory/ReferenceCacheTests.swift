@@ -154,6 +154,47 @@ import Testing
         await store.close()
     }
 
+    @Test("gives an object without its reference only while it is public and not unverified")
+    func publicObjects() async throws {
+        let directory = TestDirectory()
+        let store = try await open(directory)
+        let body = randomBytes(1000, seed: 1)
+        var reference = try Reference.sample("a", Digest(of: body))
+        try await store.put(body, references: [reference])
+        #expect(try await store.object(reference.digest) != nil)
+        for access in Visibility.allCases {
+            for verified in Verification.allCases {
+                (reference.access, reference.verified) = (access, verified)
+                try await store.setReference(reference)
+                let found = try await store.hotPublicObject(reference.name)?.bytes()
+                #expect(found == (access == .public && verified != .unverified ? body : nil))
+            }
+        }
+        (reference.access, reference.verified) = (.public, .verified)
+        try await store.setReference(reference)
+        try await store.removeReference(reference.name)
+        #expect(store.hotPublicObject(reference.name) == nil)
+        await store.close()
+    }
+
+    @Test("leaves out the skipped names, which the index still answers")
+    func skipped() async throws {
+        let directory = TestDirectory()
+        let store = try await directory.open(files: NoSyncFileSystem()) {
+            $0.memory = ChunkStore.MemoryLimits(references: 0, objectBytes: 0, openFiles: 1)
+            $0.memory.skippedPrefixes = ["sums/"]
+        }
+        let body = randomBytes(1000, seed: 1)
+        let digest = try await store.put(
+            body, references: [.sample("sums/a", Digest(of: body)), .sample("sumsa", Digest(of: body))])
+        #expect(try await store.object(digest) != nil)
+        try readNames(store)
+        #expect(try await store.reference(ReferenceName("sums/a"))?.digest == digest)
+        #expect(try hot(store, "sums/a") == nil)
+        #expect(try hot(store, "sumsa") == body)
+        await store.close()
+    }
+
     @Test("follows names that move, go and come back, and packs that are rewritten")
     func changes() async throws {
         let directory = TestDirectory()

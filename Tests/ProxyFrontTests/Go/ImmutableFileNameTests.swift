@@ -30,6 +30,8 @@ struct ImmutableFileNameTests {
             ("/a.b/c/@v/list", nil), ("/a.b/c/@latest", nil), ("/a.b/c/@v/v1.0.0.zip", nil),
             ("/@v/v1.0.0.mod", nil),
             ("/a.b/c@v/v1.0.0.mod", nil), ("/", nil), ("/a.b/@v/", nil),
+            // Targets that the parser has not validated.
+            ("xa.b/c/@v/v1.0.0.mod", nil), ("/a.b/c /@v/v1.0.0.mod", nil), ("/a.b/?/@v/v1.0.0.mod", nil),
             // Escaped letters.
             ("/github.com/!burnt!sushi/toml/@v/v1.4.0.mod", nil), ("/a.b/%63/@v/v1.0.0.mod", nil),
         ])

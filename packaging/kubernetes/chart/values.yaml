@@ -1,5 +1,5 @@
 # The image built by `make image`, or its name in your registry.
-image: localhost/edgenode:0.2.0
+image: localhost/edgenode:0.3.0
 imagePullSecrets: []
 
 # The data directory on each host.
