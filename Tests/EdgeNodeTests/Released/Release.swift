@@ -5,22 +5,26 @@ import Testing
 
 /// A release whose files are kept in Tests/Data/releases. Each folder has a README.
 struct Release: Sendable, CustomTestStringConvertible {
-    let commit: String
+    /// Its commit or version.
+    let name: String
     /// The data folder of the node that created the release's cluster.
     let founderData: String
     /// That node's public key.
     let founderKey: String
 
     static let v48882de = Release(
-        commit: "48882de", founderData: "closed",
+        name: "48882de", founderData: "closed",
         founderKey: "edgenode-ed25519:TnlTougGFC8sCGRpoi6BGbSPOlNenQyPVF_wcvj0awI")
     static let vf94722c8 = Release(
-        commit: "f94722c8", founderData: "first",
+        name: "f94722c8", founderData: "first",
         founderKey: "edgenode-ed25519:QHmWyekVWT15o-QzAa8GWmd6Q9Kw7c8xZ1GsaJReZ2s")
-    static let all = [v48882de, vf94722c8]
+    static let v030 = Release(
+        name: "0.3.0", founderData: "first",
+        founderKey: "edgenode-ed25519:KLsP8nDE5XZ8UnheETK55Q_iKBpMQ0ZilIX8CumFzQA")
+    static let all = [v48882de, vf94722c8, v030]
 
-    var folder: String { "\(PackagingTests.root)/Tests/Data/releases/\(commit)" }
-    var testDescription: String { commit }
+    var folder: String { "\(PackagingTests.root)/Tests/Data/releases/\(name)" }
+    var testDescription: String { name }
 
     func read(_ file: String) throws -> String {
         try String(contentsOfFile: "\(folder)/\(file)", encoding: .utf8)

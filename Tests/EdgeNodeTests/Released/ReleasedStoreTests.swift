@@ -17,12 +17,14 @@ struct ReleasedStoreTests {
         var schema: Int64 = 5
         var pins: Set<String> = []
 
-        var testDescription: String { "\(release.commit)/\(name)" }
+        var testDescription: String { "\(release.name)/\(name)" }
     }
 
     private static let pins: Set = [
         "go/example.com/kit@v1.0.0.*", "go/example.com/tiny@*", "oci/registry.sample.test/library/app:1",
     ]
+    private static let rolloutPin =
+        "oci/site/team/app@sha256:eb8516d90e5f81ae562b991e2f8b8a8b0a8edef700f4316921d8e1a421002938"
     private static let withoutCatalog = [
         Store(release: .v48882de, name: "closed", pins: pins),
         Store(release: .v48882de, name: "killed", pins: pins.union(["go/example.com/late@*"])),
@@ -33,6 +35,9 @@ struct ReleasedStoreTests {
                 release: .vf94722c8, name: "first", schema: 6,
                 pins: ["oci/registry.sample.test/library/base:1"]),
             Store(release: .vf94722c8, name: "second"),
+            Store(
+                release: .v030, name: "first", pins: ["oci/registry.sample.test/library/base:1", rolloutPin]),
+            Store(release: .v030, name: "second", pins: [rolloutPin]),
         ] + (6...9).map { Store(release: .vf94722c8, name: "schema\($0)", schema: $0) }
 
     /// The release of the bundle, the inventory and the interrupted download.

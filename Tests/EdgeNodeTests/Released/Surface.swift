@@ -16,8 +16,8 @@ struct Surface {
 
     var advice: String {
         """
-        Users and scripts rely on this since release \(release.commit). Keep it working beside its replacement (keys: \
-        an alias). Only if that is impossible, remove the line from Tests/Data/releases/\(release.commit)/surface.txt \
+        Users and scripts rely on this since release \(release.name). Keep it working beside its replacement (keys: \
+        an alias). Only if that is impossible, remove the line from Tests/Data/releases/\(release.name)/surface.txt \
         and describe the upgrade step in docs/operations.md, "Upgrade".
         """
     }

@@ -81,7 +81,7 @@ struct SurfaceTests {
         #expect(released.missing(in: today).isEmpty, "\(Surface(release).advice)")
     }
 
-    @Test("routes, metrics and JSON fields of a running cluster", arguments: [Release.vf94722c8])
+    @Test("routes, metrics and JSON fields of a running cluster", arguments: [Release.vf94722c8, .v030])
     func running(release: Release) async throws {
         let surface = Surface(release)
         let site = try await ReleasedSite(release, release.founderData)
