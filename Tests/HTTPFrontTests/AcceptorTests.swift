@@ -114,11 +114,16 @@ struct AcceptorTests {
             let (silent, asking) = (try RawClient(port: port), try RawClient(port: port))
             try await asking.send(Self.get)
             _ = try await asking.answer()
+            // The kernel holds a silent connection back for a second.
+            try await waitUntil { metrics.accepted.value == 2 }
             let eventLoop = "0"
             // Once the event loop has one that came after them, it has them too.
             var (younger, count) = ([RawClient](), 2)
             try await waitUntil {
-                younger.append(try RawClient(port: port))
+                let client = try RawClient(port: port)
+                try await client.send(Self.get)
+                _ = try await client.answer()
+                younger.append(client)
                 count += 1
                 guard younger.count > 4 else { return false }
                 let oldest = younger.removeFirst()
