@@ -1,8 +1,9 @@
 import Foundation
-import HTTPFront
 import NIOCore
 import NIOEmbedded
 import NIOPosix
+
+@testable import HTTPFront
 
 /// A connection on a channel without a socket, whose clock stands still until it is moved.
 struct EmbeddedFront {
