@@ -87,7 +87,7 @@ let package = Package(
                 "KnownFields", "Multipart", "PreparedResponse",
                 "RangeRequest", "Request", "RequestHead", "RequestLine", "RequestParser", "RequestTrace",
                 "RequestUpload",
-                "Response", "ResponseReuse", "Status",
+                "Responder", "Response", "ResponseReuse", "Status",
             ].map { "\($0).swift" },
             swiftSettings: settings
         ),
