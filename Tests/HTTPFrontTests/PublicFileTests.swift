@@ -11,17 +11,18 @@ struct PublicFileTests {
         let hasFastPath: Bool
         let fastHits = Tally()
         private let headers: Headers = ["ETag": "\"v\""]
+        private let targets = ["/a", "/a1", "/a2", "/a3", "/a4"]
         private let body = Array("0123456789".utf8)
 
         func respond(to request: Request) -> Answer {
-            guard request.method == .get, request.target == "/a", request.query == nil,
+            guard request.method == .get, targets.contains(request.target), request.query == nil,
                 !request.bringsCredentials
             else { return .now(.text(.notFound, "no")) }
             return .now(Response(status: .ok, headers: headers, body: .array(body), servedFrom: .local))
         }
 
         func publicFile(at target: UnsafeRawBufferPointer) -> PublicFile? {
-            guard hasFastPath, target.elementsEqual("/a".utf8) else { return nil }
+            guard hasFastPath, targets.contains(where: { target.elementsEqual($0.utf8) }) else { return nil }
             fastHits.add()
             return PublicFile(headers: headers, bytes: body)
         }
@@ -56,10 +57,13 @@ struct PublicFileTests {
 
     @Test("is taken only by a simple GET, and responds like the responder", arguments: lines, fields)
     func requests(line: String, fields: String) throws {
-        let request = "\(line)\r\n\(fields)\r\n"
-        let hits = try compare(Array(repeating: request, count: 2) + [String(repeating: request, count: 3)])
+        // A repeated request would be left to the response cache.
+        let requests = ["", "1", "2", "3", "4"].map {
+            "\(line.replacing("/a", with: "/a" + $0))\r\n\(fields)\r\n"
+        }
+        let hits = try compare([requests[0], requests[1], requests[2...].joined()])
         let isSimple = line == Self.lines[0] && [Self.fields[0], Self.fields[2]].contains(fields)
-        #expect(isSimple ? hits >= 3 : hits == 0)
+        #expect(isSimple ? hits == 4 : hits == 0)
     }
 
     @Test("responds like the responder to mutated and split requests")

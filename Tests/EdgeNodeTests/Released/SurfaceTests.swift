@@ -85,7 +85,8 @@ struct SurfaceTests {
     func running(release: Release) async throws {
         let surface = Surface(release)
         let site = try await ReleasedSite(release, release.founderData)
-        let extra = try release.read("etc/surface.toml")
+        let extra = try release.read("etc/surface.toml").replacing(
+            "/etc/edgenode", with: site.node.folder.path + "/etc")
         try site.configure { $0 + extra }
         let (first, url) = try await site.node.start()
         var member = try await ReleasedSite(release, "second")
