@@ -243,7 +243,7 @@ package struct ReferenceCacheShard: Sendable {
     private mutating func entry(_ cached: CachedReference, _ key: Key, _ now: Int64) -> Entry? {
         guard let origin = origins.number(of: cached.origin, limit: 4096),
             let contentType = contentTypes.number(of: cached.contentType, limit: 256),
-            cached.validator?.utf8.count ?? 0 <= 1024, cached.h1?.utf8.count ?? 0 < 255,
+            cached.validator?.utf8.count ?? 0 <= 1024, cached.h1?.utf8.count ?? 0 < Own.packedSum - 1,
             (0..<1 << 48).contains(cached.learned), (0..<1 << 48).contains(cached.checked)
         else { return nil }
         var (pack, offset, length): (UInt32, UInt32, UInt32) = (0, 0, 0)
@@ -305,6 +305,8 @@ package struct ReferenceCacheShard: Sendable {
     /// values; and the blob's size (8) if there is a digest.
     private struct Own {
         static let headCount = 6
+        /// In place of the checksum's length: it is `h1:` and 32 bytes in Base64, and only those bytes are stored.
+        static let packedSum = 255
         var validator: String?
         var h1: String?
         var digest: Digest?
@@ -322,7 +324,11 @@ package struct ReferenceCacheShard: Sendable {
             let validator = Int(UInt16(littleEndian: counts, at: 2))
             let (h1, digest) = (Int(counts[counts.startIndex + 4]), Int(counts[counts.startIndex + 5]))
             if validator > 0 { self.validator = String(decoding: take(validator - 1), as: UTF8.self) }
-            if h1 > 0 { self.h1 = String(decoding: take(h1 - 1), as: UTF8.self) }
+            if h1 == Self.packedSum {
+                self.h1 = "h1:" + Base64.encode(take(32))
+            } else if h1 > 0 {
+                self.h1 = String(decoding: take(h1 - 1), as: UTF8.self)
+            }
             if digest > 0 {
                 self.digest = Digest(key: Array(take(digest)))
                 size = Int64(littleEndian: take(8), at: 0)
@@ -336,10 +342,14 @@ package struct ReferenceCacheShard: Sendable {
         if case .other(let digest, let count) = cached.blob { (key, size) = (digest.key, count) }
         if cached.validator == nil, cached.h1 == nil, key.isEmpty { return [] }
         let validator = cached.validator.map { Array($0.utf8) }
-        let h1 = cached.h1.map { Array($0.utf8) }
+        let packed = cached.h1.flatMap {
+            $0.utf8.starts(with: "h1:".utf8) ? Base64.decode(Substring($0.utf8.dropFirst(3))) : nil
+        }
+        let isPacked = packed?.count == 32
+        let h1 = isPacked ? packed : cached.h1.map { Array($0.utf8) }
         var bytes: [UInt8] = [0, 0]
         bytes += UInt16(validator.map { $0.count + 1 } ?? 0).littleEndianBytes
-        bytes += [UInt8(h1.map { $0.count + 1 } ?? 0), UInt8(key.count)]
+        bytes += [UInt8(isPacked ? Own.packedSum : h1.map { $0.count + 1 } ?? 0), UInt8(key.count)]
         bytes += validator ?? []
         bytes += h1 ?? []
         if !key.isEmpty { bytes += key + size.littleEndianBytes }

@@ -1,4 +1,5 @@
 import CHeap
+import NIOCore
 
 /// Settings of glibc's allocator for a long-running node.
 enum HeapTuning {
@@ -8,6 +9,8 @@ enum HeapTuning {
     static func apply() {
         mallopt(M_MMAP_THRESHOLD, 3 << 20)
         mallopt(M_TRIM_THRESHOLD, 32 << 20)
+        // Each arena keeps free memory of its own, and the default is eight arenas per processor.
+        mallopt(M_ARENA_MAX, Int32(max(2, System.coreCount)))
     }
 
     /// Periodically returns free memory to the kernel, until the task is canceled.

@@ -20,7 +20,12 @@ import Testing
         reference.origin = Bool.random(using: &random) ? .peers(["a", "b"]) : .upstream("proxy\(number % 5)")
         reference.validator = [nil, "", "\"tag-\(number)\""].randomElement(using: &random) ?? nil
         reference.contentType = [nil, "text/plain"].randomElement(using: &random) ?? nil
-        reference.h1 = [nil, "h1:\(number)="].randomElement(using: &random) ?? nil
+        let sum = Base64.encode(randomBytes(32, seed: UInt64(number)))
+        let sums = [
+            nil, "h1:\(number)=", "h1:\(sum)", "h2:\(sum)", "h1:\(sum.dropLast(2))B=",
+            "h1:\(sum.dropLast())A",
+        ]
+        reference.h1 = sums.randomElement(using: &random) ?? nil
         reference.verified = Verification.allCases.randomElement(using: &random) ?? .verified
         reference.access = Visibility.allCases.randomElement(using: &random) ?? .private
         let location = RecordLocation(pack: Int64(number), offset: 16, length: 100)
