@@ -44,6 +44,10 @@ want pigz pigz
 # One that was there before stays.
 if [ -n "${forbidden:-}" ]; then rm -f /usr/sbin/policy-rc.d && trap - EXIT; fi
 
+# Real clients, modules and images, and MinIO. A section that lacks them is left out.
+"$root/scripts/setup-tests.sh" demo || say "skipping the sections that need real clients"
+"$root/scripts/setup-checkers.sh" || say "skipping the section that needs MinIO"
+
 if [ -z "${EDGENODE:-}" ]; then
     # The binary that `make install` and the Debian package bring.
     EDGENODE=$("$root/packaging/build-program.sh")

@@ -48,12 +48,12 @@ def measure(bench):
     except ImportError:
         result.missing.append("BitTorrent: python3-libtorrent is not installed")
         ways = {name: way for name, way in ways.items() if "BitTorrent" not in name}
-    for count in bench.choose((2, 4, 8), (4,)):
+    for count in bench.choose((8,), (4,)):
         chosen = [name for name in ways if not bench.quick or name in (OURS, "BitTorrent, 1 MiB")]
 
         def one(name, round_):
-            # What each takes for itself is arithmetic more than measurement: once is enough.
-            if name == "each for itself" and round_:
+            # A run of an alternative takes up to two minutes, so each runs once.
+            if name != OURS and round_:
                 return None
             times, copies = ways[name](count)
             return {"slowest": max(times), "sent": copies}

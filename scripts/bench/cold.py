@@ -58,7 +58,7 @@ def measure(bench):
                     return {"first": statistics.median(one for one, _ in times),
                             "total": statistics.median(one for _, one in times), "asked": requests}
 
-                rounds = bench.choose(11 if size < 10_000_000 else 3 if rate else 5, 3 if size < 10_000_000 else 2)
+                rounds = bench.choose(7 if size < 10_000_000 else 3 if rate else 5, 3 if size < 10_000_000 else 2)
                 for name, found in alternate(list(started), rounds, one).items():
                     first.add(words, name, found["first"])
                     total.add(words, name, found["total"])

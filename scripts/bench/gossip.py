@@ -16,7 +16,7 @@ def measure(bench):
     if os.getuid():
         raise Failed("a network namespace needs root")
     count = bench.choose(COUNT, 4)
-    idle, rounds = bench.choose(60, 2), bench.choose(5, 1)
+    idle, rounds = bench.choose(20, 2), bench.choose(3, 1)
     result = Result()
     traffic = result.table("Idle traffic of a member", "bytes/s")
     join = result.table("A new member is known to all", "s")

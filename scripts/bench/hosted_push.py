@@ -28,6 +28,9 @@ SHAPES = {"1 layer": [100], "6 layers": [40, 25, 15, 10, 7, 3]}
 BASE_LAYER = Blob.of(bytes(1024))
 PAGE_SIZE = 100
 FILL_CLIENTS = 8
+# The number of tags in the large repository, by the number of replicas. Two replicas fill much more slowly.
+MAX_TAGS = int(os.environ.get("BENCH_TAGS", 100_000))
+LARGE_TAGS = {1: MAX_TAGS, 2: MAX_TAGS // 4}
 
 
 def measure(bench: Any) -> Result:
@@ -97,7 +100,7 @@ def large_pushes(bench: Any, result: Result) -> None:
     for shape, shares in SHAPES.items():
         bench.say(f"{size // 10**6} MB in {shape}")
         images.clear()
-        found = alternate(list(targets), bench.choose(9, 2), lambda name, n, shares=shares: push(name, n, shares))
+        found = alternate(list(targets), bench.choose(5, 2), lambda name, n, shares=shares: push(name, n, shares))
         for (key, table), name in itertools.product(tables.items(), sites):
             table.add(f"{shape}, {name}", OURS, found[name][key])
             table.add(f"{shape}, {name}", REGISTRY, found.get(REGISTRY, {}).get(key))
@@ -116,17 +119,19 @@ class Growth:
 
     def __init__(self, bench: Any, result: Result) -> None:
         self.bench = bench
-        self.sizes: dict[str, int] = {"small": bench.choose(1000, 200), "large": bench.choose(100_000, 600)}
-        result.notes.append(f"The small repository has {self.sizes['small']:,} tags, the large {self.sizes['large']:,}.")
+        self.sizes: dict[str, int] = {}
+        self.notes = result.notes
         self.costs = result.table("Cost of one operation", "ms", scale=1e3)
         self.ratios = result.table("Cost in the large repository, by that in the small", "times")
         self.memory = result.table("Peak resident memory of a node", "MB", scale=1e-6)
         self.restarts = result.table("From start of the process to a served tag", "s")
         self.rates = result.table("Images pushed per second", "1/s", better="more")
-        self.new_numbers = itertools.count(self.sizes["large"])
+        self.new_numbers = itertools.count(MAX_TAGS)
 
     def measure(self, replicas: int) -> None:
         folder, suffix = Path(self.bench.folder, f"growth-{replicas}"), REPLICAS[replicas]
+        self.sizes = {"small": self.bench.choose(1000, 200), "large": self.bench.choose(LARGE_TAGS[replicas], 600)}
+        self.notes.append(f"With {suffix}, small is {self.sizes['small']:,} tags and large is {self.sizes['large']:,}.")
         sites: dict[str, Site] = {}
         try:
             for name, count in self.sizes.items():

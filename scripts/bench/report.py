@@ -13,6 +13,9 @@ page.md is the page itself. Blocks like these in it become tables; a row without
     LABEL | SECTION | QUANTITY | CASE [| COMPETITOR]
     ```
 
+    ```figures                              like a summary, with the values of edgenode alone
+    ```
+
     ```programs
     ```
 """
@@ -23,7 +26,7 @@ import re
 from .results import OURS
 from .rounds import median, spread
 
-BLOCK = re.compile(r"^```(table|list|summary|programs)\b *(.*)\n((?:.*\n)*?)```$", re.M)
+BLOCK = re.compile(r"^```(table|list|summary|figures|programs)\b *(.*)\n((?:.*\n)*?)```$", re.M)
 # Printed names of competitors and units, where they differ from the keys in results.json.
 LABELS = {"each for itself": "direct", "the node without rules": "edgenode without rules", "the zip": "whole zip",
           "less": "lower", "more": "higher", "1/s": "per second"}
@@ -31,7 +34,8 @@ LABELS = {"each for itself": "direct", "the node without rules": "edgenode witho
 
 def write(everything, folder):
     """Writes the page into docs (`folder`)."""
-    makers = {"table": _table, "list": lambda *words: _table(*words, compares=False), "summary": _summary, "programs": _programs}
+    makers = {"table": _table, "list": lambda *words: _table(*words, compares=False), "summary": _summary,
+              "figures": _figures, "programs": _programs}
 
     def made(block):
         rows = [[cell.strip() for cell in line.split(" | ")] for line in block[3].splitlines()]
@@ -74,6 +78,16 @@ def _summary(everything, _, rows):
             lines.append([label, _label(unit), number(median(values[OURS])), number(median(values[best])), _label(better),
                           _label(best), _advantage(values, better, best), _version(everything[section])])
     return _grid(["case", "unit", "edgenode", "baseline value", "better", "baseline", "advantage", "edgenode version"], lines)
+
+
+def _figures(everything: dict, _: str, rows: list[list[str]]) -> str:
+    """The node's own values, one row each from several sections."""
+    lines = []
+    for label, section, quantity, case in rows:
+        unit, _, values = _find(everything, section, quantity, case)
+        if OURS in values:
+            lines.append([label, _label(unit), number(median(values[OURS])), _version(everything[section])])
+    return _grid(["case", "unit", "edgenode", "edgenode version"], lines)
 
 
 def _programs(everything, *_):

@@ -10,7 +10,7 @@ import subprocess
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
@@ -172,9 +172,19 @@ class Updates:
                 seconds = self.update(label, old, new, zones=[f"shop-{n}" for n in range(count)], rate=count * RATE // 2)
                 self.cpu.add(label, OURS, seconds[:1])
 
+        @cache
+        def large_layers() -> list[Path]:
+            return self.layers.large(Path(self.bench.folder), 4 * 10**9, self.layers.tars(POSTGRESQL))
+
+        def long_cut(name: str) -> None:
+            # Only the bytes of this case matter, so its idle minutes are used to compress the large layers.
+            with ThreadPoolExecutor(1) as pool:
+                pool.submit(large_layers)
+                self.update(name, old, new, fault=cut(300))
+
         def large(name: str) -> None:
             with contextlib.ExitStack() as cleanup:
-                paths = self.layers.large(Path(self.bench.folder), 4 * 10**9, self.layers.tars(POSTGRESQL))
+                paths = large_layers()
                 for path in paths:
                     cleanup.callback(path.unlink)
                 self.update(name, paths[0], paths[1])
@@ -183,7 +193,6 @@ class Updates:
             "old build on a neighbor": lambda name: self.update(name, old, new, zones=["shop", "shop"]),
             "push to the head office": lambda name: self.push(name, old, new),
             "link cut for 8 s": in_both_ways(cut(8)),
-            "link cut for 5 min": lambda name: self.update(name, old, new, fault=cut(300)),
             "head office restarted": in_both_ways(restart(0)),
             "site restarted": in_both_ways(restart(1)),
             "ten sites": ten_sites,
@@ -191,6 +200,7 @@ class Updates:
             "first pull, metered": lambda name: self.update(name, None, new, site="[bandwidth]\nmetered = true\n"),
             "unrelated layer": lambda name: self.update(name, self.layers_of(TUNED[4])[0], new),
             "incompressible layer": lambda name: self.update(name, old, self.layers.large(Path(self.bench.folder), 20 * 10**6)[0]),
+            "link cut for 5 min": long_cut,
             "4 GB layer": large,
         }
 
