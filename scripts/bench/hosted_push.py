@@ -29,7 +29,7 @@ BASE_LAYER = Blob.of(bytes(1024))
 PAGE_SIZE = 100
 FILL_CLIENTS = 8
 # The number of tags in the large repository, by the number of replicas. Two replicas fill much more slowly.
-MAX_TAGS = int(os.environ.get("BENCH_TAGS", 100_000))
+MAX_TAGS = int(os.environ.get("BENCH_TAGS", "100000"))
 LARGE_TAGS = {1: MAX_TAGS, 2: MAX_TAGS // 4}
 
 
