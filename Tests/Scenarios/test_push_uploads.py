@@ -205,8 +205,8 @@ class PushUploads(Scenario):
                 self.registry.blobs.pop(("app", images[0].layer_digest))
                 order.append(request.body)
 
+        # No reload here: it would interrupt the delivery if the node has already retried.
         order, self.registry.hook, self.registry.down = [], hook, False
-        self.site.command("reload")
         wait_until(lambda: self.registry.digest("app", "t1") == images[29].digest, "the last push arrives")
         self.assertEqual(order, [image.manifest for image in images])
 
@@ -214,6 +214,29 @@ class PushUploads(Scenario):
             return re.search(rf"^{name}\S* (\d+)", self.site.ask("GET", "/metrics").body.decode(), re.MULTILINE)[1]
 
         wait_until(lambda: metric("edgenode_registry_pushes_waiting") == "0", "the queue is empty")
+
+    def test_a_reload_repeats_only_the_push_that_it_interrupts(self):
+        self.start()
+        self.registry.down = True
+        images = [Image(str(number)) for number in range(5)]
+        for image in images:
+            self.expect(self.site.push(APP, "1", image), 201)
+
+        def hook(request):
+            if request.command != "PUT" or "/manifests/" not in request.path:
+                return None
+            order.append(request.body)
+            reply = self.registry.answer(request)
+            if len(order) == 3:
+                # The registry has stored the manifest, and withholds its response until the node has given up.
+                self.site.command("reload")
+                wait_until(lambda: len(order) > 3, "the node continues")
+            return reply
+
+        order, self.registry.hook, self.registry.down = [], hook, False
+        wait_until(lambda: self.registry.digest("app", "1") == images[4].digest, "the last push arrives")
+        self.assertEqual(order, [images[number].manifest for number in (0, 1, 2, 2, 3, 4)])
+        self.assertNotIn("refused", self.site.log)
 
     def test_tags_are_all_delivered_or_refused(self):
         self.start()
