@@ -147,15 +147,17 @@ extension ChunkStore {
         guard cache.touchCount >= HotCache.Accesses.limit else { return }
         guard let touches = usage.takeTouches(isWritten: false) else { return }
         let logger = environment.logger
-        index.writer.enqueue(
-            cost: 0, delay: .seconds(1), prepare: { _ in },
-            apply: { stage, _ in try touches.write(to: stage.connection) }, visible: { _ in },
-            finish: { result in
-                guard case .failure(let error) = result else { return }
-                logger.log(
-                    level: .ofUnstored(error), "failed to record access times",
-                    metadata: ["reason": "\(error)"])
-            })
+        for batch in touches.batches() {
+            index.writer.enqueue(
+                cost: 0, delay: .seconds(1), prepare: { _ in },
+                apply: { stage, _ in try batch.write(to: stage.connection) }, visible: { _ in },
+                finish: { result in
+                    guard case .failure(let error) = result else { return }
+                    logger.log(
+                        level: .ofUnstored(error), "failed to record access times",
+                        metadata: ["reason": "\(error)"])
+                })
+        }
     }
 
     /// Protects every reference whose name matches the glob, and its blob, from eviction.

@@ -50,7 +50,11 @@ final class NameLoader: Sendable {
             )
             if !isTaken { return nil }
         }
-        return found.count == Self.stepNames ? found.last?.reference.name.text : nil
+        guard found.count == Self.stepNames, let last = found.last?.reference.name else { return nil }
+        // Jump over a range of names that are not cached. It can be half of the index.
+        guard let prefix = cache.names.skippedPrefix(of: last) else { return last.text }
+        let end = prefix + "\u{10FFFF}"
+        return last.text.utf8.lexicographicallyPrecedes(end.utf8) ? end : last.text
     }
 
     /// Clears the cached names after the index that they came from was replaced.

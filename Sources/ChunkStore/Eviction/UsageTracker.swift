@@ -28,11 +28,18 @@ final class UsageTracker: Sendable {
         let waiting = takeTouches(isWritten: isWritten)
         let isDue = ages.isToBeKept
         guard waiting != nil || isDue else { return true }
-        let touches = waiting ?? HotCache.Accesses()
+        let batches = (waiting ?? HotCache.Accesses()).batches()
         do {
-            try await index.writer.transaction { stage in
-                try touches.write(to: stage.connection)
-                try self.ages.keep(in: stage.connection)
+            // Queue all batches at once, so that they share a commit.
+            try await withThrowingDiscardingTaskGroup { group in
+                for batch in batches {
+                    group.addTask {
+                        try await self.index.writer.transaction { stage in
+                            try batch.write(to: stage.connection)
+                            try self.ages.keep(in: stage.connection)
+                        }
+                    }
+                }
             }
         } catch {
             environment.logger.log(

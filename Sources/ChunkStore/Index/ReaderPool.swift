@@ -56,9 +56,10 @@ package final class ReaderPool: Sendable {
         return try body(connection)
     }
 
-    /// Frees the memory used by full scans.
+    /// Frees the memory used by full scans, and the pages that other idle connections have cached meanwhile.
     func endWalk() {
         let old = idle.withLock { idle -> [SQLiteConnection] in
+            for connection in idle?.connections ?? [] { connection.releaseMemory() }
             defer { idle?.walking = [] }
             return idle?.walking ?? []
         }

@@ -44,8 +44,11 @@ final class ReferenceCache: Sendable {
         shards[Int(key.second >> 58) & (shards.count - 1)]
     }
 
-    private func isSkipped(_ name: ReferenceName) -> Bool {
-        skippedPrefixes.contains { name.text.utf8.starts(with: $0.utf8) }
+    private func isSkipped(_ name: ReferenceName) -> Bool { skippedPrefix(of: name) != nil }
+
+    /// Returns the prefix for which a name is left out of this cache, if there is one.
+    func skippedPrefix(of name: ReferenceName) -> String? {
+        skippedPrefixes.first { name.text.utf8.starts(with: $0.utf8) }
     }
 
     /// - Returns: the cached reference, and whether the access should be counted.

@@ -16,11 +16,14 @@ package struct ReferenceCacheShard: Sendable {
         }
     }
 
+    /// Milliseconds since 1970 in 48 bits, least significant part first.
+    private typealias Time = (UInt16, UInt16, UInt16)
+
     /// Wide numbers are split into parts, so that an entry has no padding.
     private struct Entry {
         let first: (UInt32, UInt32)
         let second: (UInt32, UInt32)
-        var learned, checked, used: (UInt32, UInt16)
+        var learned, checked, used: Time
         var origin: UInt16 = 0
         var contentType: UInt8 = 0
         var metadata: UInt8 = 0
@@ -226,11 +229,16 @@ package struct ReferenceCacheShard: Sendable {
     private static func halves(_ value: UInt64) -> (UInt32, UInt32) {
         (UInt32(truncatingIfNeeded: value), UInt32(value >> 32))
     }
-    private static func parts(_ value: Int64) -> (UInt32, UInt16) {
+    private static func parts(_ value: Int64) -> Time {
         let value = UInt64(clamping: value)
-        return (UInt32(truncatingIfNeeded: value), UInt16(clamping: value >> 32))
+        return (
+            UInt16(truncatingIfNeeded: value), UInt16(truncatingIfNeeded: value >> 16),
+            UInt16(clamping: value >> 32)
+        )
     }
-    private static func joined(_ parts: (UInt32, UInt16)) -> Int64 { Int64(parts.1) << 32 | Int64(parts.0) }
+    private static func joined(_ parts: Time) -> Int64 {
+        Int64(parts.2) << 32 | Int64(parts.1) << 16 | Int64(parts.0)
+    }
 
     private static func location(_ entry: Entry) -> RecordLocation? {
         entry.length == 0

@@ -117,6 +117,9 @@ package final class SQLiteConnection: @unchecked Sendable {
             }, Unmanaged.passUnretained(watch).toOpaque())
     }
 
+    /// Frees the connection's cache of database pages.
+    func releaseMemory() { sqlite3_db_release_memory(handle) }
+
     /// Interrupts the running statement. This is the only method that another thread may call.
     func interrupt() { sqlite3_interrupt(handle) }
 

@@ -93,7 +93,10 @@ struct RequestedFile: NamedResource {
         let (verified, sum) = try await verify(answer.bytes, from: origin, lookup)
         var content = content(
             answer.bytes, from: .upstream, origin, verified, sum, isPrivate: answer.metadata.authenticated)
-        content.reference.validator = answer.metadata.validator ?? answer.metadata.lastModified
+        // An immutable file is never revalidated, and its validator would take memory for each cached name.
+        if !resource.isImmutable {
+            content.reference.validator = answer.metadata.validator ?? answer.metadata.lastModified
+        }
         download.reservation.withLock { $0 = answer.reservation }
         return content
     }

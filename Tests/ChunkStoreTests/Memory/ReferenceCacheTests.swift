@@ -200,6 +200,27 @@ import Testing
         await store.close()
     }
 
+    @Test("jumps over a long range of skipped names, and loads the names after it")
+    func skippedRange() async throws {
+        let directory = TestDirectory()
+        var store = try await open(directory)
+        let body = randomBytes(1000, seed: 1)
+        let names = ["a", "sums0"] + (0..<3500).map { "sums/\($0)" }
+        let digest = try await store.put(body, references: names.map { try .sample($0, Digest(of: body)) })
+        await store.close()
+
+        store = try await directory.open(files: NoSyncFileSystem()) {
+            $0.memory = ChunkStore.MemoryLimits(references: 0, objectBytes: 0, openFiles: 1)
+            $0.memory.skippedPrefixes = ["sums/"]
+        }
+        let next = try #require(try store.nameLoader.loadNames(after: ""))
+        #expect(try store.nameLoader.loadNames(after: next) == nil)
+        #expect(try await store.object(digest) != nil)
+        #expect(try hot(store, "a") == body)
+        #expect(try hot(store, "sums0") == body)
+        await store.close()
+    }
+
     @Test("follows names that move, go and come back, and packs that are rewritten")
     func changes() async throws {
         let directory = TestDirectory()

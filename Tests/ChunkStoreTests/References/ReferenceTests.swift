@@ -84,6 +84,30 @@ import Testing
         await store.close()
     }
 
+    @Test func usesOfManyNamesAreWrittenInBatchesAndNoneIsLost() async throws {
+        let directory = TestDirectory()
+        let time = SharedNumber(1_000_000)
+        let store = try await directory.open(files: NoSyncFileSystem(), clock: StoreClock { time.value })
+        let count = 2 * HotCache.Accesses.batchSize + 7
+        let references: [Reference] = try (0..<count).map { try .sample("n\($0)", Digest(of: [1])) }
+        let digest = try await store.put([1], references: references)
+
+        var accesses = HotCache.Accesses(blobs: [digest: (1, 1)])
+        for reference in references { accesses.references[reference.name] = 1 }
+        #expect(accesses.batches().map(\.count) == [1024, 1024, 8])
+
+        time.value = 2_000_000
+        store.touch(digest)
+        for reference in references { store.touch(reference.name) }
+        await store.flushTouches()
+        let used = try await store.index.readers.read {
+            try $0.all("SELECT used FROM refs") { $0.integer(0) }
+        }
+        #expect(used.count == count && Set(used) == [2_000_000])
+        #expect(try await store.blobs()[0].hits == 1)
+        await store.close()
+    }
+
     @Test func aFileThatIsNotOpenCountsWhenItIsOpenedAndNotWhenItsNameIsLookedUp() async throws {
         let directory = TestDirectory()
         let store = try await directory.open { ($0.memory.references, $0.memory.openFiles) = (1, 1) }
