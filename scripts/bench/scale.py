@@ -12,6 +12,7 @@ import time
 from . import cpu, load, servers
 from .client import Stream, check, get
 from .content import Content
+from .hosted_push import peak_memory
 from .processes import Failed, Program
 from .results import OURS, Result
 from .rounds import alternate
@@ -113,6 +114,10 @@ def many_objects(bench, count, start_up, memory, index, latency, filling, used):
     for name, samples in alternate([OURS, "nginx, files"], bench.choose(5, 1), one).items():
         used.add(case, name, samples["cpu"])
     memory.add(f"{case}, after many hits", OURS, [cpu.resident_of(node.tree())])
+    # Long enough for all names to be loaded, and for the access times to be written at least once.
+    load.wrk(node.port, listed, 64, bench.choose(70, 1), folder)
+    memory.add(f"{case}, under sustained hits", OURS, [cpu.resident_of(node.tree())])
+    memory.add(f"{case}, peak", OURS, [peak_memory([node])])
     node.stop(patience=60)
     files.stop()
     index.add(case, OURS, [os.path.getsize(f"{folder}/node/data/store/index.sqlite") / count])

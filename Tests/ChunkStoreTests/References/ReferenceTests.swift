@@ -1,8 +1,8 @@
-import ChunkStore
 import Foundation
 import Support
 import Testing
 
+@testable import ChunkStore
 @testable import StoreTestSupport
 
 @Suite struct ReferenceTests {
