@@ -85,6 +85,7 @@ let package = Package(
         .systemLibrary(name: "CPSL", pkgConfig: "libpsl", providers: [.apt(["libpsl-dev"])]),
         .systemLibrary(name: "CLinux"),
         .systemLibrary(name: "CHeap"),
+        .target(name: "CCryptoSetup", dependencies: ["CCipher"]),
         .target(name: "CVersion", cSettings: build.map { [.define("BUILD", to: $0)] }),
 
         // A target imports only those above it. docs/architecture.md describes each one.
@@ -276,7 +277,7 @@ let package = Package(
                 "ProxyFront", "StatusUI",
                 "Bundles", "NodeConfig", "Webhooks", "Backup", "Fleet", "FleetSync", "Prefetch", "Workloads",
                 "RegistryCore", "Certificates", "AutoTLS", "Identity", "Sigstore", "ContentPolicy",
-                "VulnerabilityMirror", "ObjectStorage", "BucketStore", "CHeap", "CVersion",
+                "VulnerabilityMirror", "ObjectStorage", "BucketStore", "CCryptoSetup", "CHeap", "CVersion",
                 "ArgumentParser", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix",
             ], compact),
 

@@ -71,7 +71,9 @@ package struct BucketLock: Sendable {
                     else { break }
                 }
             } catch {
-                Task { await lock.release() }
+                // Wait for the release, because a command exits next, unless that would take another timeout.
+                let release = Task { await lock.release() }
+                if error.kind != .unavailable { await release.value }
                 throw error
             }
             await lock.release()

@@ -175,6 +175,17 @@ class Failures(BucketBackupScenario):
         node.command("backup", self.url)
         self.assertEqual(self.keys("locks"), [])
 
+    def test_a_backup_that_may_not_list_leaves_no_lock(self):
+        node = self.office()
+        self.push(node, "prod", PLAIN)
+        node.command("backup", self.url)
+        self.gateway.hook = lambda request: refusal(403, "AccessDenied") if "list-type" in request.path else None
+        for _ in range(5):
+            self.assertIn("access is denied", self.fails(node, 77, "backup", self.url))
+            self.assertEqual(self.keys("locks"), [])
+        self.gateway.hook = lambda request: None
+        node.command("backup", self.url)
+
     def test_an_outage_is_not_taken_for_corruption(self):
         node = self.office()
         self.push(node, "prod", PLAIN)

@@ -1,0 +1,3 @@
+#pragma once
+
+// This target has no interface. Linking it configures libcrypto.
