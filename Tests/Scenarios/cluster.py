@@ -15,6 +15,15 @@ def alive_peers(node):
     return sum(peer["state"] == "alive" for peer in status(node).get("peers") or [])
 
 
+def wait_for_states(node, **states):
+    """Waits until `node` reports these states for the named peers. A count of alive peers cannot tell which one is down."""
+
+    def is_reported():
+        return states.items() <= {peer.get("name"): peer["state"] for peer in status(node).get("peers") or []}.items()
+
+    wait_until(is_reported, f"the peers are {states}")
+
+
 class ClusterScenario(Scenario):
     def cluster(self, count, configuration, program=None):
         """Starts `count` nodes with the role `private`, and waits until all see each other.

@@ -3,7 +3,7 @@
 import shutil
 import threading
 
-from cluster import alive_peers
+from cluster import alive_peers, wait_for_states
 from harness import ROOT, wait_until
 from layer_updates import APP, UpdateScenario
 from upstreams import Image
@@ -43,7 +43,7 @@ class Rotation(UpdateScenario):
         stolen = office.command("cluster", "invite", "--role", "private").stdout
         old_root = root_key(office).read_bytes()
         ship.stop()
-        wait_until(lambda: alive_peers(office) == 1, "the ship is offline")
+        wait_for_states(office, n2="alive", n3="dead")
 
         statuses, is_done = set(), threading.Event()
 
@@ -100,7 +100,7 @@ class Rotation(UpdateScenario):
         self.assertIn("does not have the root key", ship.command("tls", "init", check=False).stderr)
         self.assertEqual(list(ship.folder.rglob("ca.key")), [])
         ship.stop()
-        wait_until(lambda: alive_peers(office) == 0, "the ship is offline")
+        wait_for_states(office, n2="dead")
         office.command("cluster", "grant", "n2", "resolver")
         office.command("cluster", "rotate")
         ship.start()
@@ -110,7 +110,7 @@ class Rotation(UpdateScenario):
         office, shop, ship = self.start(3)
         ship.stop()
         shutil.copy(root_key(office), next(ship.folder.rglob("cluster/secret")).with_name("root.key"))
-        wait_until(lambda: alive_peers(office) == 1, "the ship is offline")
+        wait_for_states(office, n2="alive", n3="dead")
         office.command("cluster", "rotate")
         for _ in range(2):
             ship.command("cluster", "revoke", "--renew")
