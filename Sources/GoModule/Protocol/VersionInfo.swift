@@ -20,6 +20,15 @@ package struct VersionInfo: Decodable, Equatable {
         version = try fields.decode(String.self, forKey: key ?? Key(stringValue: "Version"))
     }
 
+    /// Builds an `.info` file.
+    /// - Parameters:
+    ///   - version: a valid version, which needs no escaping.
+    ///   - time: the commit time in RFC 3339 format, if it is known.
+    package static func bytes(version: String, time: String? = nil) -> [UInt8] {
+        let time = time.map { #","Time":"\#($0)""# } ?? ""
+        return Array(#"{"Version":"\#(version)"\#(time)}"#.utf8)
+    }
+
     private struct Key: CodingKey {
         let stringValue: String
         var intValue: Int? { nil }
