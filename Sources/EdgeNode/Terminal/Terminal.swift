@@ -30,12 +30,6 @@ enum Terminal {
     }
 }
 
-/// Formats a count with its noun: "1 file", "2 files".
-/// - Parameter plural: the plural form, if it is not the noun with an "s".
-package func pluralize(_ count: some BinaryInteger, _ noun: String, _ plural: String? = nil) -> String {
-    "\(count) \(count == 1 ? noun : plural ?? noun + "s")"
-}
-
 /// The progress line of a long operation. It is redrawn in place on a terminal, and otherwise printed
 /// periodically.
 final class ProgressLine: Sendable {
