@@ -7,6 +7,7 @@ from harness import Scenario
 from upstreams import Image, ModuleProxy, Registry, module_zip
 
 APP = "/v2/registry.example/app"
+API_VERSION = "Docker-Distribution-Api-Version"
 ZIP = "/example.com/lib/@v/v1.0.0.zip"
 
 
@@ -58,4 +59,11 @@ class FetchRoute(Scenario):
         for path in f"{APP}/manifests/v9", f"{APP}/blobs/sha256:0", "/v2/other.example/a/tags/list", ZIP.replace("v1.0", "v1.9"):
             with self.subTest(path):
                 pull = self.expect(self.cache.ask("GET", path), 400, 404)
-                self.assertEqual(self.expect(self.cache.ask("GET", "/api/v1/fetch" + path), pull.status).body, pull.body)
+                fetch = self.expect(self.cache.ask("GET", "/api/v1/fetch" + path), pull.status)
+                self.assertEqual(fetch.body, pull.body)
+                self.assertEqual(fetch.headers.get(API_VERSION), pull.headers.get(API_VERSION))
+
+    def test_paths_outside_images_and_modules_are_counted(self) -> None:
+        for path in "/v2/", "/v2/_catalog":
+            with self.subTest(path):
+                self.assertEqual(self.fetch(path), len(self.expect(self.cache.ask("GET", path), 200).body))

@@ -42,6 +42,8 @@ class Mirror(VulnerabilityScenario):
         node = self.wait_for(self.node(source.table), source)
         for name in source.files.keys() - {"vulndb.zip"}:
             self.assertEqual(node.ask("GET", f"/vulndb/{name}").body, source.files[name])
+            *counts, last = node.ask("GET", f"/api/v1/fetch/vulndb/{name}").body.split()
+            self.assertEqual((sum(map(int, counts)), last), (len(source.files[name]), b"end"))
             packed = node.ask("GET", f"/vulndb/{name}.gz")
             self.assertEqual(gzip.decompress(packed.body), source.files[name])
             self.assertNotIn("Content-Encoding", packed.headers)

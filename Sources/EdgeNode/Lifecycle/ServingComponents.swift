@@ -221,7 +221,7 @@ struct ServingComponents: Sendable {
         let pins = pinStore(fleet)
         let fetch = Router.Route(
             .prefix(FetchRoute.path), about: "fetch content without receiving it",
-            FetchResponder(content))
+            FetchResponder(content, content: Router(contentRoutes)))
         var pages = statusRoutes(status, fleet).filter {
             configuration.metrics.enabled || $0.path != "/metrics"
         }

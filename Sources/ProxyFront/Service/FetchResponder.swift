@@ -12,8 +12,12 @@ import Synchronization
 /// Serves `FetchRoute`. `end` follows the commit, or the last byte of content for which the store has no space.
 package struct FetchResponder: Responder {
     private let service: LocalContentService
+    private let content: any Responder
 
-    package init(_ service: LocalContentService) { self.service = service }
+    /// - Parameter content: serves the paths that belong to no image or module, such as checksum tiles.
+    package init(_ service: LocalContentService, content: any Responder) {
+        (self.service, self.content) = (service, content)
+    }
 
     package func respond(to request: Request) -> Answer {
         guard request.method == .get else {
@@ -27,26 +31,58 @@ package struct FetchResponder: Responder {
 
     private func fetch(_ request: Request) async -> Response {
         let path = String(request.target.dropFirst(FetchRoute.path.count - 1))
+        guard let target = target(at: path, query: request.query) else { return await read(path, for: request) }
         do {
-            let target: LocalContentService.Target =
-                path.hasPrefix("/v2/")
-                ? .image(try RegistryRequest(target: path, query: request.query))
-                : .module(try GoRequest(parsing: path, databases: service.modules.sumDatabases?.names ?? []))
             let opened = try await service.open(target, as: .client(request))
-            let body = Progress {
+            return Progress {
                 _ = try await service.complete(opened, of: target, as: .client(request), progress: $0)
-            }
-            return Response(
-                status: .ok, headers: ["Content-Type": FetchRoute.contentType, "Cache-Control": "no-store"],
-                body: .stream(length: nil, body))
+            }.response
         } catch {
-            return switch error {
-            case let error as RegistryError: error.response
-            case let error as GoProxyError: error.response
-            case let error as GoRequestError: .text(Status(error.statusCode), error.description)
-            default: .text(.internalServerError, "\(error)")
+            var response =
+                (error as? RegistryError)?.response ?? (error as? GoProxyError)?.response
+                ?? .text(.internalServerError, "\(error)")
+            if case .image(let asked) = target {
+                RegistryResponses.finish(&response.headers, namespace: asked.namespace)
+            }
+            return response
+        }
+    }
+
+    private func target(at path: String, query: String?) -> LocalContentService.Target? {
+        guard !path.hasPrefix("/v2/") else {
+            guard let asked = try? RegistryRequest(target: path, query: query) else { return nil }
+            return switch asked.endpoint {
+            case .base, .catalog: nil
+            default: .image(asked)
             }
         }
+        let asked = try? GoRequest(parsing: path, databases: service.modules.sumDatabases?.names ?? [])
+        return asked?.module == nil ? nil : asked.map { .module($0) }
+    }
+
+    /// Handles the request as a `GET` of `path`, and counts the bytes of the response.
+    private func read(_ path: String, for request: Request) async -> Response {
+        var inner = request
+        inner.target = path
+        // The response to the inner request must not be cached for this one.
+        inner.wantsReuse = false
+        inner.headers.remove("Range")
+        let response = await content.respond(to: inner).response()
+        guard response.status == .ok else { return response }
+        return Progress { progress in
+            switch response.body {
+            case .none: break
+            case .bytes(let buffer): progress(Int64(buffer.readableBytes))
+            case .array(let bytes): progress(Int64(bytes.count))
+            case .file(let slice): progress(BodyPart.file(slice).byteCount)
+            case .stream(_, let producer):
+                try await withTaskCancellationHandler {
+                    while let part = try await producer.next() { progress(part.byteCount) }
+                } onCancel: {
+                    producer.cancelled()
+                }
+            }
+        }.response
     }
 
     /// Runs a fetch, and sends a line every second.
@@ -72,6 +108,12 @@ package struct FetchResponder: Responder {
         }
 
         deinit { task.cancel() }
+
+        var response: Response {
+            Response(
+                status: .ok, headers: ["Content-Type": FetchRoute.contentType, "Cache-Control": "no-store"],
+                body: .stream(length: nil, self))
+        }
 
         func next() async throws -> BodyPart? {
             guard !isAtEnd.load(ordering: .relaxed) else { return nil }
