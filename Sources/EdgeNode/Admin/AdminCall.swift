@@ -53,10 +53,11 @@ struct AdminEvent: Codable, Sendable {
 
     init(_ error: any Error) {
         self.error = "\(error)"
-        status = (error as? CommandFailure)?.status.rawValue
+        status = (error as? CommandFailure)?.status.exitStatus
     }
 
     var failure: CommandFailure? {
-        error.map { CommandFailure(status.flatMap(CommandFailure.Status.init) ?? .inputOutput, $0) }
+        let category = CommandFailure.Status.allCases.first { $0.exitStatus == status }
+        return error.map { CommandFailure(category ?? .inputOutput, $0) }
     }
 }

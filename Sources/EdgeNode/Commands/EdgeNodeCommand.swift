@@ -106,7 +106,7 @@ package struct EdgeNodeCommand: AsyncParsableCommand {
 
     private static func leave(_ failure: CommandFailure) -> Never {
         for line in failure.message.split(separator: "\n") { Terminal.printError("edgenode: \(line)") }
-        Foundation.exit(failure.status.rawValue)
+        Foundation.exit(failure.status.exitStatus)
     }
 }
 

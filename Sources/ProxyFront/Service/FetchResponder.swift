@@ -31,7 +31,9 @@ package struct FetchResponder: Responder {
 
     private func fetch(_ request: Request) async -> Response {
         let path = String(request.target.dropFirst(FetchRoute.path.count - 1))
-        guard let target = target(at: path, query: request.query) else { return await read(path, for: request) }
+        guard let target = target(at: path, query: request.query) else {
+            return await read(path, for: request)
+        }
         do {
             let opened = try await service.open(target, as: .client(request))
             return Progress {

@@ -1,25 +1,25 @@
-/// The failure of a command: a one-line message for users and an exit status for scripts (sysexits(3)).
+/// A failure that is reported to the operator: its category, and a one-line message with the remedy.
 package struct CommandFailure: Error, Equatable, CustomStringConvertible {
-    package enum Status: Int32, Sendable {
+    package enum Status: CaseIterable, Sendable {
         /// Part of the work failed; the preceding output has the details.
-        case incomplete = 1
+        case incomplete
         /// The arguments are invalid.
-        case usage = 64
+        case usage
         /// The input data is invalid.
-        case badData = 65
+        case badData
         /// An input file is missing or unreadable.
-        case noInput = 66
+        case noInput
         /// A service is unreachable, or a required resource is in use.
-        case unavailable = 69
+        case unavailable
         /// An internal error.
-        case software = 70
-        case cannotCreate = 73
-        case inputOutput = 74
-        case noPermission = 77
+        case software
+        case cannotCreate
+        case inputOutput
+        case noPermission
         /// The configuration is invalid.
-        case configuration = 78
+        case configuration
         /// The data on disk is not a store, or was written by a newer version.
-        case unusableStore = 79
+        case unusableStore
     }
 
     package var status: Status
