@@ -36,14 +36,14 @@ package struct CertificateRequest {
             writer.writeBlock(certificate.der)
             writer.writeBlock(try key.sign(magic + node.id.bytes))
         }
-        return writer.bytes + node.sign(writer.bytes)
+        return SignedEnvelope.sign(writer.bytes, with: node)
     }
 
     package init(parsing bytes: [UInt8]) throws {
-        let body = Array(bytes.dropLast(NodeKey.signatureByteCount))
-        var reader = WireReader(body.dropFirst(Self.magic.count))
+        let envelope = SignedEnvelope(bytes)
+        var reader = WireReader(envelope.body.dropFirst(Self.magic.count))
         node = try NodeID(from: &reader)
-        guard body.starts(with: Self.magic), node.isValid(Array(bytes.dropFirst(body.count)), of: body) else {
+        guard envelope.body.starts(with: Self.magic), envelope.isSigned(by: node) else {
             throw WireError.malformed("the signature is invalid")
         }
         key = try PublicKey(der: Array(try reader.readBlock(limit: 1024)))

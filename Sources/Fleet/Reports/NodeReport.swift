@@ -51,7 +51,7 @@ package struct NodeReport: Sendable, Equatable {
 package struct SignedReport: Sendable, Equatable {
     /// A report travels in a URL, which proxies limit to about 8 KiB.
     package static let byteLimit = 5600
-    private static let domain = Array("edgenode-report-v1\n".utf8)
+    private static let domain = "edgenode-report-v1\n"
     private static let version: UInt8 = 1
 
     package let report: NodeReport
@@ -62,7 +62,8 @@ package struct SignedReport: Sendable, Equatable {
         let encodings = [RolloutProgress.detailLimit, 80, 0].lazy.map { Self.encode(report, key.id, $0) }
         let body =
             encodings.first { $0.count + NodeKey.signatureByteCount <= Self.byteLimit } ?? encodings[2]
-        (self.report, node, bytes) = (report, key.id, body + key.sign(Self.domain + body))
+        (self.report, node) = (report, key.id)
+        bytes = SignedEnvelope.sign(body, with: key, domain: Self.domain)
     }
 
     private static func encode(_ report: NodeReport, _ node: NodeID, _ detailLimit: Int) -> [UInt8] {
@@ -94,12 +95,12 @@ package struct SignedReport: Sendable, Equatable {
 
     /// Ignores bytes between the known fields and the signature, where later versions can add fields.
     package init(parsing bytes: [UInt8]) throws(WireError) {
-        let body = Array(bytes.dropLast(NodeKey.signatureByteCount))
-        var reader = WireReader(body)
+        let envelope = SignedEnvelope(bytes)
+        var reader = WireReader(envelope.body)
         guard bytes.count <= 2 * Self.byteLimit, try reader.read(UInt8.self) == Self.version,
             let node = NodeID(bytes: Array(try reader.readBytes(NodeID.byteCount)))
         else { throw .malformed("not a report of this version") }
-        guard node.isValid(Array(bytes[body.count...]), of: Self.domain + body) else {
+        guard envelope.isSigned(by: node, domain: Self.domain) else {
             throw .malformed("the report's signature is invalid")
         }
         func name() throws(WireError) -> String {

@@ -20,7 +20,7 @@ package struct SignedRollout: Sendable, Equatable {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         let signed = Self.magic + key.id.bytes + (try encoder.encode(rollout))
-        (self.rollout, signer, bytes) = (rollout, key.id, signed + key.sign(signed))
+        (self.rollout, signer, bytes) = (rollout, key.id, SignedEnvelope.sign(signed, with: key))
         guard bytes.count <= Self.byteLimit else {
             throw CommandFailure(.usage, "the rollout's list is larger than 8 MiB; split it")
         }
@@ -31,11 +31,9 @@ package struct SignedRollout: Sendable, Equatable {
         guard (start + NodeKey.signatureByteCount...Self.byteLimit).contains(bytes.count),
             bytes.starts(with: Self.magic), let signer = NodeID(bytes: Array(bytes[Self.magic.count..<start]))
         else { throw .malformed("not a signed rollout of this version") }
-        let signed = Array(bytes.dropLast(NodeKey.signatureByteCount))
-        guard signer.isValid(Array(bytes[signed.count...]), of: signed) else {
-            throw .malformed("the rollout's signature is invalid")
-        }
-        guard let rollout = try? JSONDecoder().decode(Rollout.self, from: Data(signed[start...])) else {
+        let envelope = SignedEnvelope(bytes)
+        guard envelope.isSigned(by: signer) else { throw .malformed("the rollout's signature is invalid") }
+        guard let rollout = try? JSONDecoder().decode(Rollout.self, from: Data(envelope.body[start...])) else {
             throw .malformed("the rollout cannot be parsed")
         }
         if let defect = rollout.defect { throw .malformed(defect) }

@@ -42,8 +42,7 @@ public struct InvitationCertificate: Hashable, Sendable {
         writer.write(joinBy.seconds)
         writer.write(expires.seconds)
         writer.writeText(zone.text)
-        writer.write(root.sign(writer.bytes))
-        encoded = writer.bytes
+        encoded = SignedEnvelope.sign(writer.bytes, with: root)
     }
 
     /// Decodes a certificate without verifying its signature; see `isSigned(by:)`.
@@ -58,11 +57,10 @@ public struct InvitationCertificate: Hashable, Sendable {
         joinBy = Date(seconds: try reader.read())
         expires = Date(seconds: try reader.read())
         zone = try Zone(from: &reader)
-        _ = try reader.readBytes(NodeKey.signatureByteCount)
-        encoded = Array(start.prefix(start.count - reader.remaining))
+        encoded = try reader.finishEnvelope(from: start)
     }
 
-    func isSigned(by root: NodeID) -> Bool { root.hasSigned(encoded) }
+    func isSigned(by root: NodeID) -> Bool { SignedEnvelope(encoded).isSigned(by: root) }
 
     /// The last moment at which a node may join with this invitation. No node can join with an invitation
     /// that the root issued for an existing member.
@@ -95,14 +93,6 @@ extension NodeID {
     package init(from reader: inout WireReader) throws(WireError) {
         guard let id = NodeID(bytes: Array(try reader.readBytes(Self.byteCount))) else { throw .truncated }
         self = id
-    }
-
-    /// Returns whether the last 64 bytes are this key's signature over the preceding bytes.
-    package func hasSigned(_ encoded: [UInt8]) -> Bool {
-        guard encoded.count >= NodeKey.signatureByteCount else { return false }
-        return isValid(
-            Array(encoded.suffix(NodeKey.signatureByteCount)),
-            of: Array(encoded.dropLast(NodeKey.signatureByteCount)))
     }
 }
 

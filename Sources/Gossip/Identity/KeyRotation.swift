@@ -24,7 +24,7 @@ public struct KeyRotation: Hashable, Sendable {
         writer.writeNumber(number)
         writer.write(revocations)
         writer.write(root.bytes + secretHash + membersHash)
-        encoded = writer.bytes + signer.sign(writer.bytes)
+        encoded = SignedEnvelope.sign(writer.bytes, with: signer)
     }
 
     /// Does not verify the signature.
@@ -34,8 +34,7 @@ public struct KeyRotation: Hashable, Sendable {
         (number, revocations) = (try reader.readCount(limit: 1 << 16), try reader.read())
         root = try NodeID(from: &reader)
         (secretHash, membersHash) = (Array(try reader.readBytes(32)), Array(try reader.readBytes(32)))
-        _ = try reader.readBytes(NodeKey.signatureByteCount)
-        encoded = Array(start.prefix(start.count - reader.remaining))
+        encoded = try reader.finishEnvelope(from: start)
     }
 
     static func hash(of secret: ClusterSecret) -> [UInt8] {

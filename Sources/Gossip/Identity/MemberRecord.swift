@@ -80,8 +80,7 @@ public struct MemberRecord: Hashable, Sendable {
         for endpoint in self.endpoints { endpoint.write(to: &writer) }
         writer.writeText(self.software)
         writer.writeBlock(extra)
-        writer.write(key.sign(writer.bytes))
-        encoded = writer.bytes
+        encoded = SignedEnvelope.sign(writer.bytes, with: key)
     }
 
     /// Decodes a record without verifying its signature; see `isSigned`.
@@ -107,8 +106,7 @@ public struct MemberRecord: Hashable, Sendable {
         self.endpoints = endpoints
         software = try reader.readText(limit: Self.softwareByteLimit)
         extra = Array(try reader.readBlock(limit: Self.extraByteLimit))
-        _ = try reader.readBytes(NodeKey.signatureByteCount)
-        encoded = Array(start.prefix(start.count - reader.remaining))
+        encoded = try reader.finishEnvelope(from: start)
     }
 
     /// Returns the first endpoint whose address family also occurs in `locations`.
@@ -182,7 +180,7 @@ public struct MemberRecord: Hashable, Sendable {
             }
     }
 
-    package var isSigned: Bool { node.hasSigned(encoded) }
+    package var isSigned: Bool { SignedEnvelope(encoded).isSigned(by: node) }
 
     /// Returns the incarnation that the node must move to, given that it also signed `other`, or nil if this
     /// record already supersedes `other`. Two runs with the same boot number must get distinct ones, or the

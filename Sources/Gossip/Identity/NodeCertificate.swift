@@ -46,8 +46,7 @@ public struct NodeCertificate: Hashable, Sendable {
         writer.write(invitation.serial.bytes)
         writer.write(node.bytes)
         writer.write(joined.seconds)
-        writer.write(key.sign(writer.bytes))
-        encoded = invitation.encoded + writer.bytes
+        encoded = invitation.encoded + SignedEnvelope.sign(writer.bytes, with: key)
     }
 
     /// Decodes a certificate without verifying its signatures; see `verify`.
@@ -60,8 +59,7 @@ public struct NodeCertificate: Hashable, Sendable {
         else { throw .malformed("the node certificate does not match the invitation that it contains") }
         node = try NodeID(from: &reader)
         joined = Date(seconds: try reader.read())
-        _ = try reader.readBytes(NodeKey.signatureByteCount)
-        encoded = Array(start.prefix(start.count - reader.remaining))
+        encoded = try reader.finishEnvelope(from: start)
         guard encoded.count <= Self.byteLimit else {
             throw .tooLarge(UInt64(encoded.count), limit: UInt64(Self.byteLimit))
         }
@@ -73,6 +71,6 @@ public struct NodeCertificate: Hashable, Sendable {
         guard invitation.cluster == cluster else { throw .otherCluster(invitation.cluster) }
         guard invitation.isSigned(by: root) else { throw .notSignedByRoot }
         let own = Array(encoded.dropFirst(invitation.encoded.count))
-        guard invitation.key.hasSigned(own) else { throw .notSignedByInvitation }
+        guard SignedEnvelope(own).isSigned(by: invitation.key) else { throw .notSignedByInvitation }
     }
 }

@@ -39,8 +39,7 @@ public struct RevocationList: Hashable, Sendable {
         for serial in self.serials { writer.write(serial.bytes) }
         writer.writeNumber(self.keys.count)
         for key in self.keys { writer.write(key.bytes) }
-        writer.write(root.sign(writer.bytes))
-        encoded = writer.bytes
+        encoded = SignedEnvelope.sign(writer.bytes, with: root)
     }
 
     /// Decodes a list without verifying its signature; see `isSigned(by:)`.
@@ -62,8 +61,7 @@ public struct RevocationList: Hashable, Sendable {
         var keys: [NodeID] = []
         for _ in 0..<(try reader.readCount(limit: Self.entryLimit)) { keys.append(try NodeID(from: &reader)) }
         self.keys = keys
-        _ = try reader.readBytes(NodeKey.signatureByteCount)
-        encoded = Array(start.prefix(start.count - reader.remaining))
+        encoded = try reader.finishEnvelope(from: start)
     }
 
     /// Reads a block that contains a list. Returns nil if the block is empty.
@@ -74,5 +72,5 @@ public struct RevocationList: Hashable, Sendable {
         return try RevocationList(from: &inner)
     }
 
-    package func isSigned(by root: NodeID) -> Bool { root.hasSigned(encoded) }
+    package func isSigned(by root: NodeID) -> Bool { SignedEnvelope(encoded).isSigned(by: root) }
 }

@@ -13,14 +13,15 @@ package protocol SignedDocument: Codable, Sendable {
 extension SignedDocument {
     func signed(by key: NodeKey) -> [UInt8] {
         let body = key.id.bytes + ((try? JSONEncoder().encode(self)) ?? Data())
-        return body + key.sign(Array(Self.domain.utf8) + body)
+        return SignedEnvelope.sign(body, with: key, domain: Self.domain)
     }
 
     /// Returns nil unless the signature is valid. The caller decides whether to trust the signer.
     package static func open(_ bytes: [UInt8]) -> (value: Self, signer: NodeID)? {
-        let body = Array(bytes.dropLast(NodeKey.signatureByteCount))
+        let envelope = SignedEnvelope(bytes)
+        let body = envelope.body
         guard let signer = NodeID(bytes: Array(body.prefix(NodeID.byteCount))),
-            signer.isValid(Array(bytes.dropFirst(body.count)), of: Array(domain.utf8) + body),
+            envelope.isSigned(by: signer, domain: domain),
             let value = try? JSONDecoder().decode(Self.self, from: Data(body.dropFirst(NodeID.byteCount)))
         else { return nil }
         return (value, signer)

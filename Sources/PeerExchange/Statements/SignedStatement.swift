@@ -44,8 +44,7 @@ package struct SignedStatement: Hashable, Sendable {
         writer.write(UInt8(access == .public ? 1 : 0))
         writer.writeText(contentType ?? "")
         writer.writeText(origin.text)
-        writer.write(credentials.key.sign(writer.bytes))
-        encoded = writer.bytes
+        encoded = SignedEnvelope.sign(writer.bytes, with: credentials.key)
     }
 
     /// Decodes a statement without verifying its signature.
@@ -68,9 +67,8 @@ package struct SignedStatement: Hashable, Sendable {
         let type = try reader.readText(limit: 1024)
         contentType = type.isEmpty ? nil : type
         origin = Origin(try reader.readText(limit: 1024))
-        _ = try reader.readBytes(NodeKey.signatureByteCount)
+        encoded = try reader.finishEnvelope(from: bytes[...])
         try reader.expectEnd()
-        encoded = bytes
     }
 
     /// Decodes and verifies a member's response about a name. Returns nil unless it is that member's own
@@ -89,5 +87,5 @@ package struct SignedStatement: Hashable, Sendable {
             contentType: contentType, verified: .notApplicable, access: access)
     }
 
-    package var isSigned: Bool { signer.hasSigned(encoded) }
+    package var isSigned: Bool { SignedEnvelope(encoded).isSigned(by: signer) }
 }
