@@ -189,7 +189,8 @@ let package = Package(
         library(
             "Workloads",
             [
-                "Support", "ChunkStore", "ContentAPI", "OCI", "Prefetch", "AsyncHTTPClient", "Logging",
+                "Support", "Upstream", "ChunkStore", "ContentAPI", "OCI", "Prefetch", "AsyncHTTPClient",
+                "Logging",
                 "NIOCore", "NIOSSL",
                 "Yams",
             ], compact

@@ -1,5 +1,4 @@
-import struct FoundationEssentials.Data
-import class FoundationEssentials.JSONDecoder
+import Support
 
 extension ContentFailure {
     /// Creates the failure for another server's error response.
@@ -9,17 +8,8 @@ extension ContentFailure {
 
     /// Returns the messages of a registry error, or the first line of any other error response.
     package static func message(in body: [UInt8]) -> String {
-        /// OCI distribution specification 1.1, "Error Codes".
-        struct RegistryErrors: Decodable {
-            struct Entry: Decodable {
-                var code: String
-                var message: String?
-            }
-
-            var errors: [Entry]
-        }
-        if let errors = try? JSONDecoder().decode(RegistryErrors.self, from: Data(body)) {
-            return errors.errors.map { $0.message ?? $0.code }.joined(separator: "; ")
+        if let errors = RegistryErrorBody.decode(body)?.errors, errors.allSatisfy({ $0.code != nil }) {
+            return errors.compactMap { $0.message ?? $0.code }.joined(separator: "; ")
         }
         return String(String(decoding: body, as: UTF8.self).split(separator: "\n").first?.prefix(300) ?? "")
     }

@@ -69,14 +69,11 @@ public final class HTTPUpstreamClient: UpstreamTransport {
     package init(
         _ configuration: Configuration, group: any EventLoopGroup, resolver: any HostResolver, logger: Logger
     ) throws(UpstreamClientError) {
-        var client = HTTPClient.Configuration()
-        client.redirectConfiguration = .disallow
-        client.decompression = .disabled
+        tls = try Self.tls(configuration.certificateAuthorities)
+        var client = HTTPClient.Configuration.base(
+            tls: tls, connectionsPerHost: configuration.connectionsPerHost,
+            timeout: .init(connect: TimeAmount(configuration.connectTimeout)))
         client.httpVersion = .http1Only
-        client.timeout = .init(connect: TimeAmount(configuration.connectTimeout), read: nil)
-        client.connectionPool.concurrentHTTP1ConnectionsPerHostSoftLimit = configuration.connectionsPerHost
-        // A refused connection is a definite result; retrying until the deadline would hide it.
-        client.connectionPool.retryConnectionEstablishment = false
         let timeout = max(configuration.connectTimeout, DeadConnectionDetector.timeout)
         let room = SocketReceiveBuffer(rate: configuration.rate)
         self.room = room
@@ -86,8 +83,6 @@ public final class HTTPUpstreamClient: UpstreamTransport {
                 DeadConnectionDetector.end(channel, after: timeout)
             }
         }
-        tls = try Self.tls(configuration.certificateAuthorities)
-        client.tlsConfiguration = tls
         direct = HTTPClient(eventLoopGroupProvider: .shared(group), configuration: client)
         proxied = try OutboundProxies(configuration.proxies, read: configuration.rereadProxies) {
             [client] (proxies) throws(UpstreamClientError) in

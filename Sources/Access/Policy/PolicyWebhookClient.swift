@@ -20,13 +20,9 @@ final class PolicyWebhookClient: Sendable {
     /// - Parameter certificateAuthorities: PEM files of CAs trusted in addition to the system's.
     /// - Throws: `UpstreamClientError` if one of the files is unusable.
     init(group: any EventLoopGroup, certificateAuthorities: [String]) throws(UpstreamClientError) {
-        var configuration = HTTPClient.Configuration()
-        configuration.redirectConfiguration = .disallow
-        configuration.decompression = .disabled
+        var configuration = HTTPClient.Configuration.base(
+            tls: try HTTPUpstreamClient.tls(certificateAuthorities), connectionsPerHost: Self.connections)
         configuration.httpVersion = .http1Only
-        configuration.connectionPool.concurrentHTTP1ConnectionsPerHostSoftLimit = Self.connections
-        configuration.connectionPool.retryConnectionEstablishment = false
-        configuration.tlsConfiguration = try HTTPUpstreamClient.tls(certificateAuthorities)
         client = HTTPClient(eventLoopGroupProvider: .shared(group), configuration: configuration)
     }
 

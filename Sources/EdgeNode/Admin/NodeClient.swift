@@ -45,17 +45,13 @@ package struct NodeClient: Sendable {
     /// Whether this client has the token from the node's run file and may therefore administer the store.
     var isTrusted: Bool { token != nil }
 
-    /// The shared HTTP client. It does not retry connections, because retrying until the deadline would hide
-    /// a refused connection. It lives as long as the command and is never shut down.
-    private static let http: HTTPClient = {
-        var configuration = HTTPClient.Configuration(timeout: .init(connect: .seconds(5)))
-        configuration.connectionPool.retryConnectionEstablishment = false
-        // The maximum of `edgenode warm --parallel`.
-        configuration.connectionPool.concurrentHTTP1ConnectionsPerHostSoftLimit = 64
-        configuration.redirectConfiguration = .disallow
-        configuration.tlsConfiguration = SystemCertificateAuthorities.tls
-        return HTTPClient(eventLoopGroupProvider: .singleton, configuration: configuration)
-    }()
+    /// The shared HTTP client. It lives as long as the command and is never shut down. The connection limit
+    /// is the maximum of `edgenode warm --parallel`.
+    private static let http = HTTPClient(
+        eventLoopGroupProvider: .singleton,
+        configuration: .base(
+            tls: SystemCertificateAuthorities.tls, connectionsPerHost: 64,
+            timeout: .init(connect: .seconds(5))))
 
     /// The error for a node that cannot be reached at its address.
     package struct Unreachable: Error {

@@ -33,7 +33,8 @@ package struct SignedRollout: Sendable, Equatable {
         else { throw .malformed("not a signed rollout of this version") }
         let envelope = SignedEnvelope(bytes)
         guard envelope.isSigned(by: signer) else { throw .malformed("the rollout's signature is invalid") }
-        guard let rollout = try? JSONDecoder().decode(Rollout.self, from: Data(envelope.body[start...])) else {
+        guard let rollout = try? JSONDecoder().decode(Rollout.self, from: Data(envelope.body[start...]))
+        else {
             throw .malformed("the rollout cannot be parsed")
         }
         if let defect = rollout.defect { throw .malformed(defect) }

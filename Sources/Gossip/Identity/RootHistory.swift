@@ -13,7 +13,8 @@ public struct RootHistory: Hashable, Sendable {
 
     /// - Returns: false unless the rotation is the next one and is signed by the current root.
     mutating func append(_ rotation: KeyRotation) -> Bool {
-        guard rotation.number == rotations.count + 1, SignedEnvelope(rotation.encoded).isSigned(by: current) else {
+        guard rotation.number == rotations.count + 1, SignedEnvelope(rotation.encoded).isSigned(by: current)
+        else {
             return false
         }
         rotations.append(rotation)

@@ -2,10 +2,8 @@ import Access
 import HTTPFront
 import OCI
 import RegistryCore
+import Support
 import Upstream
-
-import struct FoundationEssentials.Data
-import class FoundationEssentials.JSONDecoder
 
 extension ImagePush.Failure {
     /// Classifies a registry failure for a push. Pages from a firewall or a load balancer are not final: a
@@ -37,15 +35,9 @@ extension ImagePush.Failure {
 }
 
 extension UpstreamErrorResponse {
-    private struct Errors: Decodable {
-        struct Entry: Decodable { let code: String? }
-        let errors: [Entry]
-    }
-
     /// The code of the first error (OCI distribution specification 1.1, "Error Codes").
     fileprivate var code: RegistryError.Code? {
-        let errors = try? JSONDecoder().decode(Errors.self, from: Data(body)).errors
-        return errors?.first?.code.flatMap { RegistryError.Code(rawValue: $0) }
+        RegistryErrorBody.decode(body)?.errors.first?.code.flatMap { RegistryError.Code(rawValue: $0) }
     }
 }
 

@@ -1,9 +1,6 @@
 import Support
 import Upstream
 
-import struct FoundationEssentials.Data
-import class FoundationEssentials.JSONDecoder
-
 extension UpstreamErrorResponse {
     /// Whether a mirror's 404 only means that it cannot fetch the content at present. Nodes of earlier
     /// releases signal this only in the message text.
@@ -15,24 +12,9 @@ extension UpstreamErrorResponse {
                 .contains { said.contains($0) }
     }
 
-    private struct Errors: Decodable {
-        /// An error entry with any content.
-        struct Entry: Decodable {
-            let message: String?
-
-            enum CodingKeys: CodingKey { case message }
-
-            init(from decoder: any Decoder) throws {
-                let fields = try? decoder.container(keyedBy: CodingKeys.self)
-                message = try? fields?.decode(String.self, forKey: .message)
-            }
-        }
-        let errors: [Entry]
-    }
-
     /// A one-line message for users: the registry's error message, or the first line of a text body.
     package var words: String {
-        let message = (try? JSONDecoder().decode(Errors.self, from: Data(body)))?.errors.first?.message
+        let message = RegistryErrorBody.decode(body)?.errors.first?.message
         let text = message ?? String(decoding: body.prefix(1000), as: UTF8.self)
         let line = text.split(whereSeparator: \.isNewline).first ?? "status \(status)"
         // Strip the name prefix that each node in a chain has added. Earlier releases use the second wording.
@@ -48,7 +30,7 @@ extension UpstreamErrorResponse {
     package var isOfRegistry: Bool {
         if !challenges.isEmpty { return true }
         // Some registries label the JSON body as text.
-        guard body.isEmpty else { return (try? JSONDecoder().decode(Errors.self, from: Data(body))) != nil }
+        guard body.isEmpty else { return RegistryErrorBody.decode(body) != nil }
         // The response to a HEAD request has no body.
         guard let contentType else { return true }
         let type = contentType.prefix { $0 != ";" }.filter { $0 != " " }.lowercased()

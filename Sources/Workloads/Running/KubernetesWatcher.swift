@@ -3,6 +3,7 @@ import NIOCore
 import NIOSSL
 import Prefetch
 import Support
+import Upstream
 
 import struct FoundationEssentials.Data
 import class FoundationEssentials.JSONDecoder
@@ -47,12 +48,10 @@ final class KubernetesWatcher: Sendable {
 
     /// Runs until the task is cancelled.
     func run() async {
-        var configuration = HTTPClient.Configuration(
-            timeout: .init(connect: .seconds(10), read: .seconds(Self.watchSeconds + 30)))
-        configuration.connectionPool.retryConnectionEstablishment = false
-        configuration.redirectConfiguration = .disallow
-        configuration.tlsConfiguration = .makeClientConfiguration()
-        configuration.tlsConfiguration?.trustRoots = .file(api.caFile)
+        var tls = TLSConfiguration.makeClientConfiguration()
+        tls.trustRoots = .file(api.caFile)
+        let configuration = HTTPClient.Configuration.base(
+            tls: tls, timeout: .init(connect: .seconds(10), read: .seconds(Self.watchSeconds + 30)))
         let client = HTTPClient(eventLoopGroupProvider: .singleton, configuration: configuration)
         await withDiscardingTaskGroup { group in
             for resource in Self.resources { group.addTask { await self.follow(resource, client) } }
