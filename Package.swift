@@ -28,8 +28,6 @@ let externalModules = [
     "NIOPosix": "swift-nio",
     "NIOSSL": "swift-nio-ssl",
     "OrderedCollections": "swift-collections",
-    "TOMLKit": "TOMLKit",
-    "Yams": "Yams",
 ]
 
 @MainActor func dependencies(_ modules: [String]) -> [Target.Dependency] {
@@ -69,8 +67,6 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-log", from: "1.16.0"),
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.0"),
         .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.0"),
-        .package(url: "https://github.com/jpsim/Yams", from: "6.2.0"),
-        .package(url: "https://github.com/LebJe/TOMLKit", from: "0.6.0"),
         .package(url: "https://github.com/swift-server/async-http-client", from: "1.37.0"),
     ],
     targets: [
@@ -83,9 +79,11 @@ let package = Package(
         .systemLibrary(name: "CDeflate", pkgConfig: "libisal", providers: [.apt(["libisal-dev"])]),
         .systemLibrary(name: "CZstd", pkgConfig: "libzstd", providers: [.apt(["libzstd-dev"])]),
         .systemLibrary(name: "CPSL", pkgConfig: "libpsl", providers: [.apt(["libpsl-dev"])]),
+        .systemLibrary(name: "CLibYAML", providers: [.apt(["libyaml-dev"])]),
         .systemLibrary(name: "CLinux"),
         .systemLibrary(name: "CHeap"),
         .target(name: "CCryptoSetup", dependencies: ["CCipher"]),
+        .target(name: "CTOMLParser"),
         .target(name: "CClientScripts", exclude: ["scripts"]),
         .target(name: "CVersion", cSettings: build.map { [.define("BUILD", to: $0)] }),
 
@@ -192,7 +190,7 @@ let package = Package(
                 "Support", "Upstream", "ChunkStore", "ContentAPI", "OCI", "Prefetch", "AsyncHTTPClient",
                 "Logging",
                 "NIOCore", "NIOSSL",
-                "Yams",
+                "CLibYAML",
             ], compact
         ),
         library(
@@ -276,7 +274,7 @@ let package = Package(
             "NodeConfig",
             [
                 "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "OCI", "GoModule", "Access",
-                "Routing", "GoProxyCore", "GoGit", "OCIClient", "NIOCore", "NIOPosix", "TOMLKit",
+                "Routing", "GoProxyCore", "GoGit", "OCIClient", "NIOCore", "NIOPosix", "CTOMLParser",
                 "Webhooks", "Fleet", "Workloads", "Certificates", "Identity", "Sigstore", "ContentPolicy",
                 "VulnerabilityMirror", "ObjectStorage",
             ], compact),
@@ -508,5 +506,7 @@ let package = Package(
             ]),
         tests("ClientTests", ["Support", "ServerTesting"]),
         tests("ClusterTests", ["LyingNode"]),
-    ]
+    ],
+    // The standard of the precompiled header in scripts/swift-build.sh.
+    cxxLanguageStandard: .cxx17
 )

@@ -1,5 +1,5 @@
+import CTOMLParser
 import Support
-import TOMLKit
 
 /// A TOML value and its line number.
 struct TOMLNode {
@@ -39,17 +39,14 @@ struct TOMLNode {
             throw ConfigurationIssue(
                 .line(line), key: "", "contains a zero byte; the configuration must be a text file")
         }
-        let document: TOMLTable
-        do {
-            document = try TOMLTable(string: text)
-        } catch let error as TOMLParseError {
-            let line = error.source.begin.line
-            throw ConfigurationIssue(.line(line), key: "", error.description + hint(text, line: line))
-        } catch {
-            throw ConfigurationIssue(.document, key: "", "\(error)")
+        let root = ctoml_parse(text)
+        defer { ctoml_free(root) }
+        guard root.kind != CTOML_ERROR else {
+            let line = Int(root.line)
+            throw ConfigurationIssue(
+                .line(line), key: "", String(cString: root.text) + hint(text, line: line))
         }
-        let positions = TOMLPositions(scanning: text)
-        return TOMLNode(value: convert(document.tomlValue, at: [], positions), line: 1)
+        return TOMLNode(value: convert(root).value, line: 1)
     }
 
     /// A hint about characters that are invalid in TOML but common in text pasted from a web page, chat or
@@ -69,30 +66,19 @@ struct TOMLNode {
         return ""
     }
 
-    private static func convert(_ value: TOMLValue, at path: [String], _ positions: TOMLPositions) -> Value {
-        switch value.type {
-        // Pasted text often has surrounding whitespace, which no setting needs.
-        case .string: return .string(TextDecoding.trimmed(value.string ?? ""))
-        case .int: return .integer(value.int ?? 0)
-        case .double: return .number(value.double ?? 0)
-        case .bool: return .flag(value.bool ?? false)
-        case .date, .time, .dateTime: return .date
-        case .array:
-            var nodes: [TOMLNode] = []
-            for (index, element) in (value.array ?? []).enumerated() {
-                nodes.append(node(element.tomlValue, at: path + [String(index)], positions))
+    private static func convert(_ node: ctoml_node) -> TOMLNode {
+        let children = UnsafeBufferPointer(start: node.children, count: node.count)
+        let value: Value =
+            switch node.kind {
+            // Pasted text often has surrounding whitespace, which no setting needs.
+            case CTOML_STRING: .string(TextDecoding.trimmed(String(cString: node.text)))
+            case CTOML_INTEGER: .integer(Int(node.integer))
+            case CTOML_FLOAT: .number(node.number)
+            case CTOML_BOOLEAN: .flag(node.integer != 0)
+            case CTOML_ARRAY: .list(children.map(convert))
+            case CTOML_TABLE: .table(children.reduce(into: [:]) { $0[String(cString: $1.key)] = convert($1) })
+            default: .date
             }
-            return .list(nodes)
-        case .table:
-            var nodes: [String: TOMLNode] = [:]
-            for (key, element) in value.table ?? [:] {
-                nodes[key] = node(element.tomlValue, at: path + [key], positions)
-            }
-            return .table(nodes)
-        }
-    }
-
-    private static func node(_ value: TOMLValue, at path: [String], _ positions: TOMLPositions) -> TOMLNode {
-        TOMLNode(value: convert(value, at: path, positions), line: positions.line(of: path))
+        return TOMLNode(value: value, line: node.line == 0 ? nil : Int(node.line))
     }
 }

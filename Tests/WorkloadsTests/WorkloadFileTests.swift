@@ -126,6 +126,19 @@ import Testing
         #expect(try images(compose) == ["1 a", "3 b"])
     }
 
+    @Test func reportsTheErrorOfEachDocumentWithItsLine() throws {
+        #expect(
+            try failure("a: &a 1\n---\nb: *a\n---\nc: 1\nd: \u{1}\n---\ne: &e [*e]\n") == """
+                file:3: invalid YAML: found undefined alias
+                file:6: invalid YAML: control characters are not allowed
+                file:8: invalid YAML: found undefined alias
+                """)
+    }
+
+    @Test func rejectsDeepNesting() throws {
+        #expect(try failure("a: " + String(repeating: "[", count: 100_000)).hasPrefix("file:1: too large"))
+    }
+
     @Test func whatIsNotFollowedIsReported() throws {
         #expect(try failure("images:\n- {name: a, newTag: '4'}\n").hasPrefix("file:2: kustomize"))
         #expect(try failure("include: [b.yaml]\nservices: {}\n").hasPrefix("file:1: include"))
