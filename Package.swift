@@ -128,7 +128,7 @@ let package = Package(
         library(
             "Access",
             [
-                "Support", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "OCI", "GoModule", "CSodium",
+                "Support", "HTTPFront", "Upstream", "Gossip", "OCI", "GoModule", "CSodium",
                 "AsyncHTTPClient", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL",
             ]),
         library(

@@ -1,5 +1,5 @@
-import ChunkStore
 import HTTPFront
+import Support
 
 /// The parts of a denial response that all handlers share, whatever their body format.
 extension AccessDenial {

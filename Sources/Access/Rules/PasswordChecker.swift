@@ -1,4 +1,3 @@
-import ChunkStore
 import NIOPosix
 import Support
 import Synchronization

@@ -1,5 +1,5 @@
-import ChunkStore
 import HTTPFront
+import Support
 import Upstream
 
 /// Headers that control how HTTP caches between the node and its clients treat a response (RFC 9111, sections

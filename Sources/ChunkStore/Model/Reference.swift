@@ -1,6 +1,7 @@
 import Support
 
 import struct FoundationEssentials.Date
+@_exported import enum Support.Visibility
 
 /// Whether a reference's content was verified against an authoritative source.
 public enum Verification: Int, Sendable, CaseIterable {
@@ -13,12 +14,6 @@ public enum Verification: Int, Sendable, CaseIterable {
     case pinnedAtFirstSight = 2
     /// There is nothing to verify against (lists, latest, tags).
     case notApplicable = 3
-}
-
-/// Who may read the content. It is public only after it was fetched anonymously, and private otherwise.
-public enum Visibility: Int, Sendable, CaseIterable {
-    case `private` = 0
-    case `public` = 1
 }
 
 /// A name that points at a blob, with where and when it was fetched.
