@@ -15,6 +15,18 @@ import Testing
         #expect(NamesInUse(["*", "site/a*", "site/ap?:1"]).patterns(in: repositories).isEmpty)
     }
 
+    @Test func widensOnlyTheLargestRepositoriesUntilTheListFits() {
+        let names = [("a", 2), ("b", 2000), ("c", 1), ("d", 1500)].flatMap { name, tags in
+            (0..<tags).map { "site/\(name):\($0)" }
+        }
+        #expect(NamesInUse(names).patterns == ["site/a:0", "site/a:1", "site/b*", "site/c:0", "site/d*"])
+    }
+
+    @Test(.timeLimit(.minutes(1))) func widensTenThousandRepositoriesQuickly() {
+        let names = (0..<10_000).map { "site/app\($0):1" } + ["other/app:1"]
+        #expect(NamesInUse(names).patterns == ["other/app*", "site/*"])
+    }
+
     @Test(arguments: [0, 10, 150, 1000])
     func longListFitsReportAndMatchesEveryName(repositories: Int) throws {
         let names = (0..<repositories).flatMap { number -> [String] in

@@ -39,13 +39,23 @@ package struct NamesInUse: Sendable, Equatable {
 
     /// Replaces the largest groups of patterns by one wildcard each, until the list fits.
     private mutating func widen(to prefix: (String) -> String) {
+        if fits { return }
         let groups = Dictionary(grouping: patterns, by: prefix)
-        for (prefix, group) in groups.sorted(by: { ($1.value.count, $0.key) < ($0.value.count, $1.key) }) {
-            var writer = WireWriter()
-            write(to: &writer)
-            guard writer.count > Self.byteLimit else { return }
-            patterns = Set(patterns).subtracting(group).union([prefix + "*"]).sorted()
+            .sorted { ($1.value.count, $0.key) < ($0.value.count, $1.key) }
+        func widened(_ count: Int) -> NamesInUse {
+            var list = self
+            let wildcards = groups[..<count].map { $0.key + "*" }
+            list.patterns = (wildcards + groups[count...].flatMap(\.value)).sorted()
+            return list
         }
+        // A wildcard takes no more space than the tags or digests that it replaces, so bisection applies.
+        self = widened(groups.indices.partitioningIndex { widened($0).fits })
+    }
+
+    private var fits: Bool {
+        var writer = WireWriter()
+        write(to: &writer)
+        return writer.count <= Self.byteLimit
     }
 
     func write(to writer: inout WireWriter) {
