@@ -1,10 +1,8 @@
 import HostedLog
+import Replication
 import Support
 
 extension BackupRepository {
-    /// How long a node remembers a deletion, in seconds.
-    private static let tombstoneLifetime: Int64 = 90 * 86400
-
     /// Throws if an older snapshot has content of which the newest has no record, not even a deletion. The node has then
     /// lost its store, and the older snapshot may be the last copy.
     func checkNothingIsLost(byDeleting numbers: [Int], newest: Int?) async throws {
@@ -12,7 +10,7 @@ extension BackupRepository {
         let current = try await snapshot(newest)
         for number in numbers.sorted(by: >) {
             guard let older = try await intactSnapshot(number),
-                current.time - older.time < Self.tombstoneLifetime,
+                current.time - older.time < ReplicatedContent.tombstoneLifetime.components.seconds,
                 let lost = older.index.names.first(where: { current.index.state.record($0) == nil })
             else { continue }
             throw CommandFailure(

@@ -159,7 +159,7 @@ private final class RenewedLock: Sendable {
     var deadline: Date { current.withLock { $0.deadline } }
 
     private func renew() async {
-        while (try? await Task.sleep(for: Self.interval)) != nil {
+        await PeriodicTask.run(every: Self.interval, starting: .afterInterval) {
             let lock = current.withLock { $0 }
             // A cancelled renewal could leave its new object behind.
             if let next = try? await Task(operation: { try await lock.renewed(for: Self.lease) }).value {

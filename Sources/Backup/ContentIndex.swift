@@ -100,8 +100,7 @@ package struct ContentIndex: Sendable {
                 continue
             }
             records.append(record)
-            let value = record.winner?.value
-            let manifests = value?.target.map { [$0] } ?? value?.manifest?.children ?? []
+            let manifests = record.winner?.value.listedManifests ?? []
             pending +=
                 manifests.map { .manifest(repository: key.group.description, $0) } + (attached[key] ?? [])
         }

@@ -55,7 +55,7 @@ package struct NodeContents: Sendable {
         for (index, record) in records.enumerated() {
             builder.add(.record(record, position: UInt64(index + 1)))
         }
-        return builder.take()
+        return builder.drain()
     }
 
     var state: LogState {

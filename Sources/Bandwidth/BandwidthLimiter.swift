@@ -17,11 +17,11 @@ public final class BandwidthLimiter: Sendable {
         /// When the waiters are checked next.
         var alarm: ContinuousClock.Instant?
         /// When the rate was last looked up in the schedule.
-        var looked: ContinuousClock.Instant
+        var lastLookup: ContinuousClock.Instant
     }
 
     /// The interval for rechecking the schedule and the priorities of flows, which clients may have joined.
-    private static let look = Duration.milliseconds(500)
+    private static let checkInterval = Duration.milliseconds(500)
 
     /// Received bytes by source. Bytes from peers in the same zone did not use the WAN link.
     public let received = ReceivedBytes(
@@ -32,12 +32,14 @@ public final class BandwidthLimiter: Sendable {
     public init(_ rates: BandwidthSchedule = BandwidthSchedule()) {
         let now = ContinuousClock.now
         state = Mutex(
-            State(rates: rates, shares: BandwidthScheduler(rate: rates.rate(at: .now), now: now), looked: now)
+            State(
+                rates: rates, shares: BandwidthScheduler(rate: rates.rate(at: .now), now: now),
+                lastLookup: now)
         )
     }
 
     /// Applies a new schedule immediately.
-    public func take(_ rates: BandwidthSchedule) {
+    public func setSchedule(_ rates: BandwidthSchedule) {
         resume { state in
             state.rates = rates
             state.shares.set(rate: rates.rate(at: .now), now: .now)
@@ -97,8 +99,8 @@ public final class BandwidthLimiter: Sendable {
         }
     }
 
-    fileprivate func took(_ count: Int, _ id: UInt64) {
-        state.withLock { $0.shares.took(Int64(count), id, now: .now) }
+    fileprivate func recordReceived(_ count: Int, _ id: UInt64) {
+        state.withLock { $0.shares.recordReceived(Int64(count), id, now: .now) }
     }
 
     fileprivate func end(_ id: UInt64, _ flow: Flow) {
@@ -142,15 +144,15 @@ public final class BandwidthLimiter: Sendable {
     }
 
     private func lookUpRate(_ state: inout State, _ now: ContinuousClock.Instant) {
-        guard !state.rates.rules.isEmpty, now - state.looked >= Self.look else { return }
-        state.looked = now
+        guard !state.rates.rules.isEmpty, now - state.lastLookup >= Self.checkInterval else { return }
+        state.lastLookup = now
         state.shares.set(rate: state.rates.rate(at: .now), now: now)
     }
 
     /// Returns the time of the next check, or nil if none is needed or an earlier one is already scheduled.
     private func newAlarm(_ state: inout State) -> ContinuousClock.Instant? {
         let now = ContinuousClock.now
-        guard let due = state.shares.due(now: now).map({ min($0, now + Self.look) }),
+        guard let due = state.shares.due(now: now).map({ min($0, now + Self.checkInterval) }),
             state.alarm.map({ due < $0 }) ?? true
         else { return nil }
         state.alarm = due
@@ -182,9 +184,9 @@ public final class ThrottledStream: Sendable {
     }
 
     /// Records that `count` bytes were received.
-    public func took(_ count: Int) {
+    public func recordReceived(_ count: Int) {
         hasBegun.store(true, ordering: .relaxed)
-        bandwidth.took(count, id)
+        bandwidth.recordReceived(count, id)
     }
 
     /// Whether the transfer was ever paused for so long that the sender may have timed out.

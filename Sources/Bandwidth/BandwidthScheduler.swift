@@ -137,7 +137,7 @@ package struct BandwidthScheduler: Sendable {
     package mutating func withdraw(_ id: UInt64) { streams[id]?.queuePosition = nil }
 
     /// Records that the stream received `count` bytes.
-    package mutating func took(_ count: Int64, _ id: UInt64, now: Instant) {
+    package mutating func recordReceived(_ count: Int64, _ id: UInt64, now: Instant) {
         guard var stream = streams[id] else { return }
         stream.received += count
         let beyond = max(0, count - stream.credit)
@@ -206,14 +206,14 @@ package struct BandwidthScheduler: Sendable {
         var best: (id: UInt64, stream: Stream, share: Share)?
         for (id, stream) in streams where stream.queuePosition != nil {
             guard let share = shares[stream.flow], isQuiet || share.priority != .ahead else { continue }
-            if let best, order(of: stream, share) >= order(of: best.stream, best.share) { continue }
+            if let best, sortKey(of: stream, share) >= sortKey(of: best.stream, best.share) { continue }
             best = (id, stream, share)
         }
         return best
     }
 
     /// Returns the sort key of a stream. Prefetches sort last, and streams with unused credit first.
-    private func order(of stream: Stream, _ share: Share) -> (Int, Int, Int64, Int, Int64, UInt64) {
+    private func sortKey(of stream: Stream, _ share: Share) -> (Int, Int, Int64, Int, Int64, UInt64) {
         let stage = share.stage
         return (
             share.priority == .ahead ? 1 : 0, stream.credit > 0 ? 0 : 1,

@@ -49,9 +49,9 @@ package final class BucketCache: SecondTier {
         async let expiry: Void = expire()
         for await reference in queue {
             guard let key = Self.key(of: reference.name, reference.digest) else { continue }
-            while (try? await upload(reference.digest, as: key)) == nil,
-                (try? await Task.sleep(for: .seconds(10))) != nil
-            {}
+            await PeriodicTask.run {
+                (try? await upload(reference.digest, as: key)) == nil ? .seconds(10) : nil
+            }
         }
         await expiry
     }
@@ -69,7 +69,7 @@ package final class BucketCache: SecondTier {
 
     private func expire() async {
         var next = ContinuousClock.now
-        repeat {
+        await PeriodicTask.run(every: .seconds(10)) {
             try? await remote.monitoring {
                 guard .now >= next else { return try await remote.open(again: true) }
                 let owners = try await BucketOwners(remote.bucket).list()
@@ -78,6 +78,6 @@ package final class BucketCache: SecondTier {
                 }
                 next = .now + Self.expiryInterval
             }
-        } while (try? await Task.sleep(for: .seconds(10))) != nil
+        }
     }
 }

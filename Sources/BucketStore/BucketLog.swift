@@ -108,14 +108,13 @@ package final class BucketLog: Sendable {
         var listing = listing
         for _ in 0..<8 {
             let keys = Set(Self.segments(in: listing).keys)
-            var unread = state.withLock { keys.subtracting($0.read).subtracting($0.corrupt).sorted(by: >) }[
-                ...]
+            let unread = state.withLock { keys.subtracting($0.read).subtracting($0.corrupt).sorted(by: >) }
             var isComplete = true
-            while case let batch = Array(unread.prefix(8)), !batch.isEmpty {
-                unread = unread.dropFirst(batch.count)
-                for (key, records) in zip(
-                    batch, try await batch.concurrentMap(atOnce: 8) { try await self.records(in: $0) })
-                {
+            for batch in unread.batches(of: 8) {
+                let segments = try await Array(batch).concurrentMap(atOnce: 8) {
+                    try await self.records(in: $0)
+                }
+                for (key, records) in zip(batch, segments) {
                     guard let records else {
                         isComplete = false
                         continue

@@ -41,14 +41,10 @@ package struct BucketOwners: Sendable {
         let (lock, _) = try await BucketLock.acquire(
             BucketLock.everything, in: BucketStore.claim, of: bucket, for: .seconds(12), waiting: .seconds(20)
         )
-        do {
+        try await lock.release {
             if try await list().isEmpty {
                 try await bucket.put(Self.prefix + name, [], before: lock.deadline)
             }
-        } catch {
-            await lock.release()
-            throw error
         }
-        await lock.release()
     }
 }

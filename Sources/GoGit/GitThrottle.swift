@@ -30,7 +30,7 @@ final class GitThrottle: Sendable {
             let count = max(0, size - (state.size ?? size))
             state.size = size
             state.isWaiting = count > 0
-            if count > 0 { stream.took(Int(count)) }
+            if count > 0 { stream.recordReceived(Int(count)) }
             return count > 0
         }
         guard isNew else { return false }

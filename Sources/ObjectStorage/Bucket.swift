@@ -164,7 +164,8 @@ package final class Bucket: Sendable {
         var headers = Signer.Fields()
         // Not all servers check the SHA-256 of a body.
         if let body = call.body { headers["content-md5"] = await Self.checksum(of: body) }
-        for attempt in 1... {
+        var backoff = Backoff(initial: .milliseconds(40), maximum: .seconds(2))
+        while true {
             let (request, time) = (try await request(call, headers), now)
             var failure: BucketError
             do throws(UpstreamFailure) {
@@ -183,14 +184,13 @@ package final class Bucket: Sendable {
             if failure.kind == .credentials { credentials.wereRejected() }
             let wasSkewed = abs(now.timeIntervalSince(time)) > 300
             let retries = max(failure.retries, wasSkewed ? 2 : failure.kind == .credentials ? 1 : 0)
-            let pause = failure.retries > 0 ? Int.random(in: 20...40) << attempt : 0
-            if attempt <= retries, (try? await Task.sleep(for: .milliseconds(pause))) != nil { continue }
+            let pause = backoff.next() * (failure.retries > 0 ? Double.random(in: 1...2) : 0)
+            if backoff.failures <= retries, (try? await Task.sleep(for: pause)) != nil { continue }
             if let deadline = call.deadline, now >= deadline {
                 failure = BucketError(.unavailable, "\(location): a lock expired before the request arrived")
             }
             throw failure
         }
-        preconditionFailure("the last attempt returns or throws")
     }
 
     private func request(_ call: Call, _ headers: Signer.Fields) async throws(BucketError) -> UpstreamRequest

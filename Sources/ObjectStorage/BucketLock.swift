@@ -82,12 +82,12 @@ package struct BucketLock: Sendable {
             await lock.release()
             // Behind a crashed writer's lock, this leaves the others time to write between the attempts.
             let retry = scope == everything ? ContinuousClock.now + .seconds(2) : end
-            var pause = 10
+            var backoff = Backoff(initial: .milliseconds(10), maximum: .milliseconds(250))
             while .now < min(end, retry),
-                (try? await Task.sleep(for: .milliseconds(Int.random(in: pause...2 * pause)))) != nil,
+                (try? await Task.sleep(for: backoff.current * Double.random(in: 1...2))) != nil,
                 !rivals(try await bucket.list(prefix), of: nil).isEmpty
             {
-                pause = min(2 * pause, 250)
+                backoff.next()
             }
         } while .now < end && !Task.isCancelled
         throw BucketError(.unavailable, "\(bucket.location) is locked by another writer; try again")
@@ -119,6 +119,15 @@ package struct BucketLock: Sendable {
         try await bucket.put(next.key, [], before: deadline)
         if let previous { try? await bucket.delete(previous) }
         return next
+    }
+
+    /// Runs `body`, and then releases the lock even if it throws.
+    package func release(after body: () async throws -> Void) async throws {
+        do { try await body() } catch {
+            await release()
+            throw error
+        }
+        await release()
     }
 
     /// If this fails, the lock expires. It also works in a cancelled task.

@@ -75,7 +75,8 @@ package final class CredentialSource: Sendable {
     private func find() async throws -> Found {
         if let id = settings.accessKeyID, let file = settings.secretKeyFile {
             return (
-                AWSCredentials(accessKeyID: id, secretKey: try await Self.word(in: file), sessionToken: nil),
+                AWSCredentials(
+                    accessKeyID: id, secretKey: try await Self.readSecret(from: file), sessionToken: nil),
                 Self.fileLifetime
             )
         }
@@ -97,18 +98,18 @@ package final class CredentialSource: Sendable {
         {
             return try Self.parse(
                 json: try await send(
-                    UpstreamURL(parsing: url), ["authorization": try await Self.word(in: file)]))
+                    UpstreamURL(parsing: url), ["authorization": try await Self.readSecret(from: file)]))
         }
         throw BucketError(
             .credentials,
             "set aws.access_key_id and aws.secret_key_file, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
     }
 
-    private static func word(in file: String) async throws -> String {
-        let word = TextDecoding.word(
+    private static func readSecret(from file: String) async throws -> String {
+        let secret = TextDecoding.word(
             try await NIOThreadPool.singleton.runIfActive { try TextFile.firstLine(of: file) } ?? "")
-        guard !word.isEmpty else { throw BucketError(.credentials, "\(file) is empty") }
-        return word
+        guard !secret.isEmpty else { throw BucketError(.credentials, "\(file) is empty") }
+        return secret
     }
 
     private func assume(_ role: String, tokenFile: String) async throws -> Found {
@@ -117,7 +118,7 @@ package final class CredentialSource: Sendable {
             ?? UpstreamURL(parsing: variable("ENDPOINT_URL_STS") ?? "https://sts.\(region).amazonaws.com")
         let form = Signer.encode([
             "Action": "AssumeRoleWithWebIdentity", "Version": "2011-06-15", "RoleArn": role,
-            "RoleSessionName": "edgenode", "WebIdentityToken": try await Self.word(in: tokenFile),
+            "RoleSessionName": "edgenode", "WebIdentityToken": try await Self.readSecret(from: tokenFile),
         ])
         let reply = XMLFragment(try await send(url, method: .form(form)))
         return try Self.temporary(reply["AccessKeyId"], reply["SecretAccessKey"], reply["SessionToken"])

@@ -114,10 +114,8 @@ extension ReplicatedContent {
         health.shortBlobs = layers.mapValues(\.count)
         // Requests wait for the lock, so it is released between batches.
         let keys = hosted.read { $0.records.map(\.key) }
-        let problems = stride(from: 0, to: keys.count, by: 500).flatMap { start in
-            hosted.read {
-                Self.problems(of: keys[start...].prefix(500), short, in: $0, knowsPeers: knowsAll)
-            }
+        let problems = keys.batches(of: 500).flatMap { batch in
+            hosted.read { Self.problems(of: batch, short, in: $0, knowsPeers: knowsAll) }
         }
         health.problems = problems.map { (name: $0.key.description, problem: $0) }
             .sorted { ($1.problem.condition, $0.name) < ($0.problem.condition, $1.name) }.map(\.problem)

@@ -99,7 +99,7 @@ extension ReplicatedContent {
         if location == nil, isRead, bucket != nil {
             if hosted.read({ !$0.uses.contains(digest, in: group) }) { await replicator.catchUp(on: group) }
             try checkIsKnown("\(repository)")
-            location = hosted.read { $0.uses.contains(digest, in: group) ? $0.uses.size(of: digest) : nil }
+            location = hosted.read { $0.uses.size(of: digest, in: group) }
                 .map { Replicator.Location(size: $0, holders: []) }
         }
         if !isRead, let found = location, found.holders.isEmpty,

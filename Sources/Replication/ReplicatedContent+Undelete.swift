@@ -66,11 +66,9 @@ extension ReplicatedContent {
         }
         // A peer uploads the blobs that it finds to the bucket, which a dry run must not cause.
         for peer in replicator.reachablePeers(of: group).map(\.member.name) where bucket == nil || !isDryRun {
-            let digests = Array(missing)
-            for start in stride(from: 0, to: digests.count, by: ReplicationRequest.blobLimit) {
-                let page = Array(digests[start...].prefix(ReplicationRequest.blobLimit))
+            for page in Array(missing).batches(of: ReplicationRequest.blobLimit) {
                 // Release 0.3.0 refuses the request, for which `call` would count it as unreachable.
-                let request = ReplicationRequest.recover(group, page).encoded
+                let request = ReplicationRequest.recover(group, Array(page)).encoded
                 guard
                     case .ok(let bytes)? = await replicator.client?.callHosting(
                         request, at: peer, silence: .seconds(10)),

@@ -34,8 +34,7 @@ extension ReplicatedContent {
     /// - Returns: nil if the peer is unreachable or does not know the request.
     package func usage(of digests: [Digest], in group: HostedGroup, at peer: PeerName) async -> ImageUsage? {
         var usage = ImageUsage()
-        for start in stride(from: 0, to: digests.count, by: ReplicationRequest.blobLimit) {
-            let page = Array(digests[start...].prefix(ReplicationRequest.blobLimit))
+        for page in digests.batches(of: ReplicationRequest.blobLimit).map(Array.init) {
             guard let bytes = await replicator.call(.usage(group, page), at: peer, silence: .seconds(10)),
                 let reply = await replicator.parse(bytes, from: peer, as: ImageUsage.init(parsing:))
             else { return nil }

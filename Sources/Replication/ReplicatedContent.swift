@@ -84,7 +84,7 @@ package final class ReplicatedContent: Sendable {
         guard !tables.isEmpty || bucket != nil else { return }
         let isReplicated = !tables.scope.isEmpty && replicator.client != nil
         await withDiscardingTaskGroup { tasks in
-            tasks.addTask { await Self.repeating(every: .seconds(1)) { await self.keepUp() } }
+            tasks.addTask { await Self.repeating(every: .seconds(1)) { await self.maintainLog() } }
             if let bucket {
                 tasks.addTask { [replicator] in
                     await bucket.run { _ = await replicator.fetch($0, of: $1, preferring: nil) }
@@ -109,15 +109,7 @@ package final class ReplicatedContent: Sendable {
         }
     }
 
-    /// Does one round of everything that `run` does for replication, without delays.
-    package func replicateNow() async {
-        await replicator.syncAll()
-        _ = await exchangeWithEarlierReleases()
-        _ = await keepUp()
-        for layers in [false, true] { await replicator.repair(layers: layers, waits: false) }
-    }
-
-    private func keepUp() async -> Bool {
+    func maintainLog() async -> Bool {
         await hosted.refresh()
         let isDeclared = (try? await declareSettings()) != nil
         if hosted.needsCompaction { await hosted.compact(readByAll: replicator.readByAll) }
@@ -125,7 +117,7 @@ package final class ReplicatedContent: Sendable {
         return (try? await hosted.flush()) != nil && !hosted.needsCompaction && isDeclared
     }
 
-    private func exchangeWithEarlierReleases() async -> Bool {
+    func exchangeWithEarlierReleases() async -> Bool {
         do { try await legacy.round() } catch {
             if !Task.isCancelled {
                 logger.error("failed to replicate with peers of an earlier release: \(error)")
@@ -137,12 +129,12 @@ package final class ReplicatedContent: Sendable {
 
     /// - Parameter step: returns false if it failed, which delays the next step.
     private static func repeating(every interval: Duration, _ step: () async -> Bool) async {
-        while !Task.isCancelled {
+        await PeriodicTask.run {
             let start = ContinuousClock.now
             let isDone = await step()
             // A step that has much to look at every time must not use a whole core.
             let pause = max(interval, min((.now - start) * 10, interval * 10))
-            try? await Task.sleep(for: isDone ? pause : interval * 10)
+            return isDone ? pause : interval * 10
         }
     }
 }

@@ -260,7 +260,7 @@ public final class HTTPUpstreamClient: UpstreamTransport {
             response, upstream: upstream, expected: request.method == .head ? nil : metadata.length,
             total: isSuccess ? request.limit : Int64(UpstreamErrorResponse.bodyLimit),
             bandwidth: request.bandwidth)
-        request.bandwidth?.took(
+        request.bandwidth?.recordReceived(
             response.headers.reduce(32) { $0 + $1.name.utf8.count + $1.value.utf8.count + 4 })
         if isSuccess {
             // Like other clients, ignore all other encodings and treat the bytes as the content.
@@ -324,7 +324,7 @@ public final class HTTPUpstreamClient: UpstreamTransport {
                 do {
                     for try await part in response.body where part.readableBytes > 0 {
                         received += Int64(part.readableBytes)
-                        bandwidth?.took(part.readableBytes)
+                        bandwidth?.recordReceived(part.readableBytes)
                         guard await handover?.offer(part) ?? false else { return }
                         guard let bandwidth, received != expected else { continue }
                         handover?.hold()

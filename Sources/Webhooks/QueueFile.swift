@@ -71,16 +71,10 @@ struct QueueFile: Sendable {
     }
 
     private func contents() throws(Failure) -> [UInt8] {
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        if descriptor < 0, errno == ENOENT { return [] }
-        try check(descriptor)
-        defer { close(descriptor) }
-        var (bytes, buffer) = ([UInt8](), [UInt8](repeating: 0, count: 64 << 10))
-        while true {
-            let count = buffer.withUnsafeMutableBytes { Glibc.read(descriptor, $0.baseAddress, $0.count) }
-            if count < 0, errno == EINTR { continue }
-            guard try check(count) > 0 else { return bytes }
-            bytes += buffer[..<count]
+        do { return try TextFile(path, limit: .max).bytes } catch {
+            guard case .unreadable(_, let code) = error else { throw Failure(path: path, code: EINVAL) }
+            guard code == ENOENT else { throw Failure(path: path, code: code) }
+            return []
         }
     }
 

@@ -9,13 +9,10 @@ import struct FoundationEssentials.Date
 /// Delivers the queue of one endpoint: one event at a time, each until the endpoint accepts it. It lasts across
 /// configuration reloads.
 final class WebhookSender: Sendable {
-    private static let longestDelay = Duration.seconds(60)
-
     /// A series of failed attempts.
     private struct Outage {
         let start = ContinuousClock.now
-        /// Doubles with each failure.
-        var delay = Duration.milliseconds(500)
+        var backoff = Backoff(initial: .seconds(1), maximum: .seconds(60))
         var nextAttempt = ContinuousClock.now
         var hasRaisedAlarm = false
     }
@@ -94,8 +91,7 @@ final class WebhookSender: Sendable {
     private func noteFailure(_ reason: String, of endpoint: WebhookEndpoint) {
         let (isFirst, raisesAlarm) = state.withLock { state in
             var outage = state.outage ?? Outage()
-            outage.delay = min(outage.delay * 2, Self.longestDelay)
-            outage.nextAttempt = .now + outage.delay
+            outage.nextAttempt = .now + outage.backoff.next()
             let raisesAlarm = !outage.hasRaisedAlarm && .now >= outage.start + endpoint.alarmAfter
             if raisesAlarm { outage.hasRaisedAlarm = true }
             defer { (state.outage, state.failures) = (outage, state.failures + 1) }

@@ -59,7 +59,7 @@ private struct SimulatedLine {
             }
             guard let id = transfer.stream, let arrival = transfer.arrival, arrival <= now else { continue }
             let count = min(transfer.size, transfer.read)
-            shares.took(count, id, now: clock)
+            shares.recordReceived(count, id, now: clock)
             received += count
             transfers[index].size -= count
             transfers[index].arrival = nil

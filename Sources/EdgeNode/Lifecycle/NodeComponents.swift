@@ -297,7 +297,7 @@ final class NodeComponents: Sendable {
         if configuration.cluster.members != last.configuration.cluster.members {
             persistent.cluster?.gossip.take(configuration.cluster.members)
         }
-        persistent.bandwidth.take(configuration.effectiveRates)
+        persistent.bandwidth.setSchedule(configuration.effectiveRates)
         persistent.deltas.configure(configuration.deltaSettings)
         previous.take(last.clients)
         await health.configure(configuration)

@@ -8,8 +8,7 @@ struct NameLinks {
     init(_ names: [(HostedKey, HostedValue)]) {
         for (key, value) in names {
             let repository = key.group.description
-            let parts = value.manifest?.children ?? value.target.map { [$0] } ?? []
-            links[key, default: []] += parts.map { .manifest(repository: repository, $0) }
+            links[key, default: []] += value.listedManifests.map { .manifest(repository: repository, $0) }
             guard let subject = key.signedDigest ?? value.manifest?.subject else { continue }
             links[.manifest(repository: repository, subject), default: []].append(key)
         }

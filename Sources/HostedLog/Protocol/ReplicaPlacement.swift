@@ -17,7 +17,7 @@ package enum ReplicaPlacement {
 
     /// Returns the nodes in the order in which a push asks them: those that need the fewest bytes, then the nearest.
     /// Ties go to the same nodes for every push to a group, so that they can fetch deltas.
-    package static func order(_ candidates: [Candidate], for group: HostedGroup) -> [String] {
+    package static func rank(_ candidates: [Candidate], for group: HostedGroup) -> [String] {
         let seed = Array(group.description.utf8)
         return candidates.map {
             ($0.missingBytes, $0.distance, Digest(of: seed + Array($0.node.utf8)), $0.node)

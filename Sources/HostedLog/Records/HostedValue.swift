@@ -55,6 +55,8 @@ package enum HostedValue: Hashable, Sendable {
     package var target: Digest? { if case .tag(let digest) = self { digest } else { nil } }
     package var manifest: ManifestRecord? { if case .manifest(let record) = self { record } else { nil } }
     package var module: ModuleRecord? { if case .module(let record) = self { record } else { nil } }
+    /// The target of a tag, or the platforms of an index.
+    package var listedManifests: [Digest] { target.map { [$0] } ?? manifest?.children ?? [] }
 }
 
 package enum Presence: UInt8, Sendable {

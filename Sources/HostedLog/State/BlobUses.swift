@@ -48,6 +48,11 @@ package struct BlobUses: Sendable {
 
     package func size(of digest: Digest) -> Int64? { uses[Key(digest)]?.size }
 
+    /// Returns nil unless the group needs the blob.
+    package func size(of digest: Digest, in group: HostedGroup) -> Int64? {
+        contains(digest, in: group) ? size(of: digest) : nil
+    }
+
     package func groups(of digest: Digest) -> [HostedGroup] {
         owners(of: Key(digest)).map { groupList[Int($0.group)].group }
     }

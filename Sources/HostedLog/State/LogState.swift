@@ -23,7 +23,7 @@ package struct LogState: Sendable {
     private var tagsByManifest = ManifestTags()
     private var tagsByRepository: [String: Set<String>] = [:]
     /// For each manifest, the number of existing indexes that list it.
-    private var parentCounts: [KeyFingerprint: Int] = [:]
+    private var parentCounts = CountedSet<KeyFingerprint>()
 
     package init() {}
 
@@ -67,7 +67,7 @@ package struct LogState: Sendable {
 
     /// Whether an existing index of the repository lists the manifest.
     package func isListedByIndex(_ digest: Digest, in repository: String) -> Bool {
-        parentCounts[KeyFingerprint(.manifest(repository: repository, digest))] != nil
+        parentCounts.contains(KeyFingerprint(.manifest(repository: repository, digest)))
     }
 
     /// Whether a client deleted the blob from the repository, and has not uploaded it since.
@@ -181,7 +181,7 @@ package struct LogState: Sendable {
 
     private func shouldCount(_ key: HostedKey) -> Bool {
         guard let presence = record(key)?.winner?.presence else { return false }
-        return presence == .live || presence == .released && parentCounts[KeyFingerprint(key)] != nil
+        return presence == .live || presence == .released && parentCounts.contains(KeyFingerprint(key))
     }
 
     /// Adds a record to the derived tables, or removes it from them.
@@ -218,8 +218,7 @@ package struct LogState: Sendable {
             if isCounted { uses.add(blob, to: key.group) } else { uses.remove(blob.digest, from: key.group) }
         }
         for child in children.map(KeyFingerprint.init) {
-            let count = parentCounts[child, default: 0] + (isCounted ? 1 : -1)
-            parentCounts[child] = count > 0 ? count : nil
+            if isCounted { parentCounts.insert(child) } else { parentCounts.remove(child) }
         }
         return children
     }

@@ -1,6 +1,3 @@
-import Replication
-import Routing
-
 /// The reason why a retention run leaves a repository as it is.
 enum RetentionObstacle: Error, CustomStringConvertible {
     case unreachable([String])
@@ -32,12 +29,5 @@ enum RetentionObstacle: Error, CustomStringConvertible {
             "the rules would delete \(deleted) of its \(total) images; \(confirm)"
         case .minutes: "a period is in minutes, which may have been meant as months; \(confirm)"
         }
-    }
-}
-
-extension ReplicatedContent {
-    func retentionDisagreement(in registry: HostedRegistry) -> RetentionObstacle? {
-        let nodes = nodesWithOtherRules(than: registry)
-        return nodes.isEmpty ? nil : .otherRules(nodes)
     }
 }

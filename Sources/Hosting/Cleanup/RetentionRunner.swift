@@ -53,7 +53,7 @@ package final class RetentionRunner: Sendable {
     private let clock: StoreClock
     private let audit: any AuditLog
     private let logger: Logger
-    private let file: RetentionJournalFile
+    private let file: StateFile
     /// Held while the journal is in use.
     private let running = AsyncMutex()
     private let journal = Mutex<RetentionJournal?>(nil)
@@ -69,7 +69,7 @@ package final class RetentionRunner: Sendable {
     ) {
         (self.content, self.uploads, self.clock) = (content, uploads, clock)
         (self.audit, self.logger) = (audit, logger)
-        file = RetentionJournalFile(environment: content.store.environment, logger: logger)
+        file = StateFile(content.store.environment.layout.root + "/retention.json")
         due = Mutex(clock.uptime() + Self.interval)
     }
 
@@ -84,10 +84,7 @@ package final class RetentionRunner: Sendable {
     /// later push has a known minimum time.
     func start() async {
         let policies = Dictionary(registries.map { ($0.host, $0.retention) }) { first, _ in first }
-        let isChanged = lastPolicies.withLock { last in
-            defer { last = policies }
-            return last != policies
-        }
+        let isChanged = lastPolicies.withLock { exchange(&$0, with: policies) } != policies
         // The operator gets time for a dry run of new rules.
         if isChanged { due.withLock { $0 = clock.uptime() + Self.interval } }
         guard !registries.isEmpty else { return }
@@ -104,10 +101,10 @@ package final class RetentionRunner: Sendable {
         else {
             return
         }
-        while (try? await Task.sleep(for: .seconds(5))) != nil {
+        await PeriodicTask.run(every: .seconds(5), starting: .afterInterval) {
             // An unreadable journal is reported by the hourly run.
             try? await withJournal { notePeers(in: &$0) }
-            guard clock.uptime() >= due.withLock({ $0 }) else { continue }
+            guard clock.uptime() >= due.withLock({ $0 }) else { return }
             due.withLock { $0 = clock.uptime() + Self.interval }
             await logFailure { _ = try await run(isDryRun: false) }
         }
@@ -190,7 +187,8 @@ package final class RetentionRunner: Sendable {
             plan = try await pool.run { [usage] in planner.plan(usage: usage, among: candidates) }
         }
         let (deleted, planned) = (plan.deleted, run.index.position)
-        if let disagreement = content.retentionDisagreement(in: registry) { throw disagreement }
+        let disagreeing = content.nodesWithOtherRules(than: registry)
+        guard disagreeing.isEmpty else { throw RetentionObstacle.otherRules(disagreeing) }
         guard !deleted.isEmpty else { return }
         try await checkConfirmation(graph.imageCounts(among: deleted), in: group, of: registry, &run)
         if !run.isDryRun {
@@ -290,17 +288,27 @@ package final class RetentionRunner: Sendable {
         _ body: (inout RetentionJournal) async throws -> Value
     ) async throws -> Value {
         try await running.locked {
-            let before: RetentionJournal
-            if let loaded = journal.withLock({ $0 }) {
-                before = loaded
-            } else {
-                before = try await file.load()
-            }
+            let before = try await currentJournal()
             var changed = before
             let value = try await body(&changed)
             journal.withLock { [changed] in $0 = changed }
-            if changed != before { await file.save(changed) }
+            guard changed != before else { return value }
+            // A failure is only logged, because a full disk must not prevent deletions.
+            do { try await file.save(json: changed, formatting: []) } catch {
+                if !Task.isCancelled { logger.warning("failed to save the state of retention: \(error)") }
+            }
             return value
+        }
+    }
+
+    /// Returns an empty journal if the file is missing or corrupt.
+    private func currentJournal() async throws -> RetentionJournal {
+        if let loaded = journal.withLock({ $0 }) { return loaded }
+        do { return try await file.load(RetentionJournal.self) ?? RetentionJournal() } catch is DecodingError
+        {
+            logger.warning(
+                "\(file.path) is corrupt and will be replaced; the ages of untagged manifests start again")
+            return RetentionJournal()
         }
     }
 

@@ -113,10 +113,10 @@ package struct HostedRequest: Sendable {
                 String(validating: $0, as: UTF8.self)
             })
         else { return nil }
-        let word = "/blobs/uploads"
-        if path.hasSuffix(word) { return (String(path.dropLast(word.count)), "") }
-        guard let slash = path.lastIndex(of: "/"), path[..<slash].hasSuffix(word) else { return nil }
-        return (String(path[..<slash].dropLast(word.count)), String(path[path.index(after: slash)...]))
+        let suffix = "/blobs/uploads"
+        if path.hasSuffix(suffix) { return (String(path.dropLast(suffix.count)), "") }
+        guard let slash = path.lastIndex(of: "/"), path[..<slash].hasSuffix(suffix) else { return nil }
+        return (String(path[..<slash].dropLast(suffix.count)), String(path[path.index(after: slash)...]))
     }
 }
 

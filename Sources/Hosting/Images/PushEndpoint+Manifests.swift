@@ -31,7 +31,7 @@ extension PushEndpoint {
                     "the uploaded manifest has the digest \(digest), not \(named)")
             }
         }
-        let content = try read(bytes, told: admitted.request.headers["Content-Type"])
+        let content = try parseManifest(bytes, contentType: admitted.request.headers["Content-Type"])
         if announced == nil { try await checkQuota(admitted, adding: Int64(bytes.count)) }
         var warning: String?
         if admitted.registry.isExternal {
@@ -86,8 +86,8 @@ extension PushEndpoint {
         }
     }
 
-    private func read(
-        _ bytes: [UInt8], told header: String?
+    private func parseManifest(
+        _ bytes: [UInt8], contentType header: String?
     ) throws(RegistryError) -> (manifest: Manifest, type: String) {
         let manifest: Manifest
         do throws(ManifestError) { manifest = try Manifest(parsing: bytes) } catch {

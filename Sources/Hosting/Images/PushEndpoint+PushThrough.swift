@@ -117,7 +117,6 @@ extension PushEndpoint {
         do {
             wasCached = try await store.reference(link) != nil
             waiting = try await withWriteLock(repository) {
-                () async throws(any Error) -> [PushQueue.Waiting] in
                 try await pushes.logins.keeping(identity) { login in
                     var waiting: [Reference] = []
                     for location in locations {
@@ -146,10 +145,8 @@ extension PushEndpoint {
                 throw reason
             }
             for push in waiting.map(\.push) { try await pushes.show(push) }
-        } catch let error as RegistryError {
-            throw error
         } catch {
-            throw refusal(error, admitted)
+            throw error as? RegistryError ?? refusal(error, admitted)
         }
         if case .delivered = outcome { return false }
         return true

@@ -112,7 +112,7 @@ extension PushEndpoint {
             _ = try await store(references)
             return
         }
-        _ = try await withWriteLock(repository) { () async throws(any Error) -> Int64 in
+        _ = try await withWriteLock(repository) {
             try await store(try await service.sparingManifest(digest, of: repository, references))
         }
     }
@@ -195,7 +195,7 @@ extension PushEndpoint {
         }
         guard first == upload.count else {
             var headers = Headers()
-            mark(&headers, upload, admitted)
+            addProgress(to: &headers, upload, admitted)
             throw RegistryError(
                 .rangeNotSatisfiable, .blobUploadInvalid,
                 "the chunk begins at byte \(first), but the upload is at byte \(upload.count)",
@@ -210,12 +210,13 @@ extension PushEndpoint {
 
     func progress(_ upload: any BlobUpload, _ admitted: AdmittedChange, _ status: Status) -> Response {
         var response = Response(status: status)
-        mark(&response.headers, upload, admitted)
+        addProgress(to: &response.headers, upload, admitted)
         return response
     }
 
     /// Adds the headers that give the upload's URL and progress.
-    private func mark(_ headers: inout Headers, _ upload: any BlobUpload, _ admitted: AdmittedChange) {
+    private func addProgress(to headers: inout Headers, _ upload: any BlobUpload, _ admitted: AdmittedChange)
+    {
         headers.add("Location", admitted.location("blobs/uploads/\(upload.id)"))
         headers.add("Range", "0-\(max(0, upload.count - 1))")
         headers.add("Docker-Upload-UUID", "\(upload.id)")

@@ -81,15 +81,11 @@ package final class PushEndpoint: Sendable {
     }
 
     /// Runs `body` under the repository's write lock.
-    package func withWriteLock<Value: Sendable, Failure>(
-        _ repository: Repository, _ body: () async throws(Failure) -> Value
-    ) async throws(Failure) -> Value {
-        let turns = uploads.repositoryLocks
-        let turn = turns[Int(UInt(bitPattern: repository.hashValue) % UInt(turns.count))]
-        let outcome: Result<Value, Failure> = await turn.locked {
-            do throws(Failure) { return .success(try await body()) } catch { return .failure(error) }
-        }
-        return try outcome.get()
+    func withWriteLock<Value: Sendable>(
+        _ repository: Repository, _ body: () async throws -> Value
+    ) async throws -> Value {
+        let locks = uploads.repositoryLocks
+        return try await locks[Int(UInt(bitPattern: repository.hashValue) % UInt(locks.count))].locked(body)
     }
 
     package func record(

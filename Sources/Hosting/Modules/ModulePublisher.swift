@@ -39,7 +39,7 @@ package final class ModulePublisher: Sendable {
     package let content: ReplicatedContent
     private let clock: StoreClock
     /// Held while a version is validated and stored, so that waiting publications hold no parsed data.
-    private let turn = AsyncMutex()
+    private let lock = AsyncMutex()
 
     package init(_ intake: ModuleImporter, content: ReplicatedContent, clock: StoreClock) {
         (self.intake, self.content, self.clock) = (intake, content, clock)
@@ -54,7 +54,7 @@ package final class ModulePublisher: Sendable {
         var outcome = Outcome.published
         let acknowledgement = try await content.publish(module: HostedGroup(module), by: user) { last in
             if content.hosted.read({ $0.module("\(module)") != nil }) { outcome = .cached }
-            return try await turn.locked { try await store(module, zip, sum: last?.sum) }
+            return try await lock.locked { try await store(module, zip, sum: last?.sum) }
         }
         return (outcome, acknowledgement)
     }
@@ -64,9 +64,8 @@ package final class ModulePublisher: Sendable {
     {
         let goMod = try await Self.goMod(of: module, in: zip)
         let now = clock.now
-        let info = Array(
-            #"{"Version":"\#(module.version)","Time":"\#(CommitTime(Int64(now.timeIntervalSince1970)).text)"}"#
-                .utf8)
+        let info = VersionInfo.bytes(
+            version: "\(module.version)", time: CommitTime(Int64(now.timeIntervalSince1970)).text)
         let claim = ModuleClaim(from: .imported, at: now, access: .private)
         do {
             // A conflicting zip is rejected before anything is stored.

@@ -51,14 +51,14 @@ struct ImagePush: Sendable {
                     .notFound, .manifestUnknown,
                     "failed to read the manifest from this node's store: \(error)"))
         }
-        try await withBlobs(of: manifest)
+        try await pushBlobs(of: manifest)
         let metadata = try await send(
             "manifests/\(push.reference)",
             UpstreamWriteRequest(.put, contentType: push.type, body: .bytes(bytes)))
         try await confirm(metadata)
         // The client was told that the subject is indexed, but the registry did not confirm it.
         if let subject = manifest.subject, metadata.subject == nil {
-            try await list(
+            try await addReferrer(
                 Descriptor(
                     mediaType: push.type, digest: push.digest, size: Int64(bytes.count),
                     artifactType: manifest.artifactType ?? manifest.config?.mediaType,
@@ -80,7 +80,7 @@ struct ImagePush: Sendable {
 
     /// Adds a manifest to its subject's fallback tag, for registries without a referrers API (OCI
     /// distribution specification 1.1, "Referrers Tag Schema").
-    private func list(_ manifest: Descriptor, under subject: Digest) async throws(Failure) {
+    private func addReferrer(_ manifest: Descriptor, under subject: Digest) async throws(Failure) {
         guard let tag = try? Tag("\(subject.algorithm.rawValue)-\(subject.hex.prefix(64))") else { return }
         var listed: [Descriptor] = []
         do throws(UpstreamFailure) {
@@ -96,13 +96,13 @@ struct ImagePush: Sendable {
             "manifests/\(tag)", UpstreamWriteRequest(.put, contentType: MediaType.index, body: .bytes(index)))
     }
 
-    private func withBlobs(of manifest: Manifest) async throws(Failure) {
+    private func pushBlobs(of manifest: Manifest) async throws(Failure) {
         let failure = await withTaskGroup(of: Failure?.self) { group -> Failure? in
             var rest = manifest.pushedBlobs[...]
             func begin() {
                 guard let part = rest.popFirst() else { return }
                 group.addTask {
-                    do throws(Failure) { try await bring(part, of: manifest) } catch { return error }
+                    do throws(Failure) { try await pushBlob(part, of: manifest) } catch { return error }
                     return nil
                 }
             }
@@ -122,7 +122,7 @@ struct ImagePush: Sendable {
 
     // MARK: blobs
 
-    private func bring(_ part: Descriptor, of manifest: Manifest) async throws(Failure) {
+    private func pushBlob(_ part: Descriptor, of manifest: Manifest) async throws(Failure) {
         if try await has(part.digest, size: part.size) { return }
         let object: StoredObject?
         do { object = try await open(part.digest) } catch {

@@ -1,36 +1,25 @@
 import ChunkStore
-import GoGit
-import PullThrough
 import RegistryCore
 import Support
 import Synchronization
 import Upstream
 
-import class FoundationEssentials.FileManager
-import class FoundationEssentials.JSONDecoder
-import class FoundationEssentials.JSONEncoder
-
 /// Stores the client credentials of undelivered pushes, in a file that only the node's user can read.
 package final class PushCredentialStore: Sendable {
-    private struct Login: Codable {
+    private struct Login: Codable, Equatable {
         var user: String?
         var secret: String
     }
 
-    private struct UnreadableFile: Error, CustomStringConvertible {
-        let path: String
-        var description: String { "failed to read \(path)" }
-    }
-
     /// If nil, the credentials are lost when the process exits.
-    private let path: String?
+    private let file: StateFile?
     /// The credentials, if there is no file.
     private let logins: Mutex<[String: Login]> = Mutex([:])
     /// Held while the file is read and rewritten. It is static because the previous configuration's queue
     /// uses the file too.
-    private static let turn = AsyncMutex()
+    private static let lock = AsyncMutex()
 
-    package init(path: String?) { self.path = path }
+    package init(path: String?) { file = path.map { StateFile($0) } }
 
     /// Stores the pusher's credentials durably, and keeps them at least until `body` has stored the push that
     /// needs them.
@@ -44,13 +33,9 @@ package final class PushCredentialStore: Sendable {
             case .basic(let user, let password): Login(user: user, secret: password)
             case .bearer(let token): Login(secret: token)
             }
-        return try await Self.turn.locked {
+        return try await Self.lock.locked {
             var known = try await read()
-            if let same = known.first(where: {
-                $0.value.user == login.user && $0.value.secret == login.secret
-            }) {
-                return try await body(same.key)
-            }
+            if let same = known.first(where: { $0.value == login }) { return try await body(same.key) }
             let key = Hex.encode((0..<8).map { _ in UInt8.random(in: 0...255) })
             known[key] = login
             try await write(known)
@@ -59,13 +44,13 @@ package final class PushCredentialStore: Sendable {
     }
 
     package func credential(_ key: String) async -> UpstreamCredential? {
-        guard let login = try? await Self.turn.locked({ try await read()[key] }) else { return nil }
+        guard let login = try? await Self.lock.locked({ try await read()[key] }) else { return nil }
         return login.user.map { .basic(user: $0, password: login.secret) } ?? .bearer(token: login.secret)
     }
 
     /// Removes the credentials that no queued push needs.
     func tidy(_ store: ChunkStore) async throws {
-        try await Self.turn.locked {
+        try await Self.lock.locked {
             let known = try await read()
             let keys = Set(try await store.references(prefix: PendingPush.prefix).compactMap(\.validator))
             let left = known.filter { keys.contains($0.key) }
@@ -74,23 +59,13 @@ package final class PushCredentialStore: Sendable {
     }
 
     private func read() async throws -> [String: Login] {
-        guard let path else { return logins.withLock { $0 } }
-        return try await FileBytes.onThread {
-            guard let bytes = FileManager.default.contents(atPath: path) else {
-                // An unreadable file (for example, out of file descriptors) must not be treated as empty and
-                // overwritten.
-                guard !FileManager.default.fileExists(atPath: path) else {
-                    throw UnreadableFile(path: path)
-                }
-                return [:]
-            }
-            return try JSONDecoder().decode([String: Login].self, from: bytes)
-        }
+        guard let file else { return logins.withLock { $0 } }
+        // An unreadable file (for example, out of file descriptors) throws, so that it is not overwritten.
+        return try await file.load([String: Login].self) ?? [:]
     }
 
     private func write(_ changed: [String: Login]) async throws {
-        guard let path else { return logins.withLock { $0 = changed } }
-        let bytes = Array(try JSONEncoder().encode(changed))
-        try await FileBytes.onThread { try AtomicFile.write(bytes, to: path) }
+        guard let file else { return logins.withLock { $0 = changed } }
+        try await file.save(json: changed, formatting: [])
     }
 }

@@ -169,7 +169,7 @@ package final class PushQueue: QueuedPushes {
     }
 
     private func noteCancelled(_ registry: RegistryHost) async {
-        measure(registry)
+        updateMetrics(registry)
         do { try await logins.tidy(store) } catch {
             logger.error("failed to delete the credentials of a cancelled push: \(error)")
         }
@@ -182,7 +182,7 @@ package final class PushQueue: QueuedPushes {
     }
 
     /// Updates the push metrics of a registry.
-    private func measure(_ registry: RegistryHost, delivered: Int = 0) {
+    private func updateMetrics(_ registry: RegistryHost, delivered: Int = 0) {
         let counts = backlog.slots.withLock { $0.counts[registry] } ?? PushSlots.Counts()
         connection(registry)?.metrics.notePushes(
             waiting: counts.waiting, refused: counts.refused, delivered: delivered)
@@ -237,14 +237,14 @@ package final class PushQueue: QueuedPushes {
             let slot = backlog.slots.withLock({ $0.next(of: repository, at: clock.now) })
         {
             guard let connection = connection(repository.registry) else {
-                refused(
+                handleRefusal(
                     slot, RegistryError(.notFound, .nameUnknown, "\(repository.registry) is not configured"))
                 continue
             }
             var identity = UpstreamIdentity.node
             if let key = slot.push.login {
                 guard let credential = await logins.credential(key) else {
-                    refused(
+                    handleRefusal(
                         slot,
                         .denied(
                             "the credentials of the client that pushed the image are no longer available; push it again"
@@ -258,42 +258,42 @@ package final class PushQueue: QueuedPushes {
                 uploads: backlog.uploads, deltas: deltas, identity: identity)
             do throws(ImagePush.Failure) {
                 try await push.run()
-                await delivered(slot)
+                await handleDelivery(slot)
             } catch {
                 let stall = backlog.uploads.takeStall(in: repository)
                 switch error {
-                case .refused(let reason): refused(slot, reason, stall: stall)
+                case .refused(let reason): handleRefusal(slot, reason, stall: stall)
                 case .unreachable(let failure):
                     if Task.isCancelled { break }
-                    if !reported(failure, of: slot, stall: stall) {
-                        isUnreachable = !failed(slot, failure, stall: stall)
+                    if !reportToClient(failure, of: slot, stall: stall) {
+                        isUnreachable = !handleFailure(slot, failure, stall: stall)
                     }
                 }
             }
         }
         backlog.slots.withLock { $0.endWork(on: repository, at: clock.now) }
         forgetUploads(ifNothingIsQueuedFor: repository)
-        measure(repository.registry)
+        updateMetrics(repository.registry)
         wakeUp()
     }
 
     /// Handles a failure other than an outage while a client waits for this repository. That client must not
     /// be told that its push is queued.
     /// - Returns: false if no client is waiting or the registry is unreachable.
-    private func reported(_ failure: UpstreamFailure, of slot: Slot, stall: UploadStall?) -> Bool {
+    private func reportToClient(_ failure: UpstreamFailure, of slot: Slot, stall: UploadStall?) -> Bool {
         guard let rejection = failure.rejection,
             let failures = backlog.slots.withLock({
                 $0.isWatched(slot.push.repository) ? $0.countFailure(of: slot.push) : nil
             })
         else { return false }
         if !failure.isLostUpload || failures > Self.uploadRestarts || stall != nil {
-            refused(slot, rejection, stall: stall)
+            handleRefusal(slot, rejection, stall: stall)
         }
         return true
     }
 
     /// - Returns: whether the push was given up, so that the next one may be tried.
-    private func failed(_ slot: Slot, _ failure: UpstreamFailure, stall: UploadStall?) -> Bool {
+    private func handleFailure(_ slot: Slot, _ failure: UpstreamFailure, stall: UploadStall?) -> Bool {
         let push = slot.push
         let (isNew, isSpent, backoff) = backlog.slots.withLock { state in
             let isNew = state.failures.updateValue("\(failure)", forKey: push.repository.registry) == nil
@@ -310,12 +310,12 @@ package final class PushQueue: QueuedPushes {
         }
         if isSpent {
             let reason = RegistryError(.badRequest, .unknown, "\(failure) (after \(Self.attempts) attempts)")
-            refused(slot, reason, stall: stall)
+            handleRefusal(slot, reason, stall: stall)
         }
         return isSpent
     }
 
-    private func refused(_ slot: Slot, _ reason: RegistryError, stall: UploadStall? = nil) {
+    private func handleRefusal(_ slot: Slot, _ reason: RegistryError, stall: UploadStall? = nil) {
         let pause = max(Self.refusedBackoff, stall?.backoff ?? .zero)
         let needsAlarm = backlog.slots.withLock {
             $0.refuse(slot.push, reason: reason.message, for: pause, at: clock.now)
@@ -329,7 +329,7 @@ package final class PushQueue: QueuedPushes {
             AuditEvent(.deny, slot.push.description, reason: reason.message, digest: "\(slot.push.digest)"))
     }
 
-    private func delivered(_ slot: Slot) async {
+    private func handleDelivery(_ slot: Slot) async {
         let push = slot.push
         do {
             let removal = try await backlog.loading.locked {
@@ -353,7 +353,7 @@ package final class PushQueue: QueuedPushes {
                 "failed to dequeue \(push.description) after pushing it; it will be pushed again: \(error)")
         }
         logger.info("pushed \(push.description) to its registry")
-        measure(push.repository.registry, delivered: 1)
+        updateMetrics(push.repository.registry, delivered: 1)
         slot.outcome.fulfil(.delivered)
     }
 

@@ -47,8 +47,8 @@ struct PushSlots: Sendable {
 
     /// The number of repositories that are delivered concurrently.
     private static let concurrency = 4
-    /// The initial and maximum backoff after a registry failure.
-    private static let backoff = (first: Duration.seconds(1), longest: Duration.seconds(60))
+    /// The delays after failures of a registry.
+    private static let backoff = Backoff(initial: .seconds(1), maximum: .seconds(60))
 
     private var slots: [String: Slot] = [:]
     private var queues: [Repository: RepositoryPushes] = [:]
@@ -57,7 +57,7 @@ struct PushSlots: Sendable {
     /// The repositories that have pushes and are not being delivered.
     private var schedule = SortedDeque<Appointment>()
     private var appointments: [Repository: Appointment] = [:]
-    private var loginUses: [String: Int] = [:]
+    private var loginUses = CountedSet<String>()
     private var lastNumber: Int64 = 0
 
     private(set) var counts: [RegistryHost: Counts] = [:]
@@ -96,7 +96,7 @@ struct PushSlots: Sendable {
         queues[push.repository, default: RepositoryPushes()].insert(slot.name, blobs: blobs)
         targets[push.target, default: SortedDeque()].insert(slot.name)
         counts[push.repository.registry, default: Counts()].waiting += 1
-        if let login = push.login { loginUses[login, default: 0] += 1 }
+        if let login = push.login { loginUses.insert(login) }
         lastNumber = max(lastNumber, push.number ?? 0)
         reschedule(push.repository, at: now)
         return slot
@@ -147,10 +147,7 @@ struct PushSlots: Sendable {
             if targets[target]?.isEmpty == true { targets[target] = nil }
             counts[repository.registry]?.waiting -= 1
             if slot.refusal != nil { counts[repository.registry]?.refused -= 1 }
-            guard let login = slot.push.login else { continue }
-            let uses = loginUses[login, default: 1] - 1
-            loginUses[login] = uses > 0 ? uses : nil
-            if uses == 0 { removal.hasUnusedLogin = true }
+            if let login = slot.push.login, loginUses.remove(login) { removal.hasUnusedLogin = true }
         }
         if queues[repository]?.isEmpty == true { queues[repository] = nil }
         reschedule(repository, at: now)
@@ -229,10 +226,12 @@ struct PushSlots: Sendable {
         after push: PendingPush, stall: UploadStall?, at now: Instant
     ) -> (watched: [OneShot<PushQueue.Outcome>], isNewStall: Bool) {
         let repository = push.repository
-        let previous = queues[repository]?.backoff?.pause ?? Self.backoff.first / 2
-        let pause = stall?.backoff ?? min(previous * 2, Self.backoff.longest)
+        var delays = queues[repository]?.backoff?.delays ?? Self.backoff
+        let pause = stall?.backoff ?? delays.next()
+        // The failures that follow a stall get the longest delay.
+        if stall != nil { delays = Backoff(initial: delays.maximum, maximum: delays.maximum) }
         queues[repository]?.backoff = .init(
-            until: now + pause, pause: pause,
+            until: now + pause, delays: delays,
             stall: stall.map { "\(push.description) makes no progress: \($0)" })
         let watched = queues[repository]?.watched ?? []
         queues[repository]?.watched = []

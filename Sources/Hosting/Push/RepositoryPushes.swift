@@ -15,9 +15,10 @@ struct RepositoryPushes: Sendable {
         }
     }
 
-    struct Backoff: Sendable {
+    struct Pause: Sendable {
         let until: Instant
-        let pause: Duration
+        /// The delays after further failures.
+        let delays: Backoff
         /// The description of the stalled upload that caused the backoff, if any.
         var stall: String?
     }
@@ -27,20 +28,20 @@ struct RepositoryPushes: Sendable {
     private var deferred = SortedDeque<Deadline>()
     private var deadlines: [String: Instant] = [:]
     /// The number of pushes that list each blob.
-    private var blobUses: [Digest: Int] = [:]
+    private var blobUses = CountedSet<Digest>()
     /// The number of pushes whose manifests could not be read, and which may therefore list any blob.
     private var unreadable = 0
 
     /// The pushes whose clients are still waiting.
     var watched: Set<String> = []
-    var backoff: Backoff?
+    var backoff: Pause?
 
     var isEmpty: Bool { ready.isEmpty && deferred.isEmpty }
 
     mutating func insert(_ name: String, blobs: Set<Digest>?) {
         ready.insert(name)
         if blobs == nil { unreadable += 1 }
-        for blob in blobs ?? [] { blobUses[blob, default: 0] += 1 }
+        for blob in blobs ?? [] { blobUses.insert(blob) }
     }
 
     /// - Returns: the blobs that no remaining push needs.
@@ -48,13 +49,7 @@ struct RepositoryPushes: Sendable {
         unlist(name)
         watched.remove(name)
         if blobs == nil { unreadable -= 1 }
-        var unused: [Digest] = []
-        for blob in blobs ?? [] {
-            let uses = blobUses[blob, default: 1] - 1
-            blobUses[blob] = uses > 0 ? uses : nil
-            if uses == 0, unreadable == 0 { unused.append(blob) }
-        }
-        return unused
+        return Array(blobs ?? []).filter { blobUses.remove($0) && unreadable == 0 }
     }
 
     mutating func postpone(_ name: String, until time: Instant) {

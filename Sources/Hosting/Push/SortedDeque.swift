@@ -1,4 +1,5 @@
 import DequeModule
+import Support
 
 /// A sorted set for elements that mostly arrive last and leave first. Those changes take a binary search, and
 /// others also move the elements up to the nearer end.
@@ -22,12 +23,5 @@ struct SortedDeque<Element: Comparable & Sendable>: Sendable {
     }
 
     /// Returns the index of the first element that is not less than `element`.
-    private func position(of element: Element) -> Int {
-        var (low, high) = (0, elements.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if elements[middle] < element { low = middle + 1 } else { high = middle }
-        }
-        return low
-    }
+    private func position(of element: Element) -> Int { elements.partitioningIndex { $0 >= element } }
 }

@@ -108,26 +108,16 @@ package final class UploadSession: Sendable {
     }
 
     /// Discards the received bytes.
-    package func cancel() async {
-        await steps.locked {
-            let ingest = state.withLock { state -> Ingest? in
-                state.hasEnded = true
-                defer { (state.early, state.ingest) = ([], nil) }
-                return state.ingest
-            }
-            await ingest?.abandon()
-        }
-    }
+    package func cancel() async { await steps.locked { await end()?.abandon() } }
 
     /// Closes the file but leaves it on disk, so that the next request can resume the upload.
-    func park() async {
-        await steps.locked {
-            let ingest = state.withLock { state -> Ingest? in
-                state.hasEnded = true
-                defer { (state.early, state.ingest) = ([], nil) }
-                return state.ingest
-            }
-            await ingest?.park()
+    func park() async { await steps.locked { await end()?.park() } }
+
+    /// Ends the session and returns its file, if it has one.
+    private func end() -> Ingest? {
+        state.withLock { state in
+            (state.hasEnded, state.early) = (true, [])
+            return state.ingest.take()
         }
     }
 

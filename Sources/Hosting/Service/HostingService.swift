@@ -53,7 +53,7 @@ package final class HostingService: Sendable {
         await withDiscardingTaskGroup { tasks in
             tasks.addTask { await self.retention.maintain() }
             tasks.addTask { await self.content.run() }
-            while (try? await Task.sleep(for: .seconds(3600))) != nil {
+            await PeriodicTask.run(every: .seconds(3600), starting: .afterInterval) {
                 await sweep(after: UploadSessions.lifetime)
             }
         }
@@ -83,10 +83,7 @@ package final class HostingService: Sendable {
     /// Deletes the blobs of failed pushes and expired deletions now. Pushes in progress are left alone.
     /// - Parameter purges: whether to include the deletions that could still be undone.
     package func collect(purges: Bool = false) async throws {
-        let failed = refused.withLock { refused in
-            defer { refused = [] }
-            return refused
-        }
+        let failed = refused.withLock { exchange(&$0, with: []) }
         await deltas?.clear()
         await uploads.cancel { failed.contains($0) }
         let (names, active) = (Set(failed.map(\.description)), Set(uploads.repositories.map(\.description)))

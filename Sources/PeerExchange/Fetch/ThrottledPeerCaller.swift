@@ -73,7 +73,7 @@ package struct ThrottledPeerCaller: PeerCaller {
         _ request: PeerRequest, of peer: NodeID, within timeout: CallTimeout, over stream: ThrottledStream
     ) async throws(PeerFailure) -> PeerReply {
         let reply = try await caller.call(request, of: peer, within: timeout)
-        if case .ok(let bytes) = reply { stream.took(bytes.count) }
+        if case .ok(let bytes) = reply { stream.recordReceived(bytes.count) }
         if case .busy = reply { slow.add(request) }
         return counted(reply, to: request, from: .otherZone)
     }

@@ -3,10 +3,6 @@ import Logging
 import Support
 import Synchronization
 
-import struct FoundationEssentials.Data
-import class FoundationEssentials.JSONDecoder
-import class FoundationEssentials.JSONEncoder
-
 /// The file `bucket.json` in the store: what the node remembers about its bucket across restarts.
 final class BucketStateFile: Sendable {
     struct State: Codable, Equatable, Sendable {
@@ -21,28 +17,21 @@ final class BucketStateFile: Sendable {
 
     /// Whether the file existed at the start. A store of 0.3.0 has none.
     let existed: Bool
-    private let environment: StoreEnvironment
     private let logger: Logger
-    private let path: String
+    private let file: StateFile
     private let states: Mutex<(current: State, saved: State?)>
     private let writing = AsyncMutex()
 
     init(in environment: StoreEnvironment, logger: Logger) async {
-        let (files, path) = (environment.files, environment.layout.root + "/bucket.json")
+        let file = StateFile(environment.layout.root + "/bucket.json")
         var state: State?
-        do {
-            state = try await environment.pool.run { () -> State? in
-                guard let size = try files.size(at: path) else { return nil }
-                let bytes = try files.read(0..<size, of: try files.open(path, .read))
-                return try JSONDecoder().decode(State.self, from: Data(bytes))
-            }
-        } catch {
+        do { state = try await file.load(State.self) } catch {
             logger.warning(
-                "\(path) is unreadable and will be replaced; run `edgenode verify` to find the bucket's lost blobs again"
+                "\(file.path) is unreadable and will be replaced; run `edgenode verify` to find the bucket's lost blobs again"
             )
             state = State()
         }
-        (self.environment, self.logger, self.path, existed) = (environment, logger, path, state != nil)
+        (self.logger, self.file, existed) = (logger, file, state != nil)
         states = Mutex((state ?? State(), state))
     }
 
@@ -52,15 +41,12 @@ final class BucketStateFile: Sendable {
     func update(_ change: (inout State) -> Void = { _ in }) async {
         await writing.locked {
             let (before, saved) = states.withLock { $0 }
-            var changed = before
-            change(&changed)
-            let (next, path) = (changed, path)
+            var next = before
+            change(&next)
             states.withLock { $0.current = next }
             guard next != saved else { return }
             do {
-                try await environment.pool.run {
-                    try AtomicFile.write(try JSONEncoder().encode(next), to: path)
-                }
+                try await file.save(json: next, formatting: [])
                 states.withLock { $0.saved = next }
             } catch {
                 if next != before { logger.warning("failed to save the state of the bucket: \(error)") }

@@ -15,10 +15,7 @@ extension HostedBucket {
     func locate(_ digests: [Digest], in group: HostedGroup) async -> [HostedBlob] {
         let blobs = try? await digests.concurrentMap(atOnce: 8) { [self] digest -> HostedBlob? in
             let (size, isDeleted) = hosted.read {
-                (
-                    $0.uses.contains(digest, in: group) ? $0.uses.size(of: digest) : nil,
-                    $0.isDeleted(blob: digest, in: group.description)
-                )
+                ($0.uses.size(of: digest, in: group), $0.isDeleted(blob: digest, in: group.description))
             }
             guard !isDeleted, !contents({ $0.lost.contains(digest) }) else { return nil }
             if let size { return HostedBlob(digest, size: size) }

@@ -22,37 +22,38 @@ extension HostedBucket {
             tasks.addTask { await self.poll() }
             tasks.addTask { await self.watchForLosses() }
             tasks.addTask { [self] in
-                var pause = Self.firstCollection
-                while (try? await Task.sleep(for: pause)) != nil {
+                await PeriodicTask.run(after: Self.firstCollection) {
                     do { try await collect() } catch {
                         remote.logger.warning("garbage collection in the bucket failed: \(error)")
                     }
-                    pause = Self.collectionInterval
+                    return Self.collectionInterval
                 }
             }
             // A name that has just changed is being saved by its writer, on this node or on a peer.
-            var (waiting, pause) = (Set<HostedKey>(), Duration.seconds(1))
-            while (try? await Task.sleep(for: pause)) != nil {
+            var waiting = Set<HostedKey>()
+            var backoff = Backoff(initial: .seconds(1), maximum: .seconds(30))
+            await PeriodicTask.run(after: backoff.current) {
                 await findUnsaved()
                 await saveLosses()
-                guard remote.failure == nil, isRead, ownership.mayWrite else { continue }
+                guard remote.failure == nil, isRead, ownership.mayWrite else { return backoff.current }
                 let due = waiting
                 waiting = contents { Set($0.unsaved.keys) }
                 do {
                     for digest in contents(\.lost) where hosted.holds(digest) { try await upload(digest) }
                     try await flush(waiting.intersection(due), fetch: fetch)
-                    pause = .seconds(1)
-                } catch { pause = min(pause * 2, .seconds(30)) }
+                    backoff.reset()
+                } catch { backoff.next() }
+                return backoff.current
             }
         }
         await Task { await saveLosses() }.value
     }
 
     private func poll() async {
-        while (try? await Task.sleep(for: bucket.settings.poll)) != nil {
+        await PeriodicTask.run(every: bucket.settings.poll, starting: .afterInterval) {
             do {
                 let listing = try await read()
-                guard ownership.mayWrite else { continue }
+                guard ownership.mayWrite else { return }
                 try await log.compact(listing)
                 for key in try await log.repair(listing, waits: true) {
                     remote.logger.warning("\(describe(key, isRepaired: true))")
@@ -66,9 +67,8 @@ extension HostedBucket {
         let sorted = hosted.read { state in keys.map { (key: $0, position: state.position(of: $0) ?? 0) } }
             .sorted { $0.position < $1.position }
         var failure: (any Error)?
-        for start in stride(from: 0, to: sorted.count, by: Self.batchSize)
-        where remote.failure == nil && !Task.isCancelled {
-            let batch = sorted[start...].prefix(Self.batchSize).map(\.key)
+        for entries in sorted.batches(of: Self.batchSize) where remote.failure == nil && !Task.isCancelled {
+            let batch = entries.map(\.key)
             do {
                 let needs = try await unsaved(including: batch).map {
                     (group: $0.record.key.group, blobs: $0.blobs)
@@ -132,11 +132,9 @@ extension HostedBucket {
                     && (trash.contains($0.digest) ? purges : $0.entry.modified.timeIntervalSince1970 <= end)
             }.map(\.digest)
         }
-        for start in stride(from: 0, to: candidates.count, by: Self.batchSize / 4) {
+        for batch in candidates.batches(of: Self.batchSize / 4) {
             try await locked(BucketLock.everything) { lock in
-                _ = try await unused(among: candidates[start...].prefix(Self.batchSize / 4)).concurrentMap(
-                    atOnce: 8
-                ) {
+                _ = try await unused(among: batch).concurrentMap(atOnce: 8) {
                     try await self.bucket.delete(BucketStore.key(of: $0), before: lock.deadline)
                 }
             }
@@ -158,7 +156,7 @@ extension HostedBucket {
             }
             return digests.filter {
                 memory.state.uses.size(of: $0) == nil && !memory.state.uploads.contains($0)
-                    && memory.reserved[$0] == nil
+                    && !memory.reserved.contains($0)
             }
         }
     }

@@ -28,8 +28,8 @@ extension HostedBucket {
                     memory.bucket?.has($0) == true || memory.bucket?.lost.contains($0) == true
                 }
             }
-            for start in stride(from: 0, to: expected.count, by: 32) {
-                let batch = needed(expected[start...].prefix(32))
+            for digests in expected.batches(of: 32) {
+                let batch = needed(digests)
                 result.damaged += try await batch.concurrentMap(atOnce: 4) { try await self.verify(blob: $0) }
                     .compactMap(\.self)
                 result.objects += batch.count
@@ -92,10 +92,7 @@ extension HostedBucket {
                 !found.contains($0.hashValue) && unsaved[$0.key] == nil
                     && (memory.state.position(of: $0.key) ?? .max) <= position
             }
-            for record in records {
-                let blobs = memory.state.ownBlobs(of: record)
-                for digest in memory.bucket?.setUnsaved(record.key, blobs) ?? [] { memory.recount(digest) }
-            }
+            for record in records { memory.setUnsaved(record.key, memory.state.ownBlobs(of: record)) }
             return Set(records.map(\.key))
         }
         let mayWrite = ownership.mayWrite
@@ -133,9 +130,9 @@ extension HostedBucket {
     func watchForLosses() async {
         let longest = Duration.seconds(600)
         var next = (audit: ContinuousClock.now, lifecycle: ContinuousClock.now, blobs: ContinuousClock.now)
-        var (pause, needsAudit) = (Duration.seconds(1), false)
-        repeat {
-            guard remote.failure == nil, isRead else { continue }
+        var (backoff, needsAudit) = (Backoff(initial: .seconds(2), maximum: longest), false)
+        await PeriodicTask.run(every: .milliseconds(500)) {
+            guard remote.failure == nil, isRead else { return }
             if next.lifecycle <= .now {
                 await checkLifecycle()
                 next.lifecycle = .now + longest
@@ -144,9 +141,8 @@ extension HostedBucket {
                 if try await log.takeVanished() { needsAudit = true }
                 if needsAudit, next.audit <= .now {
                     // The compactions of other nodes look the same, so audits get rarer while they find nothing.
-                    pause = min(pause * 2, longest)
-                    next.audit = .now + pause
-                    if try await !auditLog(readsCopies: false).isEmpty { pause = .seconds(1) }
+                    next.audit = .now + backoff.next()
+                    if try await !auditLog(readsCopies: false).isEmpty { backoff.reset() }
                     needsAudit = false
                 }
                 if next.blobs <= .now {
@@ -155,6 +151,6 @@ extension HostedBucket {
                     _ = try await lost.concurrentMap(atOnce: 4) { try await self.check($0) }
                 }
             } catch { remote.logger.debug("\(error)") }
-        } while (try? await Task.sleep(for: .milliseconds(500))) != nil
+        }
     }
 }

@@ -194,12 +194,9 @@ extension HostedBucket {
         return lock
     }
 
-    func locked<Value>(_ scope: String, _ body: (BucketLock) async throws -> Value) async throws -> Value {
+    func locked(_ scope: String, _ body: (BucketLock) async throws -> Void) async throws {
         let lock = try await acquire(scope)
-        let result: Result<Value, any Error>
-        do { result = .success(try await body(lock)) } catch { result = .failure(error) }
-        await lock.release()
-        return try result.get()
+        try await lock.release { try await body(lock) }
     }
 
     /// Returns the records of those of the names, and of the names that they need, that the bucket lacks. The needed
@@ -216,9 +213,10 @@ extension HostedBucket {
                 if isExpanded { found.append((record, blobs)) }
                 guard seen.insert(key).inserted else { continue }
                 let (repository, value) = (key.group.description, record.value)
-                let manifests = (value?.manifest?.children ?? []) + [value?.target].compactMap(\.self)
                 pending.append((key, true))
-                pending += manifests.map { (.manifest(repository: repository, $0), false) }
+                pending += (value?.listedManifests ?? []).map {
+                    (.manifest(repository: repository, $0), false)
+                }
                 pending += (value?.manifest?.blobs ?? []).map {
                     (.blob(repository: repository, $0.digest), false)
                 }
@@ -239,9 +237,7 @@ extension HostedBucket {
         for digest in missing { setLost(digest, true, isDue: true) }
         var (records, skipped) = ([HostedRecord](), Set<HostedKey>())
         for (record, blobs) in entries {
-            let manifests =
-                (record.value?.manifest?.children ?? []) + [record.value?.target].compactMap(\.self)
-            let isIncomplete = manifests.contains {
+            let isIncomplete = (record.value?.listedManifests ?? []).contains {
                 skipped.contains(.manifest(repository: record.key.group.description, $0))
             }
             if isIncomplete || blobs.contains(where: { missing.contains($0.digest) }) {
@@ -253,7 +249,7 @@ extension HostedBucket {
         try await log.append(records, under: lock)
         hosted.memory.withLock { memory in
             for record in records where memory.state.record(record.key) == record {
-                for digest in memory.bucket?.setUnsaved(record.key, nil) ?? [] { memory.recount(digest) }
+                memory.setUnsaved(record.key, nil)
             }
         }
         guard skipped.isEmpty else {

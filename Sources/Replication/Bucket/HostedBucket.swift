@@ -151,7 +151,7 @@ package final class HostedBucket: Sendable {
     private func merge(_ listing: [Bucket.Entry]) async throws -> Bool {
         var resaved: [HostedKey] = []
         let hadContent = hosted.read { $0.hasContent }
-        func take(_ valid: [HostedRecord]) async {
+        func apply(_ valid: [HostedRecord]) async {
             await hosted.merge(valid)
             hosted.memory.withLock { memory in
                 let current = valid.filter { memory.state.record($0.key) == $0 }
@@ -163,17 +163,17 @@ package final class HostedBucket: Sendable {
         }
         let hasLost = try await log.read(listing) { records in
             let valid = records.filter(\.key.isValid)
-            guard hadContent else { return await take(valid) }
+            guard hadContent else { return await apply(valid) }
             let byNovelty = hosted.read { state in
                 Dictionary(grouping: valid) { record in
                     let known = state.record(record.key)
                     return known == nil || known?.merged(with: record) != known
                 }
             }
-            await take(byNovelty[false] ?? [])
+            await apply(byNovelty[false] ?? [])
             unmerged.withLock { $0 += byNovelty[true] ?? [] }
         }
-        await take(unmerged.withLock { exchange(&$0, with: []) })
+        await apply(unmerged.withLock { exchange(&$0, with: []) })
         guard !hasLost else { return false }
         hosted.memory.withLock { memory in
             memory.findUnsaved(also: resaved)

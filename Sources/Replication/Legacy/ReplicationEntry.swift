@@ -47,7 +47,6 @@ struct ReplicationEntry: Hashable, Sendable {
 
 extension ReplicationEntry {
     static let deletedPrefix = "oci-gone/"
-    static let displacedPrefix = "oci-displaced/"
 
     init(_ reference: Reference, name: String) {
         self.init(

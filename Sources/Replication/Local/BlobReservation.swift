@@ -26,20 +26,13 @@ package final class BlobReservation: Sendable {
 
     package func release() {
         hosted.memory.withLock { memory in
-            let released = digests.withLock { digests in
-                defer { digests = [] }
-                return digests
-            }
-            for digest in released {
-                let count = memory.reserved[digest, default: 1] - 1
-                memory.reserved[digest] = count > 0 ? count : nil
-            }
+            for digest in digests.withLock({ exchange(&$0, with: []) }) { memory.reserved.remove(digest) }
         }
     }
 
     private func add(_ more: some Sequence<Digest>, to memory: inout LocalReplica.Memory) {
         let list = Array(more)
         let added = digests.withLock { digests in list.filter { digests.insert($0).inserted } }
-        for digest in added { memory.reserved[digest, default: 0] += 1 }
+        for digest in added { memory.reserved.insert(digest) }
     }
 }

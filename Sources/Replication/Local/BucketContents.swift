@@ -12,27 +12,25 @@ struct BucketContents: Sendable {
     /// The blobs that the bucket should have, but that are missing or corrupt there.
     var lost: Set<Digest>
     /// The names whose records the bucket lacks, with the blobs that each needs.
-    private(set) var unsaved: [HostedKey: [HostedBlob]] = [:]
-    private var unsavedBlobs: [Digest: Int] = [:]
+    fileprivate(set) var unsaved: [HostedKey: [HostedBlob]] = [:]
+    fileprivate var unsavedBlobs = CountedSet<Digest>()
 
     init(lost: Set<Digest> = []) { self.lost = lost }
 
-    func has(_ digest: Digest) -> Bool { isRead && unsavedBlobs[digest] == nil && !lost.contains(digest) }
-
-    /// - Parameter blobs: nil if the name's record is in the bucket.
-    /// - Returns: the blobs for which `has` may have changed.
-    mutating func setUnsaved(_ key: HostedKey, _ blobs: [HostedBlob]?) -> [Digest] {
-        let changes = (unsaved[key] ?? []).map { ($0.digest, -1) } + (blobs ?? []).map { ($0.digest, 1) }
-        for (digest, change) in changes {
-            let count = unsavedBlobs[digest, default: 0] + change
-            unsavedBlobs[digest] = count > 0 ? count : nil
-        }
-        unsaved[key] = blobs
-        return changes.map(\.0)
-    }
+    func has(_ digest: Digest) -> Bool { isRead && !unsavedBlobs.contains(digest) && !lost.contains(digest) }
 }
 
 extension LocalReplica.Memory {
+    /// - Parameter blobs: nil if the name's record is in the bucket.
+    mutating func setUnsaved(_ key: HostedKey, _ blobs: [HostedBlob]?) {
+        guard bucket != nil else { return }
+        let (old, new) = (bucket?.unsaved[key] ?? [], blobs ?? [])
+        bucket?.unsaved[key] = blobs
+        for blob in old { bucket?.unsavedBlobs.remove(blob.digest) }
+        for blob in new { bucket?.unsavedBlobs.insert(blob.digest) }
+        for blob in old + new { recount(blob.digest) }
+    }
+
     /// Whether the local copy of a hosted blob may be evicted. Manifests are kept, because their references are the index
     /// of repositories and referrers.
     func isEvictable(_ digest: Digest) -> Bool {
@@ -44,8 +42,7 @@ extension LocalReplica.Memory {
         guard let (position, received) = bucket.map({ ($0.position, $0.received) }) else { return }
         for key in state.keys(changedAfter: position) + keys {
             guard let record = state.record(key) else { continue }
-            let blobs = received.contains(record.hashValue) ? nil : state.ownBlobs(of: record)
-            for digest in bucket?.setUnsaved(key, blobs) ?? [] { recount(digest) }
+            setUnsaved(key, received.contains(record.hashValue) ? nil : state.ownBlobs(of: record))
         }
         bucket?.position = state.position
         bucket?.received = []

@@ -23,8 +23,8 @@ package struct HostedTables: Sendable, Equatable {
                 .sorted())
         // The first table that matches applies, so one without replicas can hide modules from a later one.
         if !hasBucket, !scope.modules.isEmpty, modules.contains(where: { $0.replicas == 1 }) {
-            let order = modules.map { "\($0.replicas > 1) \($0.modules.patterns.map(\.text))" }
-            scope.exclusions = Digest(of: order.joined().utf8).shortID
+            let tables = modules.map { "\($0.replicas > 1) \($0.modules.patterns.map(\.text))" }
+            scope.exclusions = Digest(of: tables.joined().utf8).shortID
         }
         // Release 0.3.0 skips protections. A different hash makes an upgraded node read its peers' logs again.
         scope.exclusions ^= 1

@@ -166,9 +166,7 @@ extension LocalReplica {
     // MARK: modules
 
     /// Adopts the module versions of the configured tables that the store has and the log lacks.
-    /// - Returns: the versions that were adopted.
-    @discardableResult
-    func adoptModuleReferences() async throws -> [HostedKey] {
+    private func adoptModuleReferences() async throws {
         let tables = tables
         var files: [ModuleIdentity: [ModuleFile.Kind: Reference]] = [:]
         let prefixes = tables.modules.flatMap(\.modules.patterns).map { pattern in
@@ -184,17 +182,14 @@ extension LocalReplica {
                 }
             }
         }
-        var adopted: [HostedKey] = []
         for (module, files) in files.sorted(by: { $0.key < $1.key }) {
             // A version that was downloaded from a peer, a parent or an upstream is a cached copy.
             guard let zip = files[.zip], zip.origin == .imported, let record = ModuleRecord(files) else {
                 continue
             }
-            if await adopt(record, of: module, time: zip.learned.milliseconds, projects: false) {
-                adopted.append(.module("\(module)"))
-            }
+            await adopt(record, of: module, time: zip.learned.milliseconds, projects: false)
         }
-        guard !tables.modules.isEmpty else { return adopted }
+        guard !tables.modules.isEmpty else { return }
         try await forEachPage(ofReferences: PublishedVersion.deletedPrefix) { page in
             for note in page {
                 guard
@@ -204,7 +199,6 @@ extension LocalReplica {
                 await adopt(nil, of: module, time: note.learned.milliseconds, projects: false)
             }
         }
-        return adopted
     }
 
     /// Returns whether the state lacks a publication, or a removal if `sum` is nil.
@@ -215,9 +209,8 @@ extension LocalReplica {
     }
 
     /// Adopts a publication, or a removal if `files` is nil.
-    @discardableResult
-    func adopt(_ files: ModuleRecord?, of module: ModuleIdentity, time: Int64, projects: Bool) async -> Bool {
-        guard isNew(module, sum: files?.sum, time: time) else { return false }
+    func adopt(_ files: ModuleRecord?, of module: ModuleIdentity, time: Int64, projects: Bool) async {
+        guard isNew(module, sum: files?.sum, time: time) else { return }
         let key = HostedKey.module("\(module)")
         let record =
             if let files {
@@ -232,7 +225,6 @@ extension LocalReplica {
                 }[0]
             }
         await merge([record], projects: projects)
-        return true
     }
 }
 

@@ -70,7 +70,7 @@ extension LocalReplica {
     private func unused(_ links: [Reference]) -> RemovalBatch {
         memory.withLock { memory in
             var batch = RemovalBatch()
-            for link in links where memory.reserved[link.digest] == nil {
+            for link in links where !memory.reserved.contains(link.digest) {
                 if let end = memory.promised[link.digest], end > .now { continue }
                 guard let key = RepositoryKey(link.name.text), !key.isTag else { continue }
                 let repository = String(key.repository.dropFirst(Repository.prefix.count))

@@ -13,10 +13,7 @@ extension LocalReplica {
     /// Applies a configuration: adopts the content that an earlier release stored for its tables, and restores the
     /// references that the index lacks.
     func configure(_ tables: HostedTables, isFirst: Bool) async throws {
-        let last = memory.withLock { memory in
-            defer { memory.tables = tables }
-            return memory.tables
-        }
+        let last = memory.withLock { exchange(&$0.tables, with: tables) }
         let isSame =
             last.registries.map(\.host) == tables.registries.map(\.host)
             && last.modules.map(\.modules) == tables.modules.map(\.modules)
@@ -60,8 +57,7 @@ extension LocalReplica {
 
     /// Call this while holding `writing`. Names that fail are retried by `refresh`.
     func project(_ keys: [HostedKey]) async {
-        for start in stride(from: 0, to: keys.count, by: Self.batchSize) {
-            let batch = keys[start...].prefix(Self.batchSize)
+        for batch in keys.batches(of: Self.batchSize) {
             let now = clock.milliseconds()
             let projection = memory.withLock { memory -> Projection in
                 // A manifest that was deleted before it arrived will never be stored.

@@ -16,9 +16,9 @@ extension LocalReplica {
         memory.withLock { memory in _ = memory.trash.remove(deletedUpTo: .max) { !corrupt.contains($0) } }
         let end = all ? .max : ageTime - Trash.lifetime
         let expired = memory.withLock { $0.trash.remove(deletedUpTo: end) }
-        for start in stride(from: 0, to: expired.count, by: 1000) {
+        for digests in expired.batches(of: 1000) {
             var batch = RemovalBatch()
-            batch.blobs = Set(expired[start...].prefix(1000))
+            batch.blobs = Set(digests)
             _ = try await writing.locked { try await store.remove(batch) { _ in true } }
         }
     }

@@ -22,7 +22,7 @@ package final class LocalReplica: Sendable {
         var tagLists = TagLists()
         var versionLists = VersionLists()
         /// The blobs that are about to become hosted content, with the number of operations that need each.
-        var reserved: [Digest: Int] = [:]
+        var reserved = CountedSet<Digest>()
         /// The unlisted blobs that a client was told it need not upload, and until when they are not collected.
         var promised: [Digest: ContinuousClock.Instant] = [:]
         /// Entries that were applied although the disk refused them, and the reason.
@@ -117,7 +117,7 @@ package final class LocalReplica: Sendable {
         memory.withLock {
             $0.keptSize(of: digest) != nil && !$0.isEvictable(digest)
                 || $0.state.uploads.contains(digest)
-                || $0.reserved[digest] != nil
+                || $0.reserved.contains(digest)
         }
     }
 
@@ -125,15 +125,8 @@ package final class LocalReplica: Sendable {
     package func reserving<Value>(_ digests: [Digest], _ body: () async throws -> Value) async rethrows
         -> Value
     {
-        memory.withLock { for digest in digests { $0.reserved[digest, default: 0] += 1 } }
-        defer {
-            memory.withLock { memory in
-                for digest in digests {
-                    let count = memory.reserved[digest, default: 1] - 1
-                    memory.reserved[digest] = count > 0 ? count : nil
-                }
-            }
-        }
+        memory.withLock { for digest in digests { $0.reserved.insert(digest) } }
+        defer { memory.withLock { for digest in digests { $0.reserved.remove(digest) } } }
         return try await body()
     }
 

@@ -105,7 +105,7 @@ final class HostedLogFile: Sendable {
         try await environment.pool.run { [self] in
             var builder = LogFrames.Builder(writer: writer)
             for entry in entries { builder.add(entry) }
-            let (bytes, files) = (builder.take(), environment.files)
+            let (bytes, files) = (builder.drain(), environment.files)
             var now = open.withLock { $0 }
             defer { open.withLock { [now] in $0 = now } }
             try storing { () throws(FileError) in
@@ -141,7 +141,7 @@ final class HostedLogFile: Sendable {
                 try files.truncate(file, to: 0)
                 var (builder, end) = (LogFrames.Builder(writer: writer), Int64(0))
                 func flush() throws {
-                    let bytes = builder.take()
+                    let bytes = builder.drain()
                     try files.write(bytes, to: file, at: end)
                     end += Int64(bytes.count)
                 }

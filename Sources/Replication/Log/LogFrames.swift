@@ -34,7 +34,7 @@ package enum LogFrames {
         }
 
         /// Returns the frames of all entries since the last call.
-        package mutating func take() -> [UInt8] {
+        package mutating func drain() -> [UInt8] {
             endFrame()
             defer { frames = [] }
             return frames

@@ -74,7 +74,7 @@ final class LegacyReplicator: Sendable {
     }
 
     /// Returns a peer's list unless it has been adopted already.
-    private func changed(
+    private func fetchIfChanged(
         _ digest: Digest, as name: ReferenceName, of peer: PeerName, _ client: any PeerClient
     ) async -> [UInt8]? {
         guard adopted.withLock({ $0[peer]?[name.text]?.digest }) != digest else { return nil }
@@ -85,7 +85,7 @@ final class LegacyReplicator: Sendable {
         async throws
     {
         guard let name = group.repository.flatMap(ReplicationDocuments.name(of:)),
-            let bytes = await changed(digest, as: name, of: peer, client),
+            let bytes = await fetchIfChanged(digest, as: name, of: peer, client),
             let list = try? ReplicationList(parsing: bytes, now: hosted.clock.now)
         else { return }
         let entries = Array(list.names.values) + Array(list.blobs.values)
@@ -103,7 +103,7 @@ final class LegacyReplicator: Sendable {
     private func adoptModules(
         _ digest: Digest, as name: ReferenceName, from peer: PeerName, _ client: any PeerClient
     ) async {
-        guard let bytes = await changed(digest, as: name, of: peer, client),
+        guard let bytes = await fetchIfChanged(digest, as: name, of: peer, client),
             let versions = try? PublishedVersion.parse(bytes)
         else { return }
         var isComplete = true

@@ -19,8 +19,7 @@ extension Replicator {
     package func locate(_ digests: [Digest], in group: HostedGroup) async -> [Digest: Location] {
         await waitUntilReady()
         var found: [Digest: Location] = [:]
-        for start in stride(from: 0, to: digests.count, by: ReplicationRequest.blobLimit) {
-            let batch = Array(digests[start...].prefix(ReplicationRequest.blobLimit))
+        for batch in digests.batches(of: ReplicationRequest.blobLimit).map(Array.init) {
             let peers = reachablePeers(of: group).sorted { $0.member.isNear && !$1.member.isNear }
             let replies = await each(peers) { peer -> LocateReply? in
                 guard let bytes = await self.call(.locate(group, batch), at: peer) else { return nil }
@@ -34,11 +33,7 @@ extension Replicator {
         }
         for peer in peers() where peer.link == .legacy && peer.shares(group) {
             for digest in digests where peer.holdings.contains(digest) {
-                guard
-                    let size = hosted.read({
-                        $0.uses.contains(digest, in: group) ? $0.uses.size(of: digest) : nil
-                    })
-                else { continue }
+                guard let size = hosted.read({ $0.uses.size(of: digest, in: group) }) else { continue }
                 found[digest, default: Location(size: size, holders: [])].holders.append(peer.member.name)
             }
         }

@@ -43,12 +43,8 @@ extension Replicator {
         }
         var isComplete = true
         for (group, blobs) in wanted.sorted(by: { $0.key.description < $1.key.description }) {
-            for start in stride(from: 0, to: blobs.count, by: layers ? 8 : 256) where !Task.isCancelled {
-                let batch = hosted.read { state in
-                    blobs[start...].prefix(layers ? 8 : 256).filter {
-                        state.uses.contains($0.digest, in: group)
-                    }
-                }
+            for part in blobs.batches(of: layers ? 8 : 256) where !Task.isCancelled {
+                let batch = hosted.read { state in part.filter { state.uses.contains($0.digest, in: group) } }
                 let reply = await Flow.$isPrefetch.withValue(true) {
                     await fetch(batch, of: group, preferring: nil)
                 }

@@ -18,6 +18,10 @@ extension Replicator {
         if table.withLock({ $0[peer] == nil }) { _ = peers() }
         // The peer may have been restarted or upgraded, and may have changes that this node missed.
         update(peer) { if $0.link != .up { ($0.link, $0.nextPoll) = (.untried, .now) } }
+        do { return try await perform(request, for: peer) } catch { return .failed("\(error)") }
+    }
+
+    private func perform(_ request: ReplicationRequest, for peer: PeerName) async throws -> PeerReply {
         switch request {
         case .sync(let scope, let cursor, let holdings, let lock):
             return .ok(suffix(for: peer, scope, cursor, holdings, lock: lock).encoded)
@@ -27,20 +31,14 @@ extension Replicator {
             }
             return .ok((reply?.0 ?? .pending).encoded)
         case .locate(let group, let digests):
-            do { return .ok(LocateReply(try await servable(digests, of: group)).encoded) } catch {
-                return .failed("\(error)")
-            }
+            return .ok(LocateReply(try await servable(digests, of: group)).encoded)
         case .usage(let group, let digests):
-            do { return .ok(try await hosted.usageReply(of: digests, in: group, to: peer)) } catch {
-                return .failed("\(error)")
-            }
+            return .ok(try await hosted.usageReply(of: digests, in: group, to: peer))
         case .recover(let group, let digests):
-            do {
-                let blobs = try await hosted.recoverable(hosted.tables.isReplicated(group) ? digests : [])
-                // The peer can write its records only once the bucket has the blobs again.
-                _ = try await bucket?.prepare(blobs)
-                return .ok(LocateReply(blobs).encoded)
-            } catch { return .failed("\(error)") }
+            let blobs = try await hosted.recoverable(hosted.tables.isReplicated(group) ? digests : [])
+            // The peer can write its records only once the bucket has the blobs again.
+            _ = try await bucket?.prepare(blobs)
+            return .ok(LocateReply(blobs).encoded)
         case .upload: return .unsupported
         }
     }

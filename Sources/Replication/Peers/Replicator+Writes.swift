@@ -177,7 +177,7 @@ extension Replicator {
                     node: $0.member.name.text, missingBytes: missing($0.holdings.contains),
                     distance: $0.member.isNear ? 1 : 2)
             }
-        return ReplicaPlacement.order(candidates, for: group).map { name in
+        return ReplicaPlacement.rank(candidates, for: group).map { name in
             peers.first { $0.member.name.text == name }?.member
         }
     }

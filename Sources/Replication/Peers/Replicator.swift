@@ -233,7 +233,7 @@ package final class Replicator: Sendable {
                     let bytes = await call(
                         .sync(tables.scope, cursor, holdings, lock: lock), at: name),
                     let reply = await parse(bytes, from: name, as: SyncReply.init(parsing:)),
-                    await take(reply, from: name, for: tables)
+                    await merge(reply, from: name, for: tables)
                 else { return nil }
                 guard reply.hasMore || reply.holdings.hasMore else { return Synced(ticket: reply.ticket) }
                 guard reply.cursor != cursor || table.withLock({ $0[name]?.holdings.cursor }) != holdings
@@ -255,7 +255,7 @@ package final class Replicator: Sendable {
 
     /// - Parameter tables: those of the request, even if they were reloaded since: the reply's cursor stands for them.
     /// - Returns: false if the peer became unreachable, and nothing was merged.
-    private func take(_ reply: SyncReply, from name: PeerName, for tables: HostedTables) async -> Bool {
+    private func merge(_ reply: SyncReply, from name: PeerName, for tables: HostedTables) async -> Bool {
         let records = reply.records.filter { $0.key.isValid && tables.isReplicated($0.key.group) }
         // Manifests come first, so that a tag moves straight from one stored manifest to the next.
         let manifests = records.compactMap { record -> (HostedGroup, Digest)? in

@@ -71,18 +71,18 @@ struct PlacementTests {
                     node: "\($0)", missingBytes: .random(in: 0...2, using: &random),
                     distance: .random(in: 0...2, using: &random))
             }
-            let order = ReplicaPlacement.order(candidates, for: Catalog.groups[0])
+            let order = ReplicaPlacement.rank(candidates, for: Catalog.groups[0])
             let costs = order.map { candidates[Int($0)!] }.map { Int($0.missingBytes) * 3 + $0.distance }
             #expect(order.sorted() == candidates.map(\.node) && costs == costs.sorted(), "seed \(seed)")
             #expect(
-                ReplicaPlacement.order(candidates.shuffled(using: &random), for: Catalog.groups[0]) == order)
+                ReplicaPlacement.rank(candidates.shuffled(using: &random), for: Catalog.groups[0]) == order)
         }
     }
 
     @Test func spreadsTiesAcrossNodesByGroup() {
         let equal = (0..<4).map { ReplicaPlacement.Candidate(node: "\($0)", missingBytes: 1, distance: 1) }
         #expect(
-            Set((0..<100).map { ReplicaPlacement.order(equal, for: .repository("one/\($0)"))[0] }).count == 4)
+            Set((0..<100).map { ReplicaPlacement.rank(equal, for: .repository("one/\($0)"))[0] }).count == 4)
     }
 
     @Test(arguments: 1...3)
