@@ -88,7 +88,7 @@ let package = Package(
         .target(name: "CVersion", cSettings: build.map { [.define("BUILD", to: $0)] }),
 
         // A target imports only those above it. docs/architecture.md describes each one.
-        library("Support", ["CSHA", "DequeModule", "Logging"], optimized),
+        library("Support", ["CSHA", "CSodium", "DequeModule", "Logging"], optimized),
         library("Bandwidth", ["Support"], optimized),
         library("Deflate", ["Support", "CDeflate"], optimized),
         library("LayerDelta", ["Support", "Deflate", "CZstd"], optimized),

@@ -26,7 +26,7 @@ let package = Package(
         .target(
             name: "Support",
             dependencies: [
-                "CSHA", .product(name: "DequeModule", package: "swift-collections"),
+                "CSHA", "CSodium", .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "Logging", package: "swift-log"),
             ],
             swiftSettings: settings

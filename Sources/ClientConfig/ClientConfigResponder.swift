@@ -1,5 +1,5 @@
 import Access
-import Foundation
+import FoundationEssentials
 import HTTPFront
 import StatusUI
 import Support
@@ -109,7 +109,7 @@ package struct ClientConfigResponder: Responder {
         return ClientScript(
             everyClientOf: settings,
             goCommand:
-                "eval \"$(curl -fsS \(ShellText.word("\(settings.nodes[0])\(ClientSetupInfo.path)/go\(query)")))\""
+                "eval \"$(curl -fsS \(ShellText.argument("\(settings.nodes[0])\(ClientSetupInfo.path)/go\(query)")))\""
         )
     }
 }

@@ -15,7 +15,7 @@ extension ClientScript {
             \(warnings.joined(separator: "\n"))
             edgenode_save \(form.rawValue) \(ShellText.quoted(settings.value(of: "GONOSUMDB")))
             \(settings.text(form))
-            \(settings.own.map { "edgenode_bypass \(ShellText.word($0.host))" }.joined(separator: "\n"))
+            \(settings.own.map { "edgenode_bypass \(ShellText.argument($0.host))" }.joined(separator: "\n"))
             edgenode_restore \(ShellText.quoted(ClientSettings.directNote))
             unset -f edgenode_restore
 

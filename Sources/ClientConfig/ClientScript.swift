@@ -17,7 +17,7 @@ package struct ClientScript: Sendable, Equatable {
             var lines = try settings.files(for: client).map { settings.command(installing: $0, for: client) }
             lines += settings.ownHosts(for: client).map { "put \($0.arguments)" }
             lines += settings.authorityPlaces(for: client).map {
-                "authority \(ShellText.word($0.source)) \(ShellText.word($0.path))"
+                "authority \(ShellText.argument($0.source)) \(ShellText.argument($0.path))"
             }
             lines.append(
                 "finish \(settings.recordName(of: client))\(settings.hasAllRegistries ? " prune" : "")")
@@ -91,7 +91,7 @@ package struct ClientScript: Sendable, Equatable {
 
 extension ClientFile {
     fileprivate var arguments: String {
-        "\(ShellText.word(path)) \(ShellText.quoted(String(decoding: text.utf8.dropLast(), as: UTF8.self)))"
+        "\(ShellText.argument(path)) \(ShellText.quoted(String(decoding: text.utf8.dropLast(), as: UTF8.self)))"
     }
 }
 
@@ -131,7 +131,7 @@ extension MirrorSettings {
         switch client {
         case .docker: "check_docker"
         case .k3s, .rke2:
-            (["check_k3s", client.rawValue] + registries.map { ShellText.word($0.name.text) }).joined(
+            (["check_k3s", client.rawValue] + registries.map { ShellText.argument($0.name.text) }).joined(
                 separator: " ")
         case .containerd, .podman, .criO, .buildkit, .k0s, .microk8s: nil
         }

@@ -1,4 +1,3 @@
-import Foundation
 import Support
 
 // Generates the files of each client. docs/clients.md links to the description of each format.
@@ -144,7 +143,7 @@ extension MirrorSettings {
         if !isWritten {
             if let authority { notes.append("save \(nodes[0])/client-config/ca.crt as \(authority.path)") }
             notes += authorityPlaces(for: client).map { source, path in
-                "install the CA certificate where the client looks for it: install -D -m 644 \(ShellText.word(source)) \(ShellText.word(path))"
+                "install the CA certificate where the client looks for it: install -D -m 644 \(ShellText.argument(source)) \(ShellText.argument(path))"
             }
             notes.append(
                 "copying these files by hand can disable the client's existing certificates, mirrors and registry blocks; use --into / to keep them"

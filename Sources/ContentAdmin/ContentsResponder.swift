@@ -105,8 +105,7 @@ package struct ContentsResponder: Responder {
 /// The JSON encoding of content reports.
 package enum ContentsJSON {
     package static func encoder() -> JSONEncoder {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
+        let encoder = JSONEncoder(formatting: [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes])
         encoder.dateEncodingStrategy = .iso8601
         return encoder
     }

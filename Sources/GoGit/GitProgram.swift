@@ -120,9 +120,9 @@ final class GitProgram: Sendable {
 
     private func order(
         _ command: GitCommand, in folder: String?, within time: Duration, silence: Duration?
-    ) -> ChildProcess.Order {
+    ) -> ChildProcess.Invocation {
         let (checkout, repository) = command.scope == .checkout ? (folder, String?.none) : (nil, folder)
-        return ChildProcess.Order(
+        return ChildProcess.Invocation(
             program: "git", arguments: (checkout.map { ["-C", $0] } ?? []) + command.arguments,
             environment: environment.variables(for: command.scope, repository: repository).merging(
                 command.remote.map(connection.variables) ?? [:]

@@ -104,15 +104,7 @@ package final class AtomicFile: Sendable {
 
     /// - Returns: 0, or the value of `errno`.
     private func append(_ bytes: UnsafeBufferPointer<UInt8>) -> Int32 {
-        var written = 0
-        while written < bytes.count {
-            let count = Glibc.write(
-                descriptor, bytes.baseAddress?.advanced(by: written), bytes.count - written)
-            if count < 0, errno == EINTR { continue }
-            guard count > 0 else { return count < 0 ? errno : ENOSPC }
-            written += count
-        }
-        return 0
+        writeAll(UnsafeRawBufferPointer(bytes), to: descriptor)
     }
 
     /// A directory that is write-only, or on a file system that cannot sync directories, is not an error.

@@ -1,9 +1,6 @@
 import Dispatch
+import Glibc
 import Synchronization
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// A file descriptor that is closed when its last reference is released.
 ///

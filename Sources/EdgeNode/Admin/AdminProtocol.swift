@@ -1,5 +1,5 @@
 import Bundles
-import Foundation
+import FoundationEssentials
 import HTTPFront
 import NodeCluster
 import NodeConfig

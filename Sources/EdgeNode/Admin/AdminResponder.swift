@@ -1,5 +1,5 @@
 import Bundles
-import Foundation
+import FoundationEssentials
 import HTTPFront
 import NIOCore
 import NodeCluster

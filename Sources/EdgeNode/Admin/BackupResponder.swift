@@ -1,5 +1,5 @@
 import Backup
-import Foundation
+import FoundationEssentials
 import HTTPFront
 import Hosting
 import NIOCore

@@ -42,7 +42,7 @@ package struct ImportExport: Sendable {
     }
 
     /// Creates an instance for a store that no node has open. It contacts no upstream.
-    package static func alone(
+    package static func offline(
         _ configuration: NodeConfiguration, store: ChunkStore, key: NodeKey, audit: any AuditLog,
         logger: Logger
     ) async throws -> ImportExport {

@@ -1,6 +1,6 @@
 import Bundles
 import ChunkStore
-import Foundation
+import FoundationEssentials
 import GoModule
 import Support
 

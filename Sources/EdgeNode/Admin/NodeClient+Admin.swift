@@ -1,5 +1,5 @@
 import Bundles
-import Foundation
+import FoundationEssentials
 import Gossip
 import HTTPFront
 import NodeCluster
@@ -23,7 +23,7 @@ extension NodeClient {
 
     /// Makes the node apply the revocation list in its data directory.
     /// - Returns: false if the node is not in a cluster.
-    package func takeRevocations() async throws -> Bool {
+    package func applyRevocations() async throws -> Bool {
         try await result(AdminProtocol.applyRevocations, .init())
     }
 
@@ -47,7 +47,7 @@ extension NodeClient {
 
     /// Makes the node apply a member's root-signed certificate and pass it on to its peers.
     /// - Returns: false if the certificate is not newer than the known one.
-    func take(_ certificate: NodeCertificate) async throws -> Bool {
+    func apply(_ certificate: NodeCertificate) async throws -> Bool {
         let request = AdminProtocol.CertificateRequest(
             node: "\(certificate.node)", certificate: Data(certificate.encoded))
         return try await result(AdminProtocol.applyCertificate, request)

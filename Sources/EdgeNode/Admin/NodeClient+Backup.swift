@@ -1,6 +1,6 @@
 import AsyncHTTPClient
 import Backup
-import Foundation
+import FoundationEssentials
 import HTTPFront
 import NIOCore
 import Support

@@ -1,5 +1,5 @@
 import ContentAdmin
-import Foundation
+import FoundationEssentials
 import HTTPFront
 import NIOCore
 import StatusReport

@@ -1,5 +1,5 @@
 import ContentAPI
-import Foundation
+import FoundationEssentials
 import NodeCluster
 import Prefetch
 import StatusReport
@@ -36,7 +36,7 @@ extension NodeClient {
         let answer = try await get(
             path, method: method, body: body, keeping: 256 << 20,
             timeout: method == .get ? .seconds(30) : .hours(1))
-        let text = answer.text.prefix(10_000).trimmingCharacters(in: .whitespacesAndNewlines)
+        let text = answer.text.prefix(10_000).trimmed(of: \.isWhitespace)
         switch answer.status {
         case 200: return Data(answer.body)
         case 400: throw CommandFailure(.usage, text)

@@ -1,6 +1,7 @@
 import AsyncHTTPClient
 import Bundles
-import Foundation
+import FoundationEssentials
+import Glibc
 import HTTPFront
 import NIOCore
 import NIOPosix

@@ -1,5 +1,4 @@
 import Access
-import Foundation
 import HTTPFront
 import NodeCluster
 import PullThrough

@@ -1,4 +1,5 @@
-import Foundation
+import FoundationEssentials
+import Glibc
 import Logging
 import NodeCluster
 import Support
@@ -25,11 +26,7 @@ package struct RunFile: Codable, Sendable, Equatable {
 
     /// Returns a token of 256 random bits.
     package static func newToken() -> String {
-        var generator = SystemRandomNumberGenerator()
-        return (0..<4).map { _ in
-            let digits = String(generator.next() as UInt64, radix: 16)
-            return String(repeating: "0", count: 16 - digits.count) + digits
-        }.joined()
+        Hex.encode((0..<32).map { _ in UInt8.random(in: .min ... .max) })
     }
 
     /// Writes the file, replacing one that a crash left behind.
@@ -43,19 +40,17 @@ package struct RunFile: Codable, Sendable, Equatable {
 
     /// Retries the write until it succeeds or the task is cancelled.
     func write(to path: String, every pause: Duration, logger: Logger) async {
-        while true {
-            do { try await Task.sleep(for: pause) } catch { return }
-            if (try? write(to: path)) != nil {
-                return logger.notice(
-                    "wrote the run file (the node's admin address and token); edgenode commands can reach the node again"
-                )
-            }
+        await PeriodicTask.run(after: pause) {
+            guard (try? write(to: path)) != nil else { return pause }
+            logger.notice(
+                "wrote the run file (the node's admin address and token); edgenode commands can reach the node again"
+            )
+            return nil
         }
     }
 
     private func replace(_ path: String) throws(CommandFailure) {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        let encoder = JSONEncoder(formatting: [.sortedKeys, .withoutEscapingSlashes])
         let data: Data
         do { data = try encoder.encode(self) } catch {
             throw CommandFailure(.cannotCreate, "cannot write \(path): \(error)")

@@ -2,8 +2,8 @@ import ArgumentParser
 import StatusUI
 import Support
 
-package struct AlarmsCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct AlarmsCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "alarms",
         abstract: "List the running node's alarms.",
         discussion: """
@@ -15,12 +15,11 @@ package struct AlarmsCommand: AsyncParsableCommand {
               edgenode alarms --seen
             """)
 
-    @Flag(help: "Show the alarms, then clear them.") package var seen = false
-    @OptionGroup package var options: ConfigurationOptions
-    package init() {}
+    @Flag(help: "Show the alarms, then clear them.") var seen = false
+    @OptionGroup var options: ConfigurationOptions
 
-    package func run() async throws {
-        let client = try options.runningNode()
+    func run() async throws {
+        let client = try options.loadForRunningNode().runningNode()
         let alarms = try await client.status().report.node.alarms
         for alarm in alarms { Terminal.show(alarm) }
         guard seen, let last = alarms.last else { return }

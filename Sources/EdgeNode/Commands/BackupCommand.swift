@@ -1,13 +1,14 @@
 import ArgumentParser
 import Backup
-import Foundation
+import FoundationEssentials
+import Glibc
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import Support
 
-package struct BackupCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct BackupCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "backup",
         abstract: "Back up hosted content, keys and pins to a directory or a bucket.",
         discussion: """
@@ -26,23 +27,22 @@ package struct BackupCommand: AsyncParsableCommand {
         help: ArgumentHelp(
             "A directory, which is created if it is missing, or s3://BUCKET/PREFIX.", valueName: "location"),
         completion: .directory)
-    package var path: String
+    var path: String
     @Option(
         help: ArgumentHelp(
             "After a complete backup, delete all but the newest snapshots.", valueName: "count"))
-    package var keep: Int?
+    var keep: Int?
     @Flag(
         help: "In a bucket, download and verify the blobs of earlier backups. A directory is always verified."
     )
-    package var verify = false
-    @OptionGroup package var options: ConfigurationOptions
-    package init() {}
+    var verify = false
+    @OptionGroup var options: ConfigurationOptions
 
-    package func validate() throws {
+    func validate() throws {
         guard keep ?? 1 >= 1 else { throw ValidationError("--keep must be at least 1") }
     }
 
-    package func run() async throws {
+    func run() async throws {
         let configuration = try options.load().configuration
         let files = NodeFiles(folder: DataDirectory(configuration.node.dataDirectory))
         // Snapshots of an empty store must not displace real ones.

@@ -6,8 +6,8 @@ import NodeEnvironment
 import ObjectStorage
 import Support
 
-package struct BucketCommand: ParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct BucketCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "bucket",
         abstract: "Manage which nodes and clusters may change the bucket.",
         discussion: """
@@ -19,8 +19,6 @@ package struct BucketCommand: ParsableCommand {
               edgenode bucket attach
             """,
         subcommands: [Owners.self, Attach.self, Detach.self, AcceptLoss.self])
-
-    package init() {}
 
     private static func withBucket(
         _ options: ConfigurationOptions, _ body: (BucketStore, BucketIdentity) async throws -> Void

@@ -1,13 +1,13 @@
 import ArgumentParser
 import Certificates
 import ClientConfig
-import Foundation
+import FoundationEssentials
 import NodeConfig
 import NodeEnvironment
 import Upstream
 
-package struct ClientConfigCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct ClientConfigCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "client-config", abstract: "Show the settings that point clients at this node.",
         discussion: """
             On a machine without a configuration file, the list of registries and private modules is \
@@ -19,10 +19,8 @@ package struct ClientConfigCommand: AsyncParsableCommand {
             K0s.self, MicroK8s.self, Uninstall.self,
         ])
 
-    package init() {}
-
-    package struct Go: AsyncParsableCommand {
-        package static let configuration = CommandConfiguration(
+    struct Go: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
             commandName: "go",
             abstract: "Show the go command's settings.",
             discussion: """
@@ -33,11 +31,10 @@ package struct ClientConfigCommand: AsyncParsableCommand {
                 """)
 
         @Option(help: "\"shell\" (export lines) or \"go-env\" (one `go env -w` line).")
-        package var form = ClientSettings.Form.shell
-        @OptionGroup package var nodes: ClientNodeOptions
-        package init() {}
+        var form = ClientSettings.Form.shell
+        @OptionGroup var nodes: ClientNodeOptions
 
-        package func run() async throws {
+        func run() async throws {
             let (metadata, urls) = try await nodes.metadata()
             var settings = ClientSettings(metadata, nodes: urls)
             settings.check(ProcessInfo.processInfo.environment, form: form)
@@ -51,14 +48,13 @@ package struct ClientConfigCommand: AsyncParsableCommand {
 extension ClientSettings.Form: ExpressibleByArgument {}
 
 /// The options that select the nodes for clients to use.
-package struct ClientNodeOptions: ParsableArguments {
+struct ClientNodeOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
             "The URL that clients use to reach the node, if it differs from the listen address. "
                 + "Repeat to add fallback nodes."))
-    package var url: [String] = []
-    @OptionGroup package var options: ConfigurationOptions
-    package init() {}
+    var url: [String] = []
+    @OptionGroup var options: ConfigurationOptions
 
     /// Returns the setup information from this machine's configuration, or from a node at the URLs if there
     /// is no configuration file.

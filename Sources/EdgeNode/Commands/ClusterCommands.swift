@@ -1,13 +1,12 @@
 import ArgumentParser
-import Foundation
 import Gossip
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import Support
 
-package struct ClusterCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct ClusterCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "cluster",
         abstract: "Create a cluster and manage its members.",
         subcommands: [
@@ -16,7 +15,6 @@ package struct ClusterCommand: AsyncParsableCommand {
             ClusterRotateCommand.self, ClusterLeaveCommand.self,
         ])
 
-    package init() {}
 }
 
 /// The state that all cluster commands share.
@@ -48,8 +46,8 @@ struct ClusterCommandContext {
     }
 }
 
-package struct ClusterInitCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct ClusterInitCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "init",
         abstract: "Create a cluster with this node as its first member.",
         discussion: """
@@ -61,13 +59,12 @@ package struct ClusterInitCommand: AsyncParsableCommand {
               edgenode cluster init --zone oslo
             """)
 
-    @Option(name: .long, help: "The zone of this node.") package var zone = Zone.standard.text
+    @Option(name: .long, help: "The zone of this node.") var zone = Zone.standard.text
     @Option(name: .long, help: "A role for this node: private, resolver, rollout or issuer. May be repeated.")
-    package var role: [String] = []
-    @OptionGroup package var options: ConfigurationOptions
-    package init() {}
+    var role: [String] = []
+    @OptionGroup var options: ConfigurationOptions
 
-    package func run() async throws {
+    func run() async throws {
         let location = try ClusterCommandContext(options)
         let roles = try ClusterCommandContext.roles(role).union(
             location.configuration.tlsDirectory.isIssuer ? .issuer : [])
@@ -85,8 +82,8 @@ package struct ClusterInitCommand: AsyncParsableCommand {
     }
 }
 
-package struct ClusterInviteCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct ClusterInviteCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "invite",
         abstract: "Create a join token for new nodes.",
         discussion: """
@@ -105,22 +102,21 @@ package struct ClusterInviteCommand: AsyncParsableCommand {
               edgenode cluster invite --reusable --valid 30d --zone oslo > join.token
             """)
 
-    @Option(name: .long, help: "The zone of the new node.") package var zone = Zone.standard.text
+    @Option(name: .long, help: "The zone of the new node.") var zone = Zone.standard.text
     @Option(
         name: .long, help: "A role for the new node: private, resolver, rollout or issuer. May be repeated.")
-    package var role: [String] = []
-    @Option(name: .long, help: "How long the token is valid, such as 7d.") package var valid = "7d"
+    var role: [String] = []
+    @Option(name: .long, help: "How long the token is valid, such as 7d.") var valid = "7d"
     @Option(
         name: .long,
         help: "The host:port at which the new node reaches this node. Defaults to cluster.advertise.")
-    package var address: String?
-    @Option(name: .long, help: "The number of tokens to create.") package var count = 1
-    @Flag(name: .long, help: "Allow any number of nodes to join with the same token.") package var reusable =
+    var address: String?
+    @Option(name: .long, help: "The number of tokens to create.") var count = 1
+    @Flag(name: .long, help: "Allow any number of nodes to join with the same token.") var reusable =
         false
-    @OptionGroup package var options: ConfigurationOptions
-    package init() {}
+    @OptionGroup var options: ConfigurationOptions
 
-    package func run() async throws {
+    func run() async throws {
         let location = try ClusterCommandContext(options)
         var seconds: Double
         do throws(QuantityError) { seconds = try DurationText.parse(valid) / .seconds(1) } catch {
@@ -168,8 +164,8 @@ package struct ClusterInviteCommand: AsyncParsableCommand {
     }
 }
 
-package struct ClusterRevokeCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct ClusterRevokeCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "revoke",
         abstract: "Revoke a cluster member or an invitation.",
         discussion: """
@@ -189,17 +185,16 @@ package struct ClusterRevokeCommand: AsyncParsableCommand {
         help: ArgumentHelp(
             "A node's name, public key or key prefix, or an invitation's serial or token.",
             valueName: "node|serial|token"))
-    package var subject: String?
+    var subject: String?
     @Flag(
         name: .long,
         help:
             "Re-sign the revocation list without changing it, so that it does not exceed cluster.revocation_max_age."
     )
-    package var renew = false
-    @OptionGroup package var options: ConfigurationOptions
-    package init() {}
+    var renew = false
+    @OptionGroup var options: ConfigurationOptions
 
-    package func run() async throws {
+    func run() async throws {
         let location = try ClusterCommandContext(options)
         guard renew != (subject != nil) else {
             throw CommandFailure(
@@ -219,14 +214,14 @@ package struct ClusterRevokeCommand: AsyncParsableCommand {
         Terminal.show(
             "saved revocation list version \(list.number): \(pluralize(list.serials.count, "invitation")), \(pluralize(list.keys.count, "key"))"
         )
-        let isTaken: Bool
+        let isApplied: Bool
         do {
-            isTaken = try await running?.takeRevocations() ?? false
+            isApplied = try await running?.applyRevocations() ?? false
         } catch is NodeClient.Unreachable {
-            isTaken = false
+            isApplied = false
         }
         Terminal.show(
-            isTaken
+            isApplied
                 ? "the running node is sending the revocation list to its peers"
                 : "this node will send the revocation list to its peers when it starts")
     }
@@ -243,18 +238,17 @@ package struct ClusterRevokeCommand: AsyncParsableCommand {
     }
 }
 
-package struct ClusterMembersCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct ClusterMembersCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "members", abstract: "List cluster members as seen by the running node.")
 
-    @OptionGroup package var options: ConfigurationOptions
-    package init() {}
+    @OptionGroup var options: ConfigurationOptions
 
-    package func run() async throws { try await PeersCommand.show(options, json: false) }
+    func run() async throws { try await PeersCommand.show(options, json: false) }
 }
 
-package struct JoinCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct JoinCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "join",
         abstract: "Join a cluster with a token.",
         discussion: """
@@ -268,11 +262,10 @@ package struct JoinCommand: AsyncParsableCommand {
             """)
 
     @Argument(help: ArgumentHelp("The token, or - for standard input.", valueName: "token"))
-    package var token: String
-    @OptionGroup package var options: ConfigurationOptions
-    package init() {}
+    var token: String
+    @OptionGroup var options: ConfigurationOptions
 
-    package func run() async throws {
+    func run() async throws {
         var text = token
         if token == "-" {
             do throws(TextFileError) { text = try TextFile.firstLine(of: token) ?? "" } catch {

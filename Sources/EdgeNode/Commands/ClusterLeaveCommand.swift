@@ -1,5 +1,5 @@
 import ArgumentParser
-import Foundation
+import Glibc
 import NodeCluster
 import NodeEnvironment
 import Support

@@ -4,8 +4,8 @@ import NodeCluster
 import NodeEnvironment
 import Support
 
-package struct ClusterGrantCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct ClusterGrantCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "grant",
         abstract: "Grant a role to a cluster member.",
         discussion: """
@@ -26,20 +26,19 @@ package struct ClusterGrantCommand: AsyncParsableCommand {
         help: ArgumentHelp(
             "The node's name, public key or key prefix, as shown by `edgenode peers`.",
             valueName: "node"))
-    package var node: String
+    var node: String
     @Argument(help: ArgumentHelp("One or more roles: private, resolver, rollout, issuer.", valueName: "role"))
     package
         var roles: [String]
-    @OptionGroup package var options: ConfigurationOptions
-    package init() {}
+    @OptionGroup var options: ConfigurationOptions
 
-    package func run() async throws {
+    func run() async throws {
         try await RoleChange(node, roles, options).perform { $0.union($1) }.forEach(Terminal.show)
     }
 }
 
-package struct ClusterWithdrawCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct ClusterWithdrawCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "withdraw",
         abstract: "Withdraw a role from a cluster member.",
         discussion: """
@@ -54,14 +53,13 @@ package struct ClusterWithdrawCommand: AsyncParsableCommand {
         help: ArgumentHelp(
             "The node's name, public key or key prefix, as shown by `edgenode peers`.",
             valueName: "node"))
-    package var node: String
+    var node: String
     @Argument(help: ArgumentHelp("One or more roles: private, resolver, rollout, issuer.", valueName: "role"))
     package
         var roles: [String]
-    @OptionGroup package var options: ConfigurationOptions
-    package init() {}
+    @OptionGroup var options: ConfigurationOptions
 
-    package func run() async throws {
+    func run() async throws {
         try await RoleChange(node, roles, options).perform { $0.subtracting($1) }.forEach(Terminal.show)
     }
 }
@@ -103,7 +101,7 @@ struct RoleChange {
         guard next != known.roles else {
             return ["nothing to change: the roles of \(node) are already: \(known.roles)"]
         }
-        guard try await running.take(location.admission.renew(known, roles: next)) else {
+        guard try await running.apply(location.admission.renew(known, roles: next)) else {
             throw CommandFailure(
                 .unavailable,
                 "the running node rejected the change: \(node) may have been revoked; see `edgenode peers`"

@@ -16,7 +16,7 @@ struct ClusterRotateCommand: AsyncParsableCommand {
     @OptionGroup var options: ConfigurationOptions
 
     func run() async throws {
-        let running = try options.runningNode()
+        let running = try options.loadForRunningNode().runningNode()
         let lines = try await running.rotateKeys(force: force)
         guard !lines.isEmpty else { throw CommandFailure(.usage, "the running node is not in a cluster") }
         lines.forEach(Terminal.show)
@@ -27,7 +27,7 @@ struct ClusterRotateCommand: AsyncParsableCommand {
             guard let known = try await running.certificate(of: try NodeID(parsing: peer.node)),
                 known.isRenewal
             else { continue }
-            _ = try await running.take(admission.renew(known, roles: known.roles))
+            _ = try await running.apply(admission.renew(known, roles: known.roles))
         }
     }
 }

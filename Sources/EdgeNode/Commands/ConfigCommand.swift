@@ -1,5 +1,4 @@
 import ArgumentParser
-import Foundation
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
@@ -8,15 +7,13 @@ import Support
 import Upstream
 import Warming
 
-package struct ConfigCommand: ParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct ConfigCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "config", abstract: "Inspect the configuration.",
         subcommands: [Check.self, Show.self, Variables.self])
 
-    package init() {}
-
-    package struct Check: ParsableCommand {
-        package static let configuration = CommandConfiguration(
+    struct Check: ParsableCommand {
+        static let configuration = CommandConfiguration(
             commandName: "check",
             abstract: "Validate the configuration and the files it refers to.",
             discussion: """
@@ -27,10 +24,9 @@ package struct ConfigCommand: ParsableCommand {
                   edgenode config check --config cluster.toml
                 """)
 
-        @OptionGroup package var options: ConfigurationOptions
-        package init() {}
+        @OptionGroup var options: ConfigurationOptions
 
-        package func run() throws {
+        func run() throws {
             let (configuration, file) = try options.load()
             var mistakes = NodeSecrets.mistakes(in: configuration)
             func look(_ body: () throws(CommandFailure) -> Void) {
@@ -115,13 +111,12 @@ package struct ConfigCommand: ParsableCommand {
         }
     }
 
-    package struct Variables: ParsableCommand {
-        package static let configuration = CommandConfiguration(
+    struct Variables: ParsableCommand {
+        static let configuration = CommandConfiguration(
             commandName: "variables",
             abstract: "List the environment variables that override the configuration file.")
-        package init() {}
 
-        package func run() throws {
+        func run() throws {
             let parsed = try NodeConfiguration.parse("", environment: ["HOME": "/"])
             for name in parsed.variables { Terminal.show(name) }
         }

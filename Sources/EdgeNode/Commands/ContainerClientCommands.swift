@@ -1,11 +1,11 @@
 import ArgumentParser
 import ClientConfig
-import Foundation
+import FoundationEssentials
 import Glibc
 import Support
 
 /// A command that prints a container client's files.
-package protocol ContainerClientCommand: AsyncParsableCommand {
+protocol ContainerClientCommand: AsyncParsableCommand {
     static var client: ContainerClient { get }
     var choice: ContainerClientOptions { get }
     /// The directory in which the client looks for hosts.toml files, or nil for the default.
@@ -13,9 +13,9 @@ package protocol ContainerClientCommand: AsyncParsableCommand {
 }
 
 extension ContainerClientCommand {
-    package var hostsDir: String? { nil }
+    var hostsDir: String? { nil }
 
-    package func run() async throws {
+    func run() async throws {
         let (metadata, urls) = try await choice.nodes.metadata(caFile: choice.ca)
         var settings = try MirrorSettings(
             metadata, nodes: urls, registries: choice.registry, caFile: choice.ca)
@@ -39,7 +39,7 @@ extension ClientScript {
     /// Replaces this process with a shell that runs the script, which writes the files below `root`.
     /// - Throws: `CommandFailure` if there is no shell or no space for the script.
     fileprivate func run(below root: String) throws(CommandFailure) -> Never {
-        var path = Array("\(NSTemporaryDirectory())/edgenode.XXXXXX".utf8CString)
+        var path = Array("\(FileManager.default.temporaryDirectory.path)/edgenode.XXXXXX".utf8CString)
         let file = mkstemp(&path)
         guard file >= 0 else { throw Self.failure }
         unlink(path)
@@ -66,48 +66,46 @@ extension ClientScript {
     }
 }
 
-package struct ContainerClientOptions: ParsableArguments {
+struct ContainerClientOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
             "A registry to pull through the node. May be repeated. Defaults to all of the node's registries.",
             valueName: "name"))
-    package var registry: [String] = []
+    var registry: [String] = []
     @Option(
         help: ArgumentHelp(
             "The CA of the node's certificate, as a PEM file on the client's machine.", valueName: "file")
     )
-    package var ca: String?
+    var ca: String?
     @Option(
         help: ArgumentHelp(
             "Write the files under this directory (/ for this machine) instead of printing them. An existing "
                 + "daemon.json or registries.yaml is merged; other files are replaced after confirmation.",
             valueName: "directory"), completion: .directory)
-    package var into: String?
-    @Flag(help: "With --into, replace existing files without asking. Backups are kept.") package var replace =
+    var into: String?
+    @Flag(help: "With --into, replace existing files without asking. Backups are kept.") var replace =
         false
     @Flag(help: "Do not let the client ask the registry itself if the nodes deny an image or are down.")
-    package var noFallback = false
-    @OptionGroup package var nodes: ClientNodeOptions
+    var noFallback = false
+    @OptionGroup var nodes: ClientNodeOptions
 
-    package init() {}
 }
 
 extension ClientConfigCommand {
-    package struct Docker: ContainerClientCommand {
-        package static let client = ContainerClient.docker
-        package static let configuration = CommandConfiguration(
+    struct Docker: ContainerClientCommand {
+        static let client = ContainerClient.docker
+        static let configuration = CommandConfiguration(
             commandName: "docker", abstract: "Show the docker daemon's daemon.json.",
             discussion: """
                 EXAMPLE
                   sudo edgenode client-config docker --url http://edge.example:4890 --into /
                 """)
-        @OptionGroup package var choice: ContainerClientOptions
-        package init() {}
+        @OptionGroup var choice: ContainerClientOptions
     }
 
-    package struct Containerd: ContainerClientCommand {
-        package static let client = ContainerClient.containerd
-        package static let configuration = CommandConfiguration(
+    struct Containerd: ContainerClientCommand {
+        static let client = ContainerClient.containerd
+        static let configuration = CommandConfiguration(
             commandName: "containerd", abstract: "Show containerd's hosts.toml for each registry.",
             discussion: """
                 EXAMPLE
@@ -117,58 +115,53 @@ extension ClientConfigCommand {
             help: ArgumentHelp(
                 "The directory in which containerd looks for hosts.toml files. K3s, RKE2 and MicroK8s each use their own.",
                 valueName: "directory"))
-        package var hostsDir: String?
-        @OptionGroup package var choice: ContainerClientOptions
-        package init() {}
+        var hostsDir: String?
+        @OptionGroup var choice: ContainerClientOptions
     }
 
-    package struct Podman: ContainerClientCommand {
-        package static let client = ContainerClient.podman
-        package static let configuration = CommandConfiguration(
+    struct Podman: ContainerClientCommand {
+        static let client = ContainerClient.podman
+        static let configuration = CommandConfiguration(
             commandName: "podman", abstract: "Show a registries.conf for podman, buildah and skopeo.",
             discussion: """
                 EXAMPLE
                   sudo edgenode client-config podman --into /
                 """)
-        @OptionGroup package var choice: ContainerClientOptions
-        package init() {}
+        @OptionGroup var choice: ContainerClientOptions
     }
 
-    package struct BuildKit: ContainerClientCommand {
-        package static let client = ContainerClient.buildkit
-        package static let configuration = CommandConfiguration(
+    struct BuildKit: ContainerClientCommand {
+        static let client = ContainerClient.buildkit
+        static let configuration = CommandConfiguration(
             commandName: "buildkit", abstract: "Show BuildKit's buildkitd.toml.",
             discussion: """
                 EXAMPLE
                   edgenode client-config buildkit --url http://edge.example:4890 > buildkitd.toml
                   docker buildx create --use --buildkitd-config buildkitd.toml
                 """)
-        @OptionGroup package var choice: ContainerClientOptions
-        package init() {}
+        @OptionGroup var choice: ContainerClientOptions
     }
 
-    package struct CRIO: ContainerClientCommand {
-        package static let client = ContainerClient.criO
-        package static let configuration = CommandConfiguration(
+    struct CRIO: ContainerClientCommand {
+        static let client = ContainerClient.criO
+        static let configuration = CommandConfiguration(
             commandName: "cri-o", abstract: "Show the registries.conf that CRI-O reads.",
             discussion: """
                 EXAMPLE
                   sudo edgenode client-config cri-o --into / && sudo systemctl reload crio
                 """)
-        @OptionGroup package var choice: ContainerClientOptions
-        package init() {}
+        @OptionGroup var choice: ContainerClientOptions
     }
 
-    package struct K3s: ContainerClientCommand {
-        package static let client = ContainerClient.k3s
-        package static let configuration = CommandConfiguration(
+    struct K3s: ContainerClientCommand {
+        static let client = ContainerClient.k3s
+        static let configuration = CommandConfiguration(
             commandName: "k3s", abstract: "Show k3s's registries.yaml.",
             discussion: """
                 EXAMPLE
                   sudo edgenode client-config k3s --into / && sudo systemctl restart k3s
                 """)
-        @OptionGroup package var choice: ContainerClientOptions
-        package init() {}
+        @OptionGroup var choice: ContainerClientOptions
     }
 
     struct RKE2: ContainerClientCommand {

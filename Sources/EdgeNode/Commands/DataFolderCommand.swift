@@ -1,10 +1,11 @@
 import ArgumentParser
-import Foundation
+import FoundationEssentials
+import Glibc
 import NodeEnvironment
 import Support
 
-package struct DataFolderCommand: ParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct DataFolderCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "data-folder",
         abstract: "Create the data directory and assign it to the node's user.",
         discussion: """
@@ -20,11 +21,10 @@ package struct DataFolderCommand: ParsableCommand {
         help: ArgumentHelp(
             "The numeric user ID and group ID. The group ID defaults to the user ID.", valueName: "uid[:gid]")
     )
-    package var owner: String
-    @OptionGroup package var options: ConfigurationOptions
-    package init() {}
+    var owner: String
+    @OptionGroup var options: ConfigurationOptions
 
-    package func run() throws {
+    func run() throws {
         let numbers = owner.split(separator: ":", omittingEmptySubsequences: false).map { UInt32($0) }
         guard (1...2).contains(numbers.count), let user = numbers[0], let group = numbers.last ?? nil else {
             throw CommandFailure(.usage, "--owner must be a numeric user ID, such as 65532 or 65532:65532")
@@ -41,7 +41,7 @@ extension DataDirectory {
     /// Creates the directory if it is missing, and changes its owner recursively. The directory itself is
     /// changed last, so one that the user already owns needs no further work.
     /// - Throws: `CommandFailure` naming the path whose owner cannot be changed.
-    package func give(to user: uid_t, _ group: gid_t) throws(CommandFailure) {
+    func give(to user: uid_t, _ group: gid_t) throws(CommandFailure) {
         var status = stat()
         // In a container, root may not be allowed to write to another user's directory.
         if lstat(path, &status) != 0 { try create() }

@@ -1,13 +1,14 @@
 import ArgumentParser
-import Foundation
+import FoundationEssentials
+import Glibc
 import HTTPFront
 import NodeConfig
 import NodeEnvironment
 import NodeHealth
 import Support
 
-package struct DoctorCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct DoctorCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "doctor",
         abstract:
             "Diagnose problems with the disk, key, clock, certificates, hosted content, upstreams and peers.",
@@ -21,12 +22,11 @@ package struct DoctorCommand: AsyncParsableCommand {
               edgenode doctor --json
             """)
 
-    @Flag(name: .long, help: "Print the results as JSON.") package var json = false
-    @Flag(name: .long, help: "Skip the upstream checks.") package var offline = false
-    @OptionGroup package var options: ConfigurationOptions
-    package init() {}
+    @Flag(name: .long, help: "Print the results as JSON.") var json = false
+    @Flag(name: .long, help: "Skip the upstream checks.") var offline = false
+    @OptionGroup var options: ConfigurationOptions
 
-    package func run() async throws {
+    func run() async throws {
         let (configuration, file) = try options.load()
         var findings = [Finding.good("configuration", file ?? "no file; using the defaults")]
         let machine = MachineChecks(configuration: configuration)
@@ -67,7 +67,7 @@ package struct DoctorCommand: AsyncParsableCommand {
             ),
             let host = url.host, let port = url.port
         else { return nil }
-        let bare = host.trimmingCharacters(in: CharacterSet(charactersIn: "[]"))
+        let bare = host.trimmed { $0 == "[" || $0 == "]" }
         return try? await ServedCertificate(of: bare, port: port)
     }
 
@@ -165,15 +165,14 @@ package struct DoctorCommand: AsyncParsableCommand {
 
     private func show(_ findings: [Finding]) throws {
         if json {
-            let encoder = JSONEncoder()
-            encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
+            let encoder = JSONEncoder(formatting: [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes])
             Terminal.show(String(decoding: try encoder.encode(findings), as: UTF8.self))
         } else {
             for line in Finding.lines(findings) { Terminal.show(line) }
         }
         let count = findings.count { $0.verdict == .bad }
         guard count == 0 else {
-            throw CommandFailure(.incomplete, "\(count) \(count == 1 ? "problem" : "problems") found")
+            throw CommandFailure(.incomplete, "\(pluralize(count, "problem")) found")
         }
     }
 }

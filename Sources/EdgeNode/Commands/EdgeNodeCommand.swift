@@ -1,13 +1,13 @@
 import ArgumentParser
-import Foundation
+import Glibc
 import NodeConfig
 import NodeEnvironment
 import Support
 
 /// The root command of the edgenode program.
 @main
-package struct EdgeNodeCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct EdgeNodeCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "edgenode",
         abstract:
             "A peer-to-peer cache for Go modules and container images that keeps serving when upstreams are down.",
@@ -40,8 +40,6 @@ package struct EdgeNodeCommand: AsyncParsableCommand {
         ]
     )
 
-    package init() {}
-
     /// The commands for the words that other tools use.
     private static let synonyms = [
         "list": "ls", "images": "ls", "pull": "warm", "fetch": "warm", "prefetch": "warm", "remove": "rm",
@@ -52,7 +50,7 @@ package struct EdgeNodeCommand: AsyncParsableCommand {
         "load": "import",
     ]
 
-    package static func main() async {
+    static func main() async {
         // libdispatch would warn that an unprivileged process may not raise the priority of its threads.
         setenv("LIBDISPATCH_LOG", "NO", 0)
         do {
@@ -82,7 +80,7 @@ package struct EdgeNodeCommand: AsyncParsableCommand {
     }
 
     /// Returns a failure that suggests the intended command, or nil if the command exists or none is similar.
-    package static func unknownCommand(_ words: some Sequence<String>) -> CommandFailure? {
+    static func unknownCommand(_ words: some Sequence<String>) -> CommandFailure? {
         var family: any ParsableCommand.Type = Self.self
         var names = ["edgenode"]
         for word in words {
@@ -106,18 +104,16 @@ package struct EdgeNodeCommand: AsyncParsableCommand {
 
     private static func leave(_ failure: CommandFailure) -> Never {
         for line in failure.message.split(separator: "\n") { Terminal.printError("edgenode: \(line)") }
-        Foundation.exit(failure.status.exitStatus)
+        Glibc.exit(failure.status.exitStatus)
     }
 }
 
 /// The option that selects the configuration file.
-package struct ConfigurationOptions: ParsableArguments {
+struct ConfigurationOptions: ParsableArguments {
     @Option(
         name: .long, help: ArgumentHelp("The configuration file.", valueName: "file"),
         completion: .file(extensions: ["toml"]))
-    package var config: String?
-
-    package init() {}
+    var config: String?
 
     func load() throws(ConfigurationError) -> (configuration: NodeConfiguration, file: String?) {
         let (parsed, file) = try ConfigurationFile.load(config)

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Bundles
-import Foundation
+import FoundationEssentials
+import Glibc
 import GoModule
 import NodeConfig
 import Selectors
@@ -8,8 +9,8 @@ import Support
 import Warming
 import Workloads
 
-package struct ExportCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct ExportCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "export",
         abstract:
             "Export cached images and modules to a signed bundle.",
@@ -30,39 +31,38 @@ package struct ExportCommand: AsyncParsableCommand {
             """)
 
     @Argument(help: ArgumentHelp("The images and modules to export.", valueName: "name"))
-    package var subjects: [String] = []
+    var subjects: [String] = []
     @Option(
         name: .shortAndLong,
         help: ArgumentHelp("The bundle file to write, or - for standard output.", valueName: "file"),
         completion: .file())
-    package var output: String
+    var output: String
     @Option(help: ArgumentHelp("Export only this image platform. May be repeated.", valueName: "os/arch"))
-    package var platform: [String] = []
+    var platform: [String] = []
     @Option(
         help: ArgumentHelp("Export every module listed in this go.sum. May be repeated.", valueName: "file"),
         completion: .file())
-    package var goSum: [String] = []
+    var goSum: [String] = []
     @Option(
         help: ArgumentHelp(
             "Omit the content listed in this file, created by `edgenode inventory` on the target node.",
             valueName: "file"),
         completion: .file())
-    package var inventory: String?
+    var inventory: String?
     @Option(help: ArgumentHelp("Export this rollout with its content.", valueName: "name")) package
         var rollout: String?
     @Flag(help: "Write layers as deltas against the earlier builds that --inventory lists.")
-    package var deltas = false
-    @Flag(help: "Include the Go vulnerability database.") package var vulndb = false
+    var deltas = false
+    @Flag(help: "Include the Go vulnerability database.") var vulndb = false
     @Flag(help: "Export a named module without its dependencies.")
-    package var noDependencies = false
+    var noDependencies = false
     @Flag(help: "Include private content. It stays private after import.")
-    package var includePrivate = false
+    var includePrivate = false
     @Flag(help: "Export the cached parts even if other parts are missing.")
-    package var incomplete = false
-    @OptionGroup package var options: ConfigurationOptions
-    package init() {}
+    var incomplete = false
+    @OptionGroup var options: ConfigurationOptions
 
-    package func validate() throws {
+    func validate() throws {
         guard !subjects.isEmpty || !goSum.isEmpty || rollout != nil || vulndb else {
             throw ValidationError("specify at least one image or module")
         }
@@ -71,7 +71,7 @@ package struct ExportCommand: AsyncParsableCommand {
         }
     }
 
-    package func run() async throws {
+    func run() async throws {
         var request = ExportRequest(
             platforms: platform, includesPrivate: includePrivate, isIncomplete: incomplete,
             inventory: inventory.map { Self.absolute($0) })
@@ -184,8 +184,8 @@ package struct ExportCommand: AsyncParsableCommand {
     }
 }
 
-package struct InventoryCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct InventoryCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "inventory",
         abstract: "List the digests of all cached content, so that an export can omit it.",
         discussion: """
@@ -198,11 +198,10 @@ package struct InventoryCommand: AsyncParsableCommand {
         name: .shortAndLong,
         help: ArgumentHelp("The file to write, or - for standard output.", valueName: "file"),
         completion: .file())
-    package var output = "-"
-    @OptionGroup package var options: ConfigurationOptions
-    package init() {}
+    var output = "-"
+    @OptionGroup var options: ConfigurationOptions
 
-    package func run() async throws {
+    func run() async throws {
         let file = try FileOutput(output)
         try await StoreAccess.withStore(try options.load().configuration) { store in
             try await file.write(try await store.inventory(), expecting: nil) { _ in }

@@ -1,6 +1,6 @@
 import ArgumentParser
 import FleetSync
-import Foundation
+import FoundationEssentials
 import StatusReport
 import Support
 

@@ -4,8 +4,8 @@ import Glibc
 import NodeConfig
 import Support
 
-package struct ImportCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct ImportCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "import",
         abstract: "Import images and modules from a file or directory.",
         discussion: """
@@ -31,24 +31,23 @@ package struct ImportCommand: AsyncParsableCommand {
             """)
 
     @Argument(help: ArgumentHelp("The file or directory to import.", valueName: "path"), completion: .file())
-    package var path: String
+    var path: String
     @Option(
         name: .customLong("as"),
         help: ArgumentHelp("The image's name, with or without a tag.", valueName: "image"))
-    package var name: String?
+    var name: String?
     @Flag(
         name: .customLong("public"),
         help: "Make the content public. By default, only clients with access to private content can fetch it."
     )
-    package var isPublic = false
+    var isPublic = false
     @Option(
         help: ArgumentHelp("Also trust bundles signed with this node key. May be repeated.", valueName: "key")
     )
-    package var trust: [String] = []
-    @OptionGroup package var options: ConfigurationOptions
-    package init() {}
+    var trust: [String] = []
+    @OptionGroup var options: ConfigurationOptions
 
-    package func run() async throws {
+    func run() async throws {
         let configuration = try options.load().configuration
         // The running node may have read its configuration before a key was added.
         let trusted = trust + configuration.import.trustedKeys.map(\.description)

@@ -2,8 +2,8 @@ import ArgumentParser
 import Gossip
 import NodeEnvironment
 
-package struct KeyCommand: ParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct KeyCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "key",
         abstract: "Show this node's public key, creating the key pair if needed.",
         discussion: """
@@ -14,10 +14,9 @@ package struct KeyCommand: ParsableCommand {
               sudo -u edgenode edgenode key --config /etc/edgenode/cluster.toml
             """)
 
-    @OptionGroup package var options: ConfigurationOptions
-    package init() {}
+    @OptionGroup var options: ConfigurationOptions
 
-    package func run() throws {
+    func run() throws {
         let folder = DataDirectory(try options.load().configuration.node.dataDirectory)
         try folder.enter()
         Terminal.show(try folder.loadOrCreateKey().id.description)

@@ -1,14 +1,14 @@
 import ArgumentParser
 import ContentAdmin
-import Foundation
+import FoundationEssentials
 import HTTPFront
 import NIOCore
 import NodeConfig
 import StatusReport
 import Support
 
-package struct ListCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct ListCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "ls",
         abstract: "List cached images and module versions.",
         discussion: """
@@ -25,24 +25,23 @@ package struct ListCommand: AsyncParsableCommand {
             """)
 
     @Argument(help: ArgumentHelp("Name substrings, or patterns with *.", valueName: "name"))
-    package var names: [String] = []
-    @Flag(help: "List only images.") package var images = false
-    @Flag(help: "List only modules.") package var modules = false
+    var names: [String] = []
+    @Flag(help: "List only images.") var images = false
+    @Flag(help: "List only modules.") var modules = false
     @Flag(help: "Include module versions for which only go.mod is cached, and signature tags.")
-    package var all = false
-    @Flag(help: "List only pinned content.") package var pinned = false
+    var all = false
+    @Flag(help: "List only pinned content.") var pinned = false
     @Option(
         help: ArgumentHelp("List only content unused for this long, such as 12h or 30d.", valueName: "time"))
-    package var unused: String?
+    var unused: String?
     @Option(help: "Sort by name, size (largest first) or used (most recent first).")
-    package var sort = ContentQuery.Order.name.rawValue
+    var sort = ContentQuery.Order.name.rawValue
     @Option(help: ArgumentHelp("The maximum number of entries to list.", valueName: "count")) package
         var limit: Int?
-    @Flag(help: "Print one JSON object.") package var json = false
-    @OptionGroup package var location: NodeAddressOptions
-    package init() {}
+    @Flag(help: "Print one JSON object.") var json = false
+    @OptionGroup var location: NodeAddressOptions
 
-    package func run() async throws {
+    func run() async throws {
         var query = ContentQuery()
         (query.names, query.includesParts, query.onlyPinned) = (names, all, pinned)
         guard let order = ContentQuery.Order(rawValue: sort) else {

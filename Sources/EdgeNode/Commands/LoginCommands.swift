@@ -1,5 +1,5 @@
 import ArgumentParser
-import Foundation
+import FoundationEssentials
 import Identity
 import Logging
 import NIOPosix
@@ -102,7 +102,7 @@ struct LogoutCommand: AsyncParsableCommand {
         if let user {
             let answer = try await location.client().api(
                 IdentityResponder.path + "?" + ProviderClient.form(["user": user]), method: .delete)
-            let text = String(decoding: answer, as: UTF8.self).trimmingCharacters(in: .newlines)
+            let text = String(decoding: answer, as: UTF8.self).trimmed(of: \.isNewline)
             guard text == "revoked" else { return Terminal.show(TerminalText.line(text)) }
             Terminal.printError(
                 "warning: this node's version does not check the name; it must be exactly as in the audit log"
@@ -149,7 +149,7 @@ struct CredentialsCommand: ParsableCommand {
         switch action {
         case "go":
             // go runs the command again after every 4xx, with the response on standard input.
-            if url != nil { _ = FileHandle.standardInput.readDataToEndOfFile() }
+            if url != nil { while readLine() != nil {} }
             for (host, grant) in logins.sorted(by: { $0.key < $1.key }) {
                 Terminal.show("https://\(host)\n\nAuthorization: Bearer \(grant.token)\n")
             }

@@ -1,10 +1,10 @@
 import Access
 import ArgumentParser
-import Foundation
+import Glibc
 import Support
 
-package struct PasswordCommand: ParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct PasswordCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "password",
         abstract: "Hash a user's password for the credentials file.",
         discussion: """
@@ -18,10 +18,9 @@ package struct PasswordCommand: ParsableCommand {
               pass show edge/alice | edgenode password alice
             """)
 
-    @OptionGroup package var principal: PrincipalOptions
-    package init() {}
+    @OptionGroup var principal: PrincipalOptions
 
-    package func run() throws {
+    func run() throws {
         let password = try Self.password(for: principal.name)
         do throws(PasswordHashError) {
             Terminal.show(

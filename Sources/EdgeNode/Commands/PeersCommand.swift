@@ -1,12 +1,12 @@
 import ArgumentParser
-import Foundation
+import FoundationEssentials
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import Support
 
-package struct PeersCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct PeersCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "peers",
         abstract: "List cluster members with their latency, content and traffic.",
         discussion: """
@@ -15,18 +15,16 @@ package struct PeersCommand: AsyncParsableCommand {
               edgenode peers --json
             """)
 
-    @Flag(name: .long, help: "Print the list as JSON.") package var json = false
-    @OptionGroup package var location: NodeAddressOptions
-    package init() {}
+    @Flag(name: .long, help: "Print the list as JSON.") var json = false
+    @OptionGroup var location: NodeAddressOptions
 
-    package func run() async throws { try await Self.show(location.options, url: location.url, json: json) }
+    func run() async throws { try await Self.show(location.options, url: location.url, json: json) }
 
     static func show(_ options: ConfigurationOptions, url: String? = nil, json: Bool) async throws {
         let found = if let url { try await NodeClient(url: url).cluster() } else { try await report(options) }
         guard let report = found else { throw CommandFailure(.unavailable, "that node is not in a cluster") }
         guard !json else {
-            let encoder = JSONEncoder()
-            encoder.outputFormatting = [.prettyPrinted, .sortedKeys]
+            let encoder = JSONEncoder(formatting: [.prettyPrinted, .sortedKeys])
             Terminal.show(String(decoding: try encoder.encode(report), as: UTF8.self))
             return
         }
@@ -35,12 +33,7 @@ package struct PeersCommand: AsyncParsableCommand {
 
     static func report(_ options: ConfigurationOptions) async throws -> ClusterSummary {
         let configuration = try options.loadForRunningNode()
-        let file = DataDirectory(configuration.node.dataDirectory).runFile
-        guard let running = try RunFile.read(from: file) else {
-            throw CommandFailure(
-                .unavailable, "no node is running with this data directory; start one with: edgenode run")
-        }
-        let client = NodeClient(running)
+        let client = try configuration.runningNode()
         guard let report = try await client.cluster() else {
             if let reason = try await client.status().report.node.aloneBecause {
                 throw CommandFailure(.unavailable, "the node is running standalone: \(reason)")
@@ -70,7 +63,7 @@ package struct PeersCommand: AsyncParsableCommand {
             rows.append([
                 peer.name ?? "-", short(peer.node), peer.address, peer.zone,
                 peer.state + (peer.penalizedFor == nil ? "" : " (penalized)"),
-                peer.roundTrip.map { String(format: "%.1f ms", $0) } ?? "-", "\(peer.holds)",
+                peer.roundTrip.map { "\($0.formatted(decimals: 1)) ms" } ?? "-", "\(peer.holds)",
                 ByteSize.rounded(Int64(clamping: peer.bytesIn)),
                 ByteSize.rounded(Int64(clamping: peer.bytesOut)),
                 peer.roles.joined(separator: ","),

@@ -2,8 +2,8 @@ import ArgumentParser
 import Selectors
 import Support
 
-package struct PinCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct PinCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "pin",
         abstract: "Protect modules and images from expiry, eviction and deletion.",
         discussion: """
@@ -22,11 +22,10 @@ package struct PinCommand: AsyncParsableCommand {
             """)
 
     @Argument(help: ArgumentHelp("Modules, module@version, images, or patterns.", valueName: "name"))
-    package var subjects: [String]
-    @OptionGroup package var location: NodeAddressOptions
-    package init() {}
+    var subjects: [String]
+    @OptionGroup var location: NodeAddressOptions
 
-    package func run() async throws {
+    func run() async throws {
         let configuration = try await location.configuration(for: subjects)
         // Parse all names first, so that a mistake in any of them pins nothing.
         let parser = try PinPattern(configuration)
@@ -41,17 +40,16 @@ package struct PinCommand: AsyncParsableCommand {
     }
 }
 
-package struct UnpinCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct UnpinCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "unpin", abstract: "Remove pins, so that the content can be evicted again.",
         discussion: "Accepts the same names as `edgenode pin`, or a line printed by `edgenode pins`.")
 
     @Argument(help: ArgumentHelp("Modules, module@version, images, or patterns.", valueName: "name"))
-    package var subjects: [String]
-    @OptionGroup package var location: NodeAddressOptions
-    package init() {}
+    var subjects: [String]
+    @OptionGroup var location: NodeAddressOptions
 
-    package func run() async throws {
+    func run() async throws {
         let configuration =
             location.url == nil
             ? try location.options.load().configuration : try await location.configuration(for: subjects)
@@ -75,14 +73,13 @@ package struct UnpinCommand: AsyncParsableCommand {
     }
 }
 
-package struct PinsCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct PinsCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "pins", abstract: "List pins, one per line.")
 
-    @OptionGroup package var location: NodeAddressOptions
-    package init() {}
+    @OptionGroup var location: NodeAddressOptions
 
-    package func run() async throws {
+    func run() async throws {
         let pins = try await location.withStore(try location.options.load().configuration) {
             try await $0.pins()
         }

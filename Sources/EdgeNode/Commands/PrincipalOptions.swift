@@ -3,18 +3,16 @@ import ArgumentParser
 import NodeConfig
 
 /// The name and role for an entry of the credentials file.
-package struct PrincipalOptions: ParsableArguments {
+struct PrincipalOptions: ParsableArguments {
     @Argument(help: "The name of the user or token, as used in access rules and logs.")
-    package var name: String
+    var name: String
     @Option(
         help: "The role: \"viewer\" (the default), \"operator\" or \"admin\".",
         completion: .list(AccessRole.allCases.map(\.name)),
         transform: Self.role)
-    package var role = AccessRole.viewer
+    var role = AccessRole.viewer
 
-    package init() {}
-
-    package func validate() throws {
+    func validate() throws {
         guard PrincipalName.isValid(name) else { throw ValidationError(PrincipalName.complaint(name)) }
     }
 

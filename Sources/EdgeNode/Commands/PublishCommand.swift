@@ -1,12 +1,12 @@
 import ArgumentParser
-import Foundation
+import FoundationEssentials
 import GoGit
 import GoModule
 import NodeEnvironment
 import Support
 
-package struct PublishCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct PublishCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "publish",
         abstract: "Publish a Go module from a directory.",
         discussion: """
@@ -29,24 +29,23 @@ package struct PublishCommand: AsyncParsableCommand {
     @Argument(
         help: ArgumentHelp("The directory that contains the module's go.mod.", valueName: "directory"),
         completion: .directory)
-    package var folder: String
+    var folder: String
     @Argument(help: ArgumentHelp("The module's path and version.", valueName: "module@version"))
-    package var module: String
+    var module: String
     @Option(help: "The node to publish to.")
-    package var url: String?
+    var url: String?
     @Option(
         help: ArgumentHelp(
             "Also pack this uncommitted file or directory, such as generated code. Relative to the module's directory.",
             valueName: "path"))
-    package var include: [String] = []
+    var include: [String] = []
     @Flag(help: "Pack the directory as it is, including the files that git ignores.")
-    package var noGit = false
+    var noGit = false
     @Flag(help: "List the files that would be packed, and publish nothing.")
-    package var dryRun = false
-    @OptionGroup package var options: ConfigurationOptions
-    package init() {}
+    var dryRun = false
+    @OptionGroup var options: ConfigurationOptions
 
-    package func run() async throws {
+    func run() async throws {
         let identity = try Self.identity(module)
         let folder = ModuleDirectory(folder, as: identity, usesGit: !noGit, including: include)
         let work = FileManager.default.temporaryDirectory.path
@@ -88,7 +87,7 @@ package struct PublishCommand: AsyncParsableCommand {
 
     /// Names the source of the files, and every file that no commit accounts for.
     private func report(_ packed: ModuleDirectory.Package) {
-        let count = packed.files.count == 1 ? "1 file" : "\(packed.files.count) files"
+        let count = pluralize(packed.files.count, "file")
         if let revision = packed.revision {
             let isMixed = !packed.localFiles.isEmpty
             Terminal.printError(

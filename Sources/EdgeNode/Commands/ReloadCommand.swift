@@ -3,8 +3,8 @@ import NodeConfig
 import NodeEnvironment
 import Support
 
-package struct ReloadCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct ReloadCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "reload",
         abstract: "Reload the running node's configuration.",
         discussion: """
@@ -18,20 +18,20 @@ package struct ReloadCommand: AsyncParsableCommand {
               systemctl reload edgenode
             """)
 
-    @OptionGroup package var options: ConfigurationOptions
-    package init() {}
+    @OptionGroup var options: ConfigurationOptions
 
-    package func run() async throws {
+    func run() async throws {
         _ = try ConfigurationFile.load(options.config)
-        for line in try await options.runningNode().reload().lines { Terminal.show(line) }
+        for line in try await options.loadForRunningNode().runningNode().reload().lines {
+            Terminal.show(line)
+        }
     }
 }
 
-extension ConfigurationOptions {
+extension NodeConfiguration {
     /// - Throws: `CommandFailure.unavailable` if no node is running with the data directory.
     func runningNode() throws -> NodeClient {
-        let folder = DataDirectory(try loadForRunningNode().node.dataDirectory)
-        guard let running = try RunFile.read(from: folder.runFile) else {
+        guard let running = try RunFile.read(from: DataDirectory(node.dataDirectory).runFile) else {
             throw CommandFailure(
                 .unavailable, "no node is running with this data directory; start one with: edgenode run")
         }

@@ -1,12 +1,13 @@
 import ArgumentParser
 import ContentAdmin
-import Foundation
+import FoundationEssentials
+import Glibc
 import NodeConfig
 import StatusReport
 import Support
 
-package struct RemoveCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct RemoveCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "rm",
         abstract: "Remove images and modules from the store.",
         discussion: """
@@ -28,16 +29,15 @@ package struct RemoveCommand: AsyncParsableCommand {
             """)
 
     @Argument(help: ArgumentHelp("Images, tags, digests, modules or module@version.", valueName: "name"))
-    package var names: [String]
-    @Flag(help: "Show what would be removed, without removing it.") package var dryRun = false
-    @Flag(help: "Delete hosted images and cancel queued pushes without asking.") package var yes = false
+    var names: [String]
+    @Flag(help: "Show what would be removed, without removing it.") var dryRun = false
+    @Flag(help: "Delete hosted images and cancel queued pushes without asking.") var yes = false
     @Flag(help: "Also forget a module version's recorded checksum, after its tag was moved on purpose.")
-    package var forgetChecksum = false
-    @Flag(help: "Print one JSON object for each name.") package var json = false
-    @OptionGroup package var options: ConfigurationOptions
-    package init() {}
+    var forgetChecksum = false
+    @Flag(help: "Print one JSON object for each name.") var json = false
+    @OptionGroup var options: ConfigurationOptions
 
-    package func run() async throws {
+    func run() async throws {
         let failures = try await StoreAccess.withContents(try options.load().configuration) { contents in
             var failures: [String] = []
             for name in names {

@@ -2,7 +2,8 @@ import ArgumentParser
 import Backup
 import Fleet
 import FleetSync
-import Foundation
+import FoundationEssentials
+import Glibc
 import HostedLog
 import NodeCluster
 import NodeConfig
@@ -10,8 +11,8 @@ import NodeEnvironment
 import Replication
 import Support
 
-package struct RestoreCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct RestoreCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "restore",
         abstract: "Restore hosted content, or a whole node, from a backup.",
         discussion: """
@@ -32,31 +33,30 @@ package struct RestoreCommand: AsyncParsableCommand {
     @Argument(
         help: ArgumentHelp("The backup: a directory or s3://BUCKET/PREFIX.", valueName: "location"),
         completion: .directory)
-    package var path: String
+    var path: String
     @Argument(
         help: ArgumentHelp("The images and modules to restore. Default: everything.", valueName: "name"))
-    package var names: [String] = []
+    var names: [String] = []
     @Option(help: ArgumentHelp("Use this snapshot instead of the newest.", valueName: "number"))
-    package var snapshot: Int?
+    var snapshot: Int?
     @Flag(help: "List the snapshots.")
-    package var list = false
+    var list = false
     @Flag(help: "List the content and verify its files in the backup, without changing the node.")
-    package var dryRun = false
+    var dryRun = false
     @Flag(
         help:
             "Replace this node's keys and cluster membership by those in the backup. The node must be stopped."
     )
-    package var replaceIdentity = false
+    var replaceIdentity = false
     @Flag(help: "Do not restore the keys and cluster membership, even into an empty data directory.")
-    package var noIdentity = false
+    var noIdentity = false
     @Flag(help: "Restore the queued pushes even if the identity is not restored. The node must be stopped.")
-    package var queuedPushes = false
+    var queuedPushes = false
     @Flag(help: "Merge a snapshot that is older than 90 days, although that may undo deletions.")
-    package var allowOld = false
-    @OptionGroup package var options: ConfigurationOptions
-    package init() {}
+    var allowOld = false
+    @OptionGroup var options: ConfigurationOptions
 
-    package func validate() throws {
+    func validate() throws {
         if replaceIdentity, noIdentity {
             throw ValidationError("--replace-identity and --no-identity exclude each other")
         }
@@ -66,7 +66,7 @@ package struct RestoreCommand: AsyncParsableCommand {
         }
     }
 
-    package func run() async throws {
+    func run() async throws {
         try await BackupLocation.open(
             path, forWriting: false, configuration: { try options.load().configuration }, run(from:))
     }

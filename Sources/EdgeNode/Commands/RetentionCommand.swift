@@ -3,8 +3,8 @@ import NodeConfig
 import Retention
 import Support
 
-package struct RetentionCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct RetentionCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "retention",
         abstract: "Apply the retention rules of hosted registries now.",
         discussion: """
@@ -17,24 +17,23 @@ package struct RetentionCommand: AsyncParsableCommand {
               edgenode retention --forget old-node
             """)
 
-    @Flag(help: "Show what would be deleted, without deleting it.") package var dryRun = false
-    @Flag(help: "Confirm deletions of most of a repository.") package var yes = false
-    @Flag(help: "Print the result as JSON.") package var json = false
+    @Flag(help: "Show what would be deleted, without deleting it.") var dryRun = false
+    @Flag(help: "Confirm deletions of most of a repository.") var yes = false
+    @Flag(help: "Print the result as JSON.") var json = false
     @Option(
         help: ArgumentHelp(
             "Stop waiting for a node that is gone for good, instead of applying the rules.", valueName: "node"
         ))
-    package var forget: String?
-    @OptionGroup package var options: ConfigurationOptions
-    package init() {}
+    var forget: String?
+    @OptionGroup var options: ConfigurationOptions
 
-    package func validate() throws {
+    func validate() throws {
         if forget != nil, dryRun || json || yes {
             throw ValidationError("--forget cannot be combined with --dry-run, --json or --yes")
         }
     }
 
-    package func run() async throws {
+    func run() async throws {
         let request = RetentionRequest(isDryRun: dryRun, forget: forget, isConfirmed: yes)
         let report = try await StoreAccess.withStore(try options.load().configuration) {
             try await $0.applyRetention(request)

@@ -1,7 +1,6 @@
 import ArgumentParser
 import Fleet
 import FleetSync
-import Foundation
 import NodeConfig
 import Prefetch
 import Selectors

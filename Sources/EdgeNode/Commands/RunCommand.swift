@@ -1,12 +1,13 @@
 import ArgumentParser
-import Foundation
+import FoundationEssentials
+import Glibc
 import NodeConfig
 import NodeEnvironment
 import NodeLogging
 import Upstream
 
-package struct RunCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct RunCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "run",
         abstract: "Run the node in the foreground.",
         discussion: """
@@ -20,10 +21,9 @@ package struct RunCommand: AsyncParsableCommand {
               EDGENODE_GO_UPSTREAMS=off edgenode run      serve cached modules only
             """)
 
-    @OptionGroup package var options: ConfigurationOptions
-    package init() {}
+    @OptionGroup var options: ConfigurationOptions
 
-    package func run() async throws {
+    func run() async throws {
         HeapTuning.apply()
         try OpenFilesLimit.checkMinimum()
         let environment = ProcessInfo.processInfo.environment
@@ -110,6 +110,6 @@ package struct RunCommand: AsyncParsableCommand {
     private func stopAtOnce(_ output: LogOutput) -> Never {
         output.logger("node").warning("received a second signal; stopping immediately")
         output.flush()
-        Foundation.exit(130)
+        Glibc.exit(130)
     }
 }

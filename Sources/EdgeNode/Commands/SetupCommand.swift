@@ -1,7 +1,8 @@
 import Access
 import ArgumentParser
 import Certificates
-import Foundation
+import FoundationEssentials
+import Glibc
 import NodeConfig
 import Support
 

@@ -1,6 +1,6 @@
 import ArgumentParser
 import ContentPolicy
-import Foundation
+import FoundationEssentials
 import Sigstore
 import Support
 

@@ -1,11 +1,10 @@
 import ArgumentParser
 import ContentAdmin
-import Foundation
 import NodeConfig
 import Support
 
-package struct StatusCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct StatusCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "status",
         abstract: "Show the running node's cache usage, traffic and upstream health.",
         discussion: """
@@ -18,17 +17,16 @@ package struct StatusCommand: AsyncParsableCommand {
             """)
 
     @Flag(help: "Print the raw JSON response of the status API.")
-    package var json = false
+    var json = false
     @Flag(help: "Print nothing and report readiness through the exit status, for health checks.")
-    package var quiet = false
-    @OptionGroup package var location: NodeAddressOptions
-    package init() {}
+    var quiet = false
+    @OptionGroup var location: NodeAddressOptions
 
-    package func validate() throws {
+    func validate() throws {
         if quiet, json { throw ValidationError("--quiet and --json cannot be used together.") }
     }
 
-    package func run() async throws {
+    func run() async throws {
         let client = try location.client()
         if quiet {
             let answer = try await client.get("/readyz")
@@ -37,7 +35,7 @@ package struct StatusCommand: AsyncParsableCommand {
         }
         let (report, text) = try await client.status()
         if json {
-            Terminal.show(text.trimmingCharacters(in: .newlines))
+            Terminal.show(text.trimmed(of: \.isNewline))
         } else {
             for line in StatusTable.lines(report) { Terminal.show(line) }
         }
@@ -48,12 +46,11 @@ package struct StatusCommand: AsyncParsableCommand {
 }
 
 /// The options that select the running node that a command contacts.
-package struct NodeAddressOptions: ParsableArguments {
+struct NodeAddressOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp("Use the node at this URL instead of the local node.", valueName: "url"))
-    package var url: String?
-    @OptionGroup package var options: ConfigurationOptions
-    package init() {}
+    var url: String?
+    @OptionGroup var options: ConfigurationOptions
 
     func client() throws -> NodeClient {
         try url.map { try NodeClient(url: $0) } ?? NodeClient.forNode(of: try options.loadForRunningNode())

@@ -2,6 +2,7 @@ import Fleet
 import NodeConfig
 import Prefetch
 import StatusReport
+import Support
 import Warming
 
 /// Formats a status report as a human-readable table.
@@ -12,7 +13,7 @@ enum StatusTable {
         let node = report.node
         let rows = [overview(report), traffic(report), content(node), activity(node), health(node)].joined()
         let width = rows.map(\.0.count).max() ?? 0
-        return rows.map { $0.0 + String(repeating: " ", count: width - $0.0.count + 2) + $0.1 }
+        return rows.map { $0.0.padded(to: width + 2) + $0.1 }
     }
 
     private static func overview(_ report: NodeStatusReport) -> [Row] {

@@ -25,12 +25,12 @@ enum StoreAccess {
     static func withStore<Result>(
         _ configuration: NodeConfiguration, _ body: (any StoreAdministration) async throws -> Result
     ) async throws -> Result {
-        try await reach(
+        try await dispatch(
             configuration, running: { try await body($0) },
-            alone: { hosting, audit, folder, logger in
+            offline: { hosting, audit, folder, logger in
                 let pins = ManagedPins(hosting.content.store, file: folder.managedPins, logger: logger)
                 let administration = LocalAdministration(hosting, pins: pins) {
-                    try await ImportExport.alone(
+                    try await ImportExport.offline(
                         configuration, store: hosting.content.store, key: try folder.loadOrCreateKey(),
                         audit: audit,
                         logger: logger)
@@ -44,9 +44,9 @@ enum StoreAccess {
         _ configuration: NodeConfiguration, _ body: (any ContentsAccess) async throws -> Result
     ) async throws -> Result {
         let names = try PinPattern(configuration)
-        return try await reach(
+        return try await dispatch(
             configuration, running: { try await body($0) },
-            alone: { hosting, audit, _, _ in
+            offline: { hosting, audit, _, _ in
                 try await body(StoreContents(hosting, names: names, audit: audit))
             })
     }
@@ -57,18 +57,18 @@ enum StoreAccess {
         _ configuration: NodeConfiguration, restoring identity: [String: [UInt8]]? = nil,
         _ body: (any BackupNode) async throws -> Result
     ) async throws -> Result {
-        try await reach(
+        try await dispatch(
             configuration, restoring: identity, running: { try await body($0) },
-            alone: { hosting, audit, folder, logger in
+            offline: { hosting, audit, folder, logger in
                 let pins = ManagedPins(hosting.content.store, file: folder.managedPins, logger: logger)
                 return try await body(LocalBackupNode(hosting, pins: pins, audit: audit))
             })
     }
 
-    private static func reach<Result>(
+    private static func dispatch<Result>(
         _ configuration: NodeConfiguration, restoring files: [String: [UInt8]]? = nil,
         running: (NodeClient) async throws -> Result,
-        alone: (HostingService, any AuditLog, DataDirectory, Logger) async throws -> Result
+        offline: (HostingService, any AuditLog, DataDirectory, Logger) async throws -> Result
     ) async throws -> Result {
         let folder = DataDirectory(configuration.node.dataDirectory)
         if let file = try RunFile.read(from: folder.runFile) {
@@ -110,7 +110,7 @@ enum StoreAccess {
             hosting.content.setClusterMember(configuration.isClusterMember)
             // The node delivers the events at its next start.
             WebhookService.observing(hosting.content, configuration, logger: logger)
-            let result = try await alone(hosting, audit, folder, logger)
+            let result = try await offline(hosting, audit, folder, logger)
             await store.close()
             auditFile?.close()
             return result

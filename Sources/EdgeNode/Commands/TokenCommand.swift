@@ -1,8 +1,8 @@
 import Access
 import ArgumentParser
 
-package struct TokenCommand: ParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct TokenCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "token",
         abstract: "Create an access token for a machine.",
         discussion: """
@@ -14,10 +14,9 @@ package struct TokenCommand: ParsableCommand {
               edgenode token ci-runner >> /etc/edgenode/credentials
             """)
 
-    @OptionGroup package var principal: PrincipalOptions
-    package init() {}
+    @OptionGroup var principal: PrincipalOptions
 
-    package func run() throws {
+    func run() throws {
         let secret = AccessToken.newSecret()
         let token = AccessToken(secret: secret, name: principal.name, role: principal.role)
         Terminal.printError(secret)

@@ -1,13 +1,13 @@
 import ArgumentParser
-import Foundation
+import Glibc
 import NodeConfig
 import Prefetch
 import StatusReport
 import Support
 import Warming
 
-package struct TopCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct TopCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "top",
         abstract:
             "Show live traffic, downloads and peer transfers of the running node.",
@@ -21,20 +21,19 @@ package struct TopCommand: AsyncParsableCommand {
             """)
 
     @Option(help: ArgumentHelp("The number of seconds between updates.", valueName: "seconds"))
-    package var interval = 2.0
+    var interval = 2.0
     @Option(help: ArgumentHelp("Exit after this many updates.", valueName: "number"))
-    package var count: Int?
-    @OptionGroup package var location: NodeAddressOptions
-    package init() {}
+    var count: Int?
+    @OptionGroup var location: NodeAddressOptions
 
-    package func validate() throws {
+    func validate() throws {
         guard interval >= 0.2, interval <= 3600 else {
             throw ValidationError("--interval must be between 0.2 and 3600 seconds")
         }
         guard count ?? 1 > 0 else { throw ValidationError("--count must be at least 1") }
     }
 
-    package func run() async throws {
+    func run() async throws {
         let client = try location.client()
         let isTerminal = isatty(STDOUT_FILENO) == 1
         var last: (report: NodeStatusReport, at: ContinuousClock.Instant)?
@@ -60,11 +59,11 @@ package struct TopCommand: AsyncParsableCommand {
 }
 
 /// Formats two successive status reports as a table of totals and rates.
-package enum TopTable {
+enum TopTable {
     /// - Parameters:
     ///   - before: the previous report, or nil for the first one, which has no rates.
     ///   - seconds: the time between the two reports.
-    package static func lines(_ report: NodeStatusReport, before: NodeStatusReport?, seconds: Double?)
+    static func lines(_ report: NodeStatusReport, before: NodeStatusReport?, seconds: Double?)
         -> [String]
     {
         let (node, traffic) = (report.node, report.traffic)
@@ -94,7 +93,7 @@ package enum TopTable {
         for share in traffic.bySource {
             let then = before?.traffic.bySource.first { $0.source == share.source }
             let answers = then.flatMap { then in
-                seconds.map { String(format: "%.1f", Double(max(0, share.answers - then.answers)) / $0) }
+                seconds.map { (Double(max(0, share.answers - then.answers)) / $0).formatted(decimals: 1) }
             }
             rows.append([
                 share.source, "\(share.answers)", answers ?? "-", ByteSize.rounded(Int64(share.bytes)),
@@ -109,7 +108,7 @@ package enum TopTable {
                 rows.append([
                     peer.name ?? String(peer.node.split(separator: ":").last?.prefix(12) ?? ""), peer.address,
                     peer.zone,
-                    peer.state, peer.roundTripMilliseconds.map { String(format: "%.1f ms", $0) } ?? "-",
+                    peer.state, peer.roundTripMilliseconds.map { "\($0.formatted(decimals: 1)) ms" } ?? "-",
                     ByteSize.rounded(Int64(clamping: peer.receivedBytes)),
                     rate(Int(clamping: peer.receivedBytes), then.map { Int(clamping: $0.receivedBytes) }),
                     ByteSize.rounded(Int64(clamping: peer.sentBytes)),

@@ -2,8 +2,8 @@ import ArgumentParser
 import Replication
 import Support
 
-package struct UndeleteCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct UndeleteCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "undelete",
         abstract: "Restore hosted images and modules that were deleted in the last seven days.",
         discussion: """
@@ -17,13 +17,12 @@ package struct UndeleteCommand: AsyncParsableCommand {
               edgenode undelete corp.example/lib@v1.2.0
             """)
 
-    @Argument(help: "A repository, tag, digest, module or module@version.") package var name: String?
-    @Flag(help: "Show what would be restored, without restoring it.") package var dryRun = false
-    @Flag(help: "Print the result as JSON.") package var json = false
-    @OptionGroup package var options: ConfigurationOptions
-    package init() {}
+    @Argument(help: "A repository, tag, digest, module or module@version.") var name: String?
+    @Flag(help: "Show what would be restored, without restoring it.") var dryRun = false
+    @Flag(help: "Print the result as JSON.") var json = false
+    @OptionGroup var options: ConfigurationOptions
 
-    package func run() async throws {
+    func run() async throws {
         let request = UndeleteRequest(
             name: name.map { TextDecoding.word($0) }, isDryRun: dryRun || name == nil)
         let report = try await StoreAccess.withStore(try options.load().configuration) {

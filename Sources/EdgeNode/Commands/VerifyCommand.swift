@@ -4,8 +4,8 @@ import Retention
 import StatusReport
 import Support
 
-package struct VerifyCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct VerifyCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "verify",
         abstract: "Verify all content in the store and the bucket against its digests.",
         discussion: """
@@ -15,10 +15,9 @@ package struct VerifyCommand: AsyncParsableCommand {
             With a bucket, it downloads all hosted content from there, and repairs the bucket from the store.
             """)
 
-    @OptionGroup package var options: ConfigurationOptions
-    package init() {}
+    @OptionGroup var options: ConfigurationOptions
 
-    package func run() async throws {
+    func run() async throws {
         let line = ProgressLine()
         let report = try await StoreAccess.withStore(try options.load().configuration) { store in
             try await store.verify { progress in
@@ -78,8 +77,8 @@ package struct VerifyCommand: AsyncParsableCommand {
     }
 }
 
-package struct CollectCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct CollectCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "gc",
         abstract: "Run garbage collection now, applying the age and size limits and the retention rules.",
         discussion:
@@ -88,11 +87,10 @@ package struct CollectCommand: AsyncParsableCommand {
 
     @Flag(
         help: "Also free the space of deleted hosted content, which `edgenode undelete` then cannot restore.")
-    package var purge = false
-    @OptionGroup package var options: ConfigurationOptions
-    package init() {}
+    var purge = false
+    @OptionGroup var options: ConfigurationOptions
 
-    package func run() async throws {
+    func run() async throws {
         let report = try await StoreAccess.withStore(try options.load().configuration) {
             try await $0.collect(purges: purge)
         }

@@ -1,10 +1,8 @@
 import ArgumentParser
 
-package struct VersionCommand: ParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct VersionCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "version", abstract: "Show the version of this program.")
 
-    package init() {}
-
-    package func run() { Terminal.show("edgenode \(Version.text)") }
+    func run() { Terminal.show("edgenode \(Version.text)") }
 }

@@ -1,5 +1,4 @@
 import ArgumentParser
-import Foundation
 import NodeConfig
 import NodeEnvironment
 import OCI
@@ -8,8 +7,8 @@ import Selectors
 import Support
 import Warming
 
-package struct WarmCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct WarmCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "warm",
         abstract: "Prefetch modules and images into the running node's cache.",
         discussion: """
@@ -36,27 +35,26 @@ package struct WarmCommand: AsyncParsableCommand {
     @Argument(
         help: ArgumentHelp("Modules, images, or files that list them.", valueName: "name"),
         completion: .file())
-    package var subjects: [String]
+    var subjects: [String]
     @Option(
         help: ArgumentHelp(
             "The image platform to fetch. May be repeated. Defaults to this machine's platform.",
             valueName: "os/arch[/variant]"), transform: Self.platform)
-    package var platform: [Platform] = []
+    var platform: [Platform] = []
     @Flag(help: "Fetch all platforms of each image.")
-    package var allPlatforms = false
+    var allPlatforms = false
     @Flag(help: "Also fetch the toolchains that go.mod and go.work files require, for the same platforms.")
-    package var toolchains = false
+    var toolchains = false
     @Option(help: ArgumentHelp("The number of concurrent requests (1 to 64).", valueName: "number"))
-    package var parallel = 8
+    var parallel = 8
     @Flag(help: "Pin the fetched content to protect it from eviction.")
-    package var pin = false
-    @OptionGroup package var location: NodeAddressOptions
-    package init() {}
+    var pin = false
+    @OptionGroup var location: NodeAddressOptions
 
     /// The maximum number of lines about files that were fetched but are not cached.
     private static let shownAtMost = 20
 
-    package func validate() throws {
+    func validate() throws {
         guard !subjects.isEmpty else { throw ValidationError("specify at least one file, module or image") }
         if allPlatforms, !platform.isEmpty {
             throw ValidationError("--all-platforms and --platform cannot be used together")
@@ -66,7 +64,7 @@ package struct WarmCommand: AsyncParsableCommand {
         }
     }
 
-    package func run() async throws {
+    func run() async throws {
         let configuration = try await location.configuration(for: subjects)
         let parser = try PinPattern(configuration)
         var request = WarmRequest(

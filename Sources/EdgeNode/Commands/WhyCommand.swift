@@ -1,12 +1,13 @@
 import ArgumentParser
 import ContentAdmin
-import Foundation
+import FoundationEssentials
 import NodeConfig
 import NodeLogging
 import StatusReport
+import Support
 
-package struct WhyCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
+struct WhyCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
         commandName: "why",
         abstract: "Show the cache state, origin and access of an image or module.",
         discussion: """
@@ -19,12 +20,11 @@ package struct WhyCommand: AsyncParsableCommand {
             """)
 
     @Argument(help: ArgumentHelp("An image, a module, or module@version.", valueName: "name"))
-    package var name: String
-    @Flag(help: "Print one JSON object.") package var json = false
-    @OptionGroup package var location: NodeAddressOptions
-    package init() {}
+    var name: String
+    @Flag(help: "Print one JSON object.") var json = false
+    @OptionGroup var location: NodeAddressOptions
 
-    package func run() async throws {
+    func run() async throws {
         let account = try await location.withContents {
             try await $0.account(of: name)
         }
@@ -75,7 +75,7 @@ enum ExplanationText {
         let width = rows.map(\.0.count).max() ?? 0
         return [account.name]
             + rows.map { head, text in
-                "  \(head.padding(toLength: width, withPad: " ", startingAt: 0))  \(text)"
+                "  \(head.padded(to: width))  \(text)"
             }
     }
 

@@ -1,5 +1,6 @@
 import CHeap
 import NIOCore
+import Support
 
 /// Settings of glibc's allocator for a long-running node.
 enum HeapTuning {
@@ -15,6 +16,6 @@ enum HeapTuning {
 
     /// Periodically returns free memory to the kernel, until the task is canceled.
     static func trimPeriodically() async {
-        while (try? await Task.sleep(for: .seconds(5))) != nil { malloc_trim(0) }
+        await PeriodicTask.run(every: .seconds(5), starting: .afterInterval) { malloc_trim(0) }
     }
 }

@@ -1,9 +1,11 @@
 import Fleet
 import FleetSync
-import Foundation
+import FoundationEssentials
+import Glibc
 import NodeConfig
 import Prefetch
 import StatusReport
+import Support
 import Warming
 
 /// Formats the fleet's status for a terminal.

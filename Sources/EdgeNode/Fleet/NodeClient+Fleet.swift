@@ -1,6 +1,6 @@
 import Fleet
 import FleetSync
-import Foundation
+import FoundationEssentials
 import StatusReport
 import Support
 

@@ -1,5 +1,4 @@
 import Access
-import Foundation
 import Gossip
 import HTTPFront
 import Logging
@@ -63,7 +62,7 @@ final class ConfigurationReloader: Sendable {
         if let tls = parts.configuration.servedTLS { tellEnd(of: tls) }
         parts.names.serve(
             NameLearner.Server(
-                apply: { [weak self] in try await self?.takeNames() },
+                apply: { [weak self] in try await self?.applyLearnedNames() },
                 successor: { [weak self] table in self?.parts.successor(of: table) }))
     }
 
@@ -95,7 +94,7 @@ final class ConfigurationReloader: Sendable {
                     report.needRestart.append("cluster.member of this node")
                 }
                 self.unappliedAccess.withLock { $0 = next.access }
-                try await self.take(next)
+                try await self.apply(next)
                 self.unappliedAccess.withLock { $0 = nil }
                 self.output.level = next.log.level.loggerLevel
                 self.logger.notice(
@@ -117,7 +116,7 @@ final class ConfigurationReloader: Sendable {
         }
     }
 
-    private func take(_ configuration: NodeConfiguration) async throws {
+    private func apply(_ configuration: NodeConfiguration) async throws {
         guard let fronts = fronts.withLock({ $0 }) else {
             throw CommandFailure(.unavailable, "the node is starting or stopping")
         }
@@ -130,18 +129,18 @@ final class ConfigurationReloader: Sendable {
     }
 
     /// Applies the settings of the active rollouts, if they have changed.
-    func take(distributed texts: [String]) async throws {
+    func apply(distributed texts: [String]) async throws {
         try await exclusively {
             var next = self.parts.configuration
             next.distributed = try DistributedSettings(texts)
             guard next != self.parts.configuration else { return }
-            try await self.take(next)
+            try await self.apply(next)
             self.logger.notice("the settings that rollouts distribute have changed")
         }
     }
 
     /// Applies the names learned from other nodes, if they have changed.
-    private func takeNames() async throws {
+    private func applyLearnedNames() async throws {
         try await exclusively {
             let last = self.parts.configuration
             let next = self.withLearnedNames(last)
@@ -209,7 +208,7 @@ final class ConfigurationReloader: Sendable {
 
     // MARK: files
 
-    private static let look = Duration.seconds(2)
+    private static let pollInterval = Duration.seconds(2)
 
     /// Reloads certificates and credentials when their files change, until the task is cancelled.
     func follow() async {
@@ -223,7 +222,7 @@ final class ConfigurationReloader: Sendable {
                     FileWatcher.Mark()
                 })
         }
-        while !Task.isCancelled {
+        await PeriodicTask.run(every: Self.pollInterval) {
             let configuration = parts.configuration
             let (certificates, directory) = (configuration.certificateFiles, configuration.tlsDirectory)
             let secrets = configuration.secretFiles + [directory.authorityFile, directory.trustedFile]
@@ -233,7 +232,6 @@ final class ConfigurationReloader: Sendable {
             let changed = files.changed(marks ?? [:])
             if !changed.isEmpty { await renew(changed, isSecret: changed.contains { secrets.contains($0) }) }
             if isCheckDue || !changed.isEmpty { isCheckDue = await !revokeRemoved() }
-            do { try await Task.sleep(for: Self.look) } catch { return }
         }
     }
 
@@ -241,7 +239,7 @@ final class ConfigurationReloader: Sendable {
         do {
             try await exclusively {
                 let configuration = self.parts.configuration
-                if isSecret { return try await self.take(configuration) }
+                if isSecret { return try await self.apply(configuration) }
                 guard let fronts = self.fronts.withLock({ $0 }) else { return }
                 try await self.showCertificate(of: configuration, fronts.server)
             }

@@ -124,16 +124,16 @@ struct FleetComponents: Sendable {
         guard !content.tables.isEmpty else { return }
         await content.replicator.waitUntilReady()
         var (seen, due) = (0, ContinuousClock.now)
-        repeat {
+        await PeriodicTask.run(every: .seconds(1)) {
             let changes = content.hosted.read { $0.protections.pinChanges }
-            guard changes != seen || due <= .now else { continue }
+            guard changes != seen || due <= .now else { return }
             (seen, due) = (changes, .now + .seconds(60))
             do { try await pins.reviewOperatorPins { try await content.adopt(pins: $0) } } catch {
                 if !Task.isCancelled {
                     logger.error("failed to share this node's pins with other nodes: \(error)")
                 }
             }
-        } while (try? await Task.sleep(for: .seconds(1))) != nil
+        }
     }
 
     /// Adds this node's rollouts and kept images to its status.

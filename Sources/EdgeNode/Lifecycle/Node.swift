@@ -2,7 +2,7 @@ import Access
 import Bandwidth
 import ChunkStore
 import FleetSync
-import Foundation
+import Glibc
 import Gossip
 import HTTPFront
 import Logging
@@ -102,7 +102,7 @@ package final class Node: Sendable {
             await cluster?.stop()
             throw error
         }
-        if let trouble { parts.status.servesAlone(because: "\(trouble)") }
+        if let trouble { parts.status.setStandalone(because: "\(trouble)") }
         do {
             try await parts.joinCluster()
             let reloader = ConfigurationReloader(
@@ -178,7 +178,7 @@ package final class Node: Sendable {
         let maintenance = Task { [isTold] in
             await withDiscardingTaskGroup { group in
                 group.addTask { await parts.maintain() }
-                group.addTask { await parts.clearAway() }
+                group.addTask { await parts.closeUnused() }
                 group.addTask { await parts.keepHistory() }
                 group.addTask { await parts.health.run() }
                 group.addTask { await reloader.follow() }
@@ -186,7 +186,7 @@ package final class Node: Sendable {
                 group.addTask { await parts.certificates.run() }
                 group.addTask { await parts.followRotations() }
                 group.addTask { await warming.run() }
-                group.addTask { await parts.runFleet { try await reloader.take(distributed: $0) } }
+                group.addTask { await parts.runFleet { try await reloader.apply(distributed: $0) } }
                 group.addTask { await HeapTuning.trimPeriodically() }
                 guard !isTold else { return }
                 group.addTask {

@@ -299,7 +299,7 @@ final class NodeComponents: Sendable {
         }
         persistent.bandwidth.setSchedule(configuration.effectiveRates)
         persistent.deltas.configure(configuration.deltaSettings)
-        previous.take(last.clients)
+        previous.retire(last.clients)
         await health.configure(configuration)
     }
 
@@ -372,22 +372,19 @@ final class NodeComponents: Sendable {
     /// Records the traffic history until the task is cancelled.
     func keepHistory() async {
         let (history, metrics) = (persistent.history, persistent.metrics)
-        func look() async {
+        func recordSample() async {
             guard let store = try? await status.storeStatus else { return }
             try? await DataDirectory.threads.get().run {
                 history.add(TrafficSample(store, metrics), now: Int64(time(nil)))
             }
         }
-        while !Task.isCancelled {
-            await look()
-            try? await Task.sleep(for: .seconds(60))
-        }
-        await look()
+        await PeriodicTask.run(every: .seconds(60)) { await recordSample() }
+        await recordSample()
         try? await DataDirectory.threads.get().run { history.save() }
     }
 
     /// Closes the unused clients of previous configurations until the task is cancelled.
-    func clearAway() async { await previous.clearAway(persistent.output.logger("node")) }
+    func closeUnused() async { await previous.closeUnused(persistent.output.logger("node")) }
 
     /// Closes all components. The store closes last, followed only by the audit log.
     func close() async {

@@ -28,7 +28,7 @@ final class NodeStatusSource: StatusSource {
     private let start = ContinuousClock.now
     private let counts = Mutex((evicted: 0, evictedBytes: Int64(0)))
     private let stopping = Mutex(false)
-    private let alone = Mutex<String?>(nil)
+    private let standaloneReason = Mutex<String?>(nil)
     private let warming = Mutex<ScheduledWarming?>(nil)
     private let plainClients = Mutex<PlainClients?>(nil)
     private let certificateEnd = Mutex<Int?>(nil)
@@ -106,7 +106,7 @@ final class NodeStatusSource: StatusSource {
     func stop() { stopping.withLock { $0 = true } }
 
     /// Records that this node is a cluster member but cannot take part in the cluster.
-    func servesAlone(because reason: String) { alone.withLock { $0 = reason } }
+    func setStandalone(because reason: String) { standaloneReason.withLock { $0 = reason } }
 
     /// Sets the upstreams to report on.
     func follows(_ upstreams: Upstreams) { asked.withLock { $0 = upstreams } }
@@ -134,7 +134,7 @@ final class NodeStatusSource: StatusSource {
         do { status.store = try await storeStatus } catch {
             status.notReadyBecause = status.notReadyBecause ?? "cannot read the store: \(error)"
         }
-        status.aloneBecause = alone.withLock { $0 }
+        status.aloneBecause = standaloneReason.withLock { $0 }
         status.alarms = output.alarms
         let checks = asked.withLock { $0 }.checks()
         if !checks.isEmpty { status.checks = checks }

@@ -1,6 +1,7 @@
 import Access
 import GoGit
 import Logging
+import Support
 import Synchronization
 import Upstream
 
@@ -39,7 +40,7 @@ final class RetiredComponents: Sendable {
     private let previous = Mutex<[Retired]>([])
     private let (arrivals, arrived) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
 
-    func take(_ clients: ServingClients) {
+    func retire(_ clients: ServingClients) {
         previous.withLock {
             $0.append(
                 Retired(
@@ -50,19 +51,19 @@ final class RetiredComponents: Sendable {
     }
 
     /// Closes components as they become unused, until the task is cancelled.
-    func clearAway(_ logger: Logger) async {
+    func closeUnused(_ logger: Logger) async {
         for await _ in arrivals {
-            while !previous.withLock({ $0.isEmpty }) {
-                do { try await Task.sleep(for: Self.pause) } catch { return }
+            guard !previous.withLock({ $0.isEmpty }) else { continue }
+            await PeriodicTask.run(after: Self.pause) {
                 let unused = previous.withLock { previous in
                     let unused = previous.indices.map { previous[$0].unused() }
                     previous.removeAll(where: \.isClosed)
                     return unused
                 }
                 for one in unused { await one.close() }
-                if previous.withLock({ $0.isEmpty }) {
-                    logger.debug("all requests that began before the reload have finished")
-                }
+                guard previous.withLock({ $0.isEmpty }) else { return Self.pause }
+                logger.debug("all requests that began before the reload have finished")
+                return nil
             }
         }
     }

@@ -1,4 +1,3 @@
-import Foundation
 import HTTPFront
 import Identity
 import Support

@@ -1,4 +1,5 @@
-import Foundation
+import FoundationEssentials
+import Glibc
 import Identity
 import NodeConfig
 import Support
@@ -24,7 +25,7 @@ struct SavedLogins {
 
     func save() throws {
         try FileManager.default.createDirectory(
-            atPath: (path as NSString).deletingLastPathComponent, withIntermediateDirectories: true)
+            at: URL(filePath: path).deletingLastPathComponent(), withIntermediateDirectories: true)
         try AtomicFile.write(try JSONEncoder().encode(current), to: path)
     }
 }

@@ -1,6 +1,7 @@
-import Foundation
+import FoundationEssentials
 import NodeConfig
 import StatusReport
+import Support
 
 /// Formats cached content as a streaming table, whose columns can widen but never narrow.
 struct ContentTable {
@@ -43,8 +44,8 @@ struct ContentTable {
         let (images, modules) = (counts[.image] ?? 0, counts[.module] ?? 0)
         if images + modules == 0 { return "no matching images or modules are cached" }
         let parts = [
-            images == 0 ? nil : "\(images) image\(images == 1 ? "" : "s")",
-            modules == 0 ? nil : "\(modules) module version\(modules == 1 ? "" : "s")",
+            images == 0 ? nil : pluralize(images, "image"),
+            modules == 0 ? nil : pluralize(modules, "module version"),
         ]
         return parts.compactMap(\.self).joined(separator: ", ")
     }

@@ -1,4 +1,4 @@
-import Foundation
+import Glibc
 import Support
 
 /// Reads a line from the terminal without echoing it.

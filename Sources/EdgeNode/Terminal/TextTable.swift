@@ -1,4 +1,3 @@
-import Foundation
 import Support
 
 /// Formats rows of cells with aligned columns.
@@ -10,8 +9,8 @@ enum TextTable {
             rows.map { $0.indices.contains(column) ? $0[column].count : 0 }.max() ?? 0
         }
         return rows.map { row in
-            zip(row, widths).map { $0.padding(toLength: $1, withPad: " ", startingAt: 0) }
-                .joined(separator: "  ").trimmingCharacters(in: .whitespaces)
+            zip(row, widths).map { $0.padded(to: $1) }
+                .joined(separator: "  ").trimmed(of: \.isWhitespace)
         }
     }
 }

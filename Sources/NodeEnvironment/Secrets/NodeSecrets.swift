@@ -1,5 +1,5 @@
 import Access
-import Foundation
+import Glibc
 import Identity
 import NodeConfig
 import OCI

@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 import NodeConfig
 import Routing
 import Support
@@ -24,17 +24,15 @@ package struct LearnedNames: Codable, Sendable, Equatable {
 
     /// Reads the file, blocking the thread. A missing file yields no names.
     package init(in path: String) throws {
-        guard FileManager.default.fileExists(atPath: path) else {
+        guard let bytes = try StateFile(path).read() else {
             self.init()
             return
         }
-        let file = try FileHandle(forReadingFrom: URL(filePath: path))
-        try self.init(parsing: Array(try file.read(upToCount: Self.byteLimit + 1) ?? Data()))
+        try self.init(parsing: bytes)
     }
 
     package func encoded() throws -> [UInt8] {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
+        let encoder = JSONEncoder(formatting: [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes])
         return Array(try encoder.encode(self))
     }
 

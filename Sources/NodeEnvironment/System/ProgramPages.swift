@@ -1,8 +1,5 @@
+import Glibc
 import Support
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// The memory pages of the program's code.
 package enum ProgramPages {

@@ -1,4 +1,5 @@
-import Foundation
+import Dispatch
+import Glibc
 
 /// The signals that a running node handles, as a stream.
 package enum Signals {

@@ -1,5 +1,5 @@
 import BucketStore
-import Foundation
+import Glibc
 import Logging
 import NodeConfig
 import NodeEnvironment

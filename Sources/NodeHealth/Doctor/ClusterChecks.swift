@@ -1,4 +1,5 @@
-import Foundation
+import FoundationEssentials
+import Glibc
 import Gossip
 import NIOCore
 import NIOPosix
@@ -6,6 +7,7 @@ import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import PeerExchange
+import Support
 
 /// Checks this node's cluster credentials and its connectivity to peers.
 package struct ClusterChecks {
@@ -231,7 +233,7 @@ package struct ClusterChecks {
     }
 
     private static func text(_ span: Duration) -> String {
-        String(format: "%.1f ms", span / .milliseconds(1))
+        "\((span / .milliseconds(1)).formatted(decimals: 1)) ms"
     }
 
     /// A clock is wrong if it differs from most others that agree with each other.

@@ -1,3 +1,5 @@
+import Support
+
 /// The result of one `edgenode doctor` check.
 package struct Finding: Codable, Equatable, Sendable {
     package enum Verdict: String, Codable, Sendable {
@@ -31,8 +33,8 @@ package struct Finding: Codable, Equatable, Sendable {
     package static func lines(_ findings: [Finding]) -> [String] {
         let width = findings.map(\.subject.count).max() ?? 0
         return findings.flatMap { finding in
-            let verdict = finding.verdict.rawValue.padding(toLength: 7, withPad: " ", startingAt: 0)
-            let subject = finding.subject.padding(toLength: width, withPad: " ", startingAt: 0)
+            let verdict = finding.verdict.rawValue.padded(to: 7)
+            let subject = finding.subject.padded(to: width)
             let line = "\(verdict)  \(subject)  \(finding.text)"
             guard let remedy = finding.remedy else { return [line] }
             return [line, String(repeating: " ", count: 11 + width) + "-> \(remedy)"]

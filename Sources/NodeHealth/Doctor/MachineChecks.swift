@@ -1,5 +1,6 @@
 import Certificates
-import Foundation
+import FoundationEssentials
+import Glibc
 import Gossip
 import HTTPFront
 import NIOCore
@@ -7,6 +8,7 @@ import NIOPosix
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
+import Support
 
 /// The checks that need no running node: data directory, disk, key, clock and addresses.
 package struct MachineChecks {
@@ -179,10 +181,8 @@ package struct MachineChecks {
     }
 
     private func keptTime() -> Date? {
-        guard let file = FileHandle(forReadingAtPath: ClusterDirectory(folder).state),
-            let prefix = try? file.read(upToCount: GossipCore.keptTimePrefix)
-        else { return nil }
-        return GossipCore.keptTime(Array(prefix))
+        guard let bytes = try? Support.StateFile(ClusterDirectory(folder).state).read() else { return nil }
+        return GossipCore.keptTime(Array(bytes.prefix(GossipCore.keptTimePrefix)))
     }
 
     /// Checks that the node's listen addresses are available. Use it only while no node is running.

@@ -8,7 +8,7 @@ extension HostedBucket {
         let state = remote.failure != nil ? "unavailable" : remote.isOpen ? "available" : "not reached yet"
         let notes = [
             state, role == .reader ? "read-only" : nil,
-            queued > 0 ? "\(queued) name\(queued == 1 ? "" : "s") waiting to be saved" : nil,
+            queued > 0 ? "\(pluralize(queued, "name")) waiting to be saved" : nil,
             remote.bucket.clockWarning == nil ? nil : "this machine's clock is wrong",
         ]
         return [

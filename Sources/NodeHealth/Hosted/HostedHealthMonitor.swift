@@ -88,7 +88,7 @@ package final class HostedHealthMonitor: Sendable {
     package func run() async {
         await logWarnings()
         var (suspected, reported) = (Set<HostedKey>(), Set<HostedKey>())
-        while !Task.isCancelled {
+        await PeriodicTask.run {
             let report = await self.report()
             if report.hosted?.isKnown != false {
                 // News of a replica can arrive a moment after news of the push, so two checks must agree.
@@ -105,7 +105,7 @@ package final class HostedHealthMonitor: Sendable {
                     logger.notice("no hosted content is missing any more")
                 }
             }
-            try? await Task.sleep(for: min(max(Self.interval, report.cost * 50), .seconds(60)))
+            return min(max(Self.interval, report.cost * 50), .seconds(60))
         }
     }
 

@@ -1,7 +1,6 @@
-import Foundation
 import Support
 
-/// The destination of a `LineWriter`. It is called only on the writer's thread.
+/// The destination of a `LineWriter`. Its calls never overlap.
 package protocol LineSink: Sendable {
     /// Writes whole lines in order, each with its line feed. `lost` is the number of lines dropped just
     /// before them because the queue was full.
@@ -13,96 +12,9 @@ package protocol LineSink: Sendable {
 /// The queue is bounded. Lines that arrive while it is full are dropped and counted, so that a stuck terminal
 /// or disk costs log lines, never requests.
 package final class LineWriter: Sendable {
-    private let queue: Queue
-    private let limit: Int
-
-    /// - Parameters:
-    ///   - limit: the maximum number of queued lines.
-    ///   - gather: how long the first line waits for more, so that lines are written in batches.
-    package init(name: String, limit: Int = 16_384, gather: Duration = .zero, sink: any LineSink) {
-        self.limit = limit
-        let queue = Queue(gather: gather / .seconds(1))
-        self.queue = queue
-        let thread = Thread { Self.run(queue, sink) }
-        thread.name = name
-        thread.start()
-    }
-
-    /// - Parameter line: a line including its line feed.
-    package func append(_ line: [UInt8]) {
-        queue.condition.lock()
-        defer { queue.condition.unlock() }
-        guard !queue.isClosed, queue.count < limit else {
-            queue.lost += 1
-            return
-        }
-        // Copy the line so that the thread that allocated it also frees it. Freeing on another thread is
-        // slower.
-        queue.lines += line
-        queue.count += 1
-        queue.appended += 1
-        if queue.count == 1 {
-            queue.condition.broadcast()
-        } else if queue.count == limit / 2 {
-            queue.isHurried = true
-            queue.condition.broadcast()
-        }
-    }
-
-    /// Blocks until all previously appended lines are written. Do not call it on an event loop or in a task.
-    package func flush() {
-        queue.condition.lock()
-        defer { queue.condition.unlock() }
-        let goal = queue.appended
-        queue.isHurried = true
-        queue.condition.broadcast()
-        while queue.written < goal { queue.condition.wait() }
-    }
-
-    /// Writes the queued lines and stops the thread. Later lines are dropped.
-    package func close() {
-        queue.condition.lock()
-        defer { queue.condition.unlock() }
-        queue.isClosed = true
-        queue.condition.broadcast()
-        while !queue.isDone { queue.condition.wait() }
-    }
-
-    /// A buffer up to this size is reused for the next batch.
-    private static let keptBytes = 1 << 20
-
-    private static func run(_ queue: Queue, _ sink: any LineSink) {
-        var lines: [UInt8] = []
-        queue.condition.lock()
-        while true {
-            while queue.count == 0, !queue.isClosed { queue.condition.wait() }
-            if queue.gather > 0 {
-                let deadline = Date(timeIntervalSinceNow: queue.gather)
-                while !queue.isClosed, !queue.isHurried, queue.condition.wait(until: deadline) {}
-            }
-            queue.isHurried = false
-            let (count, lost) = (queue.count, queue.lost)
-            if count == 0, lost == 0 { break }
-            swap(&queue.lines, &lines)
-            (queue.count, queue.lost) = (0, 0)
-            queue.condition.unlock()
-            sink.write(lines, lost: lost)
-            lines.removeAll(keepingCapacity: lines.count <= keptBytes)
-            queue.condition.lock()
-            queue.written += count
-            queue.condition.broadcast()
-        }
-        queue.isDone = true
-        queue.condition.broadcast()
-        queue.condition.unlock()
-    }
-
-    private final class Queue: @unchecked Sendable {
-        // Sendable: every field except the condition is accessed only with the condition's lock held.
-        let condition = NSCondition()
-        let gather: Double
+    private struct Queue {
         /// Whether to write without delay, because a flush is waiting or the queue is filling up.
-        var isHurried = false
+        var isUrgent = false
         var lines: [UInt8] = []
         var count = 0
         var lost = 0
@@ -110,7 +22,82 @@ package final class LineWriter: Sendable {
         var written = 0
         var isClosed = false
         var isDone = false
+    }
 
-        init(gather: Double) { self.gather = gather }
+    /// A buffer up to this size is reused for the next batch.
+    private static let keptBytes = 1 << 20
+
+    private let queue: Monitor<Queue>
+    private let limit: Int
+    /// Set if the system could not start a thread. Callers then write their own lines.
+    private let directSink: (any LineSink)?
+
+    /// - Parameters:
+    ///   - limit: the maximum number of queued lines.
+    ///   - gather: how long the first line waits for more, so that lines are written in batches.
+    package init(name: String, limit: Int = 16_384, gather: Duration = .zero, sink: any LineSink) {
+        let queue = Monitor(Queue())
+        let thread = try? Thread(name: name) {
+            Self.run(queue, gather: UInt64(gather / .nanoseconds(1)), sink)
+        }
+        thread?.detach()
+        (self.queue, self.limit) = (queue, limit)
+        directSink = thread == nil ? sink : nil
+    }
+
+    /// - Parameter line: a line including its line feed.
+    package func append(_ line: [UInt8]) {
+        if let directSink { return queue.update { if !$0.isClosed { directSink.write(line, lost: 0) } } }
+        let wakesWriter = queue.update(waking: .none) { queue in
+            guard !queue.isClosed, queue.count < limit else {
+                queue.lost += 1
+                return false
+            }
+            // Copy the line so that the thread that allocated it also frees it. Freeing on another thread is
+            // slower.
+            queue.lines += line
+            queue.count += 1
+            queue.appended += 1
+            if queue.count == limit / 2 { queue.isUrgent = true }
+            return queue.count == 1 || queue.count == limit / 2
+        }
+        if wakesWriter { queue.update(waking: .all) { _ in } }
+    }
+
+    /// Blocks until all previously appended lines are written. Do not call it on an event loop or in a task.
+    package func flush() {
+        let goal = queue.update(waking: .all) {
+            $0.isUrgent = true
+            return $0.appended
+        }
+        queue.wait { $0.written >= goal ? .done(()) : .until(nil) }
+    }
+
+    /// Writes the queued lines and stops the thread. Later lines are dropped.
+    package func close() {
+        queue.update(waking: .all) { $0.isClosed = true }
+        queue.wait { $0.isDone || directSink != nil ? .done(()) : .until(nil) }
+    }
+
+    /// - Parameter gather: in nanoseconds.
+    private static func run(_ queue: Monitor<Queue>, gather: UInt64, _ sink: any LineSink) {
+        var lines: [UInt8] = []
+        while true {
+            queue.wait { $0.count > 0 || $0.isClosed ? .done(()) : .until(nil) }
+            let deadline = monotonicNanoseconds() + gather
+            let (count, lost): (Int, Int) = queue.wait { queue in
+                guard queue.isClosed || queue.isUrgent || monotonicNanoseconds() >= deadline else {
+                    return .until(deadline)
+                }
+                defer { (queue.count, queue.lost, queue.isUrgent) = (0, 0, false) }
+                swap(&queue.lines, &lines)
+                return .done((queue.count, queue.lost))
+            }
+            if count == 0, lost == 0 { break }
+            sink.write(lines, lost: lost)
+            lines.removeAll(keepingCapacity: lines.count <= keptBytes)
+            queue.update(waking: .all) { $0.written += count }
+        }
+        queue.update(waking: .all) { $0.isDone = true }
     }
 }

@@ -1,4 +1,5 @@
 import Glibc
+import Support
 
 /// Writes log lines to standard error in batches.
 struct StandardErrorSink: LineSink {
@@ -6,13 +7,8 @@ struct StandardErrorSink: LineSink {
     let lostLine: @Sendable (Int) -> [UInt8]
 
     func write(_ lines: [UInt8], lost: Int) {
-        var rest = (lost > 0 ? lines + lostLine(lost) : lines)[...]
-        while !rest.isEmpty {
-            let count = rest.withUnsafeBytes { Glibc.write(STDERR_FILENO, $0.baseAddress, $0.count) }
-            if count < 0, errno == EINTR { continue }
-            // If the log cannot be written, there is nowhere to report the error.
-            guard count > 0 else { return }
-            rest = rest.dropFirst(count)
-        }
+        let bytes = lost > 0 ? lines + lostLine(lost) : lines
+        // If the log cannot be written, there is nowhere to report the error.
+        _ = bytes.withUnsafeBytes { writeAll($0, to: STDERR_FILENO) }
     }
 }

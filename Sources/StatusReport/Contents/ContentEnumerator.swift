@@ -61,7 +61,7 @@ package struct ContentEnumerator: Sendable {
         var listings: [String: AttachmentListing] = [:]
         for row in rows where row.contentType != MediaType.octets {
             let name = String(row.name.dropFirst(Repository.prefix.count))
-            guard wanted.takes(name, stored: row.name, row.access, row.used),
+            guard wanted.matches(name, stored: row.name, row.access, row.used),
                 let location = RepositoryKey(row.name),
                 try location.isTag
                     || isUnreferenced(row, in: location.repository, view)
@@ -122,7 +122,7 @@ package struct ContentEnumerator: Sendable {
                 return
             }
             let (stored, name) = ("\(version.version).zip", String(version.version.dropFirst(3)))
-            guard wanted.takes(name, stored: stored, version.access, version.used) else { return }
+            guard wanted.matches(name, stored: stored, version.access, version.used) else { return }
             items.append(
                 ContentItem(
                     kind: .module, name: name, isWhole: version.hasZip, bytes: version.bytes,
@@ -177,7 +177,7 @@ struct ContentFilter: Sendable {
     func isPinned(_ stored: String) -> Bool { pins.contains { $0.matches(stored) } }
 
     /// - Parameter stored: the reference name in the store, against which pins are matched.
-    func takes(_ name: String, stored: String, _ access: Visibility, _ used: Date) -> Bool {
+    func matches(_ name: String, stored: String, _ access: Visibility, _ used: Date) -> Bool {
         if access == .private, !query.includesPrivate { return false }
         if let unusedSince, used > unusedSince { return false }
         if !query.names.isEmpty, !parts.contains(where: { Self.contains($0, in: name) }),

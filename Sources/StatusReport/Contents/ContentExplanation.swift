@@ -102,7 +102,7 @@ package struct ContentExplanation: Codable, Sendable, Equatable {
             for name in names {
                 guard let reference = try view.reference(ReferenceName("go/" + name)) else { continue }
                 if name.hasSuffix(".zip") { complete = true }
-                if digest == nil { try take(reference, view, pins) }
+                if digest == nil { try describe(reference, view, pins) }
                 if reference.access == .private { namesPrivateContent = true }
                 size += reference.size
             }
@@ -110,7 +110,7 @@ package struct ContentExplanation: Codable, Sendable, Equatable {
         case .manifest(let repository, let wanted):
             askedNames = [name]
             guard let reference = try view.reference(repository.referenceName(of: wanted)) else { return }
-            try take(reference, view, pins)
+            try describe(reference, view, pins)
             namesPrivateContent = reference.access == .private
             var reader = CachedImageReader(view)
             let image = try reader.image(reference.digest)
@@ -131,7 +131,7 @@ package struct ContentExplanation: Codable, Sendable, Equatable {
         }
     }
 
-    private mutating func take(_ reference: Reference, _ view: StoreView, _ pins: [String]) throws {
+    private mutating func describe(_ reference: Reference, _ view: StoreView, _ pins: [String]) throws {
         digest = "\(reference.digest)"
         bytes = reference.size
         origin =

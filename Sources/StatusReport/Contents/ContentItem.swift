@@ -1,3 +1,5 @@
+import Support
+
 import struct FoundationEssentials.Date
 
 /// A cached image or module version, as shown to users.
@@ -27,7 +29,7 @@ package struct ContentItem: Sendable, Equatable {
     package var marks: [String] {
         [
             isWhole ? nil : "incomplete", isPinned ? "pinned" : nil, isPrivate ? "private" : nil,
-            attachments == 0 ? nil : "\(attachments) attachment\(attachments == 1 ? "" : "s")",
+            attachments == 0 ? nil : pluralize(attachments, "attachment"),
         ].compactMap(\.self)
     }
 

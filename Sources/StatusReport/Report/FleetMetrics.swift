@@ -8,7 +8,9 @@ public final class FleetMetricsFamily: Metric {
 
     public init() {}
 
-    package func take(_ fleet: FleetStatus, keep: NodeStatus.Keep?) { state.withLock { $0 = (fleet, keep) } }
+    package func update(_ fleet: FleetStatus, keep: NodeStatus.Keep?) {
+        state.withLock { $0 = (fleet, keep) }
+    }
 
     public func render(into text: inout String) {
         let (fleet, keep) = state.withLock { $0 }

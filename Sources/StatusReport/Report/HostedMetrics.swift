@@ -8,7 +8,7 @@ public final class HostedMetricsFamily: Metric {
 
     public init() {}
 
-    package func take(_ status: HostedStatus?) { self.status.withLock { $0 = status } }
+    package func update(_ status: HostedStatus?) { self.status.withLock { $0 = status } }
 
     public func render(into text: inout String) {
         guard let status = status.withLock({ $0 }) else { return }

@@ -1,3 +1,5 @@
+import Support
+
 /// The health of the images and modules that were pushed to a node or its replicas (docs/hosting-health.md).
 public struct HostedStatus: Sendable, Codable, Equatable {
     /// The first entries of a list, and the length of the whole list.
@@ -123,7 +125,7 @@ extension HostedStatus.List {
     package var names: String? {
         guard total > 0 else { return nil }
         let shown = items.map(\.name).filter { $0 != HostedStatus.hiddenName }.prefix(5)
-        guard !shown.isEmpty else { return "\(total) private \(total == 1 ? "name" : "names")" }
+        guard !shown.isEmpty else { return "\(pluralize(total, "private name"))" }
         return shown.joined(separator: ", ") + (total > shown.count ? " and \(total - shown.count) more" : "")
     }
 }

@@ -8,7 +8,7 @@ public final class NodeInfoMetricsFamily: Metric {
 
     public init() {}
 
-    package func take(_ status: NodeStatus) {
+    package func update(_ status: NodeStatus) {
         metadata.withLock { $0 = (status.version, status.certificates ?? []) }
     }
 

@@ -1,14 +1,9 @@
+import FoundationEssentials
 import HTTPFront
 import OCI
 import PullThrough
 import Support
 import Upstream
-
-#if canImport(FoundationEssentials)
-    import FoundationEssentials
-#else
-    import Foundation
-#endif
 
 /// A node's status, as returned by the status API and shown on the status page. Anonymous callers get only
 /// the fields that `publicView` lists.
@@ -312,8 +307,7 @@ public struct NodeStatusReport: Sendable, Codable, Equatable {
 
     /// Encodes the report as JSON with sorted keys, so that two reports are easy to compare.
     package func json() throws -> [UInt8] {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
+        let encoder = JSONEncoder(formatting: [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes])
         encoder.keyEncodingStrategy = .convertToSnakeCase
         return Array(try encoder.encode(self)) + [UInt8(ascii: "\n")]
     }

@@ -7,7 +7,7 @@ public final class WarmingMetricsFamily: Metric {
 
     public init() {}
 
-    package func take(_ lists: [NodeStatus.Warming]) { self.lists.withLock { $0 = lists } }
+    package func update(_ lists: [NodeStatus.Warming]) { self.lists.withLock { $0 = lists } }
 
     public func render(into text: inout String) {
         let lists = lists.withLock { $0 }

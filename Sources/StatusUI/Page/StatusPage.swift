@@ -1,5 +1,6 @@
 import Fleet
 import StatusReport
+import Support
 
 /// The status report as one self-contained HTML page, without scripts or external resources.
 struct StatusPage {
@@ -186,7 +187,7 @@ struct StatusPage {
         let days = left / 86_400
         switch days {
         case 0: return "Full within a day."
-        case ..<1000: return "Full in about \(days) \(days == 1 ? "day" : "days")."
+        case ..<1000: return "Full in about \(pluralize(days, "day"))."
         default: return "Not filling up."
         }
     }

@@ -115,8 +115,8 @@ struct MetricsResponder: Responder {
     func respond(to request: Request) -> Answer {
         StatusResponders.answer(request, access) { _ in
             let status = await source.status().publicView
-            metrics.take(status)
-            metrics.fleet.take(fleet(), keep: status.keep)
+            metrics.update(status)
+            metrics.fleet.update(fleet(), keep: status.keep)
             return Response(
                 status: .ok,
                 headers: [
@@ -149,14 +149,14 @@ struct StatusAPIResponder: Responder {
 
 extension Metrics {
     /// Copies values that are counted elsewhere into the metrics, before they are rendered.
-    package func take(_ status: NodeStatus) {
+    package func update(_ status: NodeStatus) {
         storeBytes.set(Int(clamping: status.store.bytes))
         storeCapacity.set(Int(clamping: status.store.capacity))
         storeObjects.set(status.store.objects)
         storeWritable.set(status.store.notKeptBecause == nil ? 1 : 0)
         diskBytes.set(Int(clamping: status.store.diskBytes ?? 0))
         diskFree.set(Int(clamping: status.store.diskFreeBytes ?? 0))
-        metadata.take(status)
+        metadata.update(status)
         imageRepositories.set(status.registries.reduce(0) { $0 + $1.cached.repositories })
         imageTags.set(status.registries.reduce(0) { $0 + $1.cached.tags })
         imageBytes.set(Int(clamping: status.registries.reduce(0) { $0 + $1.cached.bytes }))
@@ -164,8 +164,8 @@ extension Metrics {
         uptime.set(status.uptimeSeconds)
         ready.set(status.notReadyBecause == nil ? 1 : 0)
         alone.set(status.aloneBecause == nil ? 0 : 1)
-        warming.take(status.warming ?? [])
-        hosted.take(status.hosted)
+        warming.update(status.warming ?? [])
+        hosted.update(status.hosted)
         evictions.advance(to: status.store.evictedObjects)
         evictedBytes.advance(to: Int(clamping: status.store.evictedBytes))
         for upstream in status.upstreams { upstreams[upstream.name].healthy.set(upstream.isHealthy ? 1 : 0) }

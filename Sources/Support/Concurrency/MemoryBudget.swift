@@ -36,7 +36,7 @@ package final class MemoryBudget: Sendable {
         var available: Int64
         var waiting: [(size: Int64, continuation: CheckedContinuation<Void, Never>)] = []
 
-        mutating func take(_ size: Int64) -> Bool {
+        mutating func reserve(_ size: Int64) -> Bool {
             guard waiting.isEmpty, size <= available else { return false }
             available -= size
             return true
@@ -60,7 +60,7 @@ package final class MemoryBudget: Sendable {
         let size = min(size, capacity)
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
             let isGranted = state.withLock { state in
-                if state.take(size) { return true }
+                if state.reserve(size) { return true }
                 state.waiting.append((size, continuation))
                 return false
             }
@@ -71,7 +71,7 @@ package final class MemoryBudget: Sendable {
 
     /// - Returns: nil if `size` bytes are not available now.
     package func reserveIfAvailable(_ size: Int64) -> Reservation? {
-        state.withLock { $0.take(size) } ? Reservation(size, of: self) : nil
+        state.withLock { $0.reserve(size) } ? Reservation(size, of: self) : nil
     }
 
     /// Reserves the memory for parsing `size` bytes. Returns nil for a small input.

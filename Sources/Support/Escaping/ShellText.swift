@@ -5,7 +5,7 @@
 /// one.
 package enum ShellText {
     /// Returns a shell word for `text`, quoted only if necessary.
-    package static func word(_ text: String) -> String {
+    package static func argument(_ text: String) -> String {
         let isPlain =
             !text.isEmpty
             && text.utf8.allSatisfy { byte in

@@ -24,9 +24,7 @@ package enum StringLiteral {
         case "\n": return "\\n"
         case "\r": return "\\r"
         case "\t": return "\\t"
-        default:
-            let digits = String(scalar.value, radix: 16)
-            return "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
+        default: return "\\u" + scalar.value.zeroPadded(to: 4, radix: 16)
         }
     }
 }

@@ -37,9 +37,8 @@ package enum MetricText {
     /// Formats nanoseconds as exact decimal seconds.
     static func seconds(_ nanoseconds: Int64) -> String {
         let whole = nanoseconds / 1_000_000_000
-        var fraction = String(nanoseconds % 1_000_000_000)
-        guard fraction != "0" else { return String(whole) }
-        fraction = String(repeating: "0", count: 9 - fraction.count) + fraction
+        guard nanoseconds % 1_000_000_000 != 0 else { return String(whole) }
+        var fraction = (nanoseconds % 1_000_000_000).zeroPadded(to: 9)
         while fraction.hasSuffix("0") { fraction.removeLast() }
         return "\(whole).\(fraction)"
     }

@@ -47,23 +47,23 @@ struct ExpressionParser {
 
     private var next: Character? { position < text.count ? text[position] : nil }
 
-    private mutating func take(_ expected: String) -> Bool {
+    private mutating func consume(_ expected: String) -> Bool {
         guard text[position...].starts(with: expected) else { return false }
         position += expected.count
         return true
     }
 
     /// Consumes the input through `end` and returns the text before it.
-    private mutating func take(upTo end: String) -> String {
+    private mutating func consume(upTo end: String) -> String {
         var taken = ""
-        while let character = next, !take(end) {
+        while let character = next, !consume(end) {
             taken.append(character)
             position += 1
         }
         return taken
     }
 
-    private mutating func take(atMost count: Int, where isWanted: (Character) -> Bool) -> String {
+    private mutating func consume(atMost count: Int, where isWanted: (Character) -> Bool) -> String {
         let taken = text[position...].prefix(count).prefix(while: isWanted)
         position += taken.count
         return String(taken)
@@ -71,12 +71,12 @@ struct ExpressionParser {
 
     private mutating func skipComments() {
         while true {
-            if take("(?#") {
-                _ = take(upTo: ")")
+            if consume("(?#") {
+                _ = consume(upTo: ")")
             } else if isExtended, next?.isWhitespace == true {
                 position += 1
-            } else if isExtended, take("#") {
-                _ = take(upTo: "\n")
+            } else if isExtended, consume("#") {
+                _ = consume(upTo: "\n")
             } else {
                 return
             }
@@ -89,7 +89,7 @@ struct ExpressionParser {
         let before = (options, isExtended)
         defer { (options, isExtended) = before }
         var ways = [try sequence()]
-        while take("|") { ways.append(try sequence()) }
+        while consume("|") { ways.append(try sequence()) }
         return ways.count == 1 ? ways[0] : .choice(ways)
     }
 
@@ -105,28 +105,28 @@ struct ExpressionParser {
     private mutating func repeated(_ node: ExpressionNode) -> ExpressionNode {
         skipComments()
         let count: (least: Int, most: Int?)
-        if take("*") {
+        if consume("*") {
             count = (0, nil)
-        } else if take("+") {
+        } else if consume("+") {
             count = (1, nil)
-        } else if take("?") {
+        } else if consume("?") {
             count = (0, 1)
-        } else if let range = takeRange() {
+        } else if let range = parseRange() {
             count = range
         } else {
             return node
         }
-        let isReluctant = take("?")
+        let isReluctant = consume("?")
         let repetition = ExpressionNode.repetition(
             node, least: count.least, most: count.most, isReluctant: isReluctant)
-        return !isReluctant && take("+") ? .atomic(repetition) : repetition
+        return !isReluctant && consume("+") ? .atomic(repetition) : repetition
     }
 
     /// Parses `{2}`, `{2,}`, `{,3}` or `{2,3}`. Any other brace is a literal.
-    private mutating func takeRange() -> (least: Int, most: Int?)? {
+    private mutating func parseRange() -> (least: Int, most: Int?)? {
         let start = position
-        guard take("{") else { return nil }
-        let parts = take(upTo: "}").split(separator: ",", omittingEmptySubsequences: false)
+        guard consume("{") else { return nil }
+        let parts = consume(upTo: "}").split(separator: ",", omittingEmptySubsequences: false)
             .map { $0.filter { !$0.isWhitespace } }
         let numbers = parts.map { Int($0) }
         let isRange =
@@ -184,24 +184,24 @@ struct ExpressionParser {
     private mutating func group() throws(PatternSyntaxError) -> ExpressionNode {
         let start = position
         position += 1
-        if take("?:") { return try rest { $0 } }
-        if take("?=") || take("*pla:") || take("*positive_lookahead:") {
+        if consume("?:") { return try rest { $0 } }
+        if consume("?=") || consume("*pla:") || consume("*positive_lookahead:") {
             return try rest { .lookahead($0, isWanted: true) }
         }
-        if take("?!") || take("*nla:") || take("*negative_lookahead:") {
+        if consume("?!") || consume("*nla:") || consume("*negative_lookahead:") {
             return try rest { .lookahead($0, isWanted: false) }
         }
-        if take("?>") || take("*atomic:") { return try rest { .atomic($0) } }
-        if take("?P=") { throw Self.reference }
-        if take("?<") || take("?P<") {
-            _ = take(upTo: ">")
+        if consume("?>") || consume("*atomic:") { return try rest { .atomic($0) } }
+        if consume("?P=") { throw Self.reference }
+        if consume("?<") || consume("?P<") {
+            _ = consume(upTo: ">")
             return try rest { $0 }
         }
-        if take("?'") {
-            _ = take(upTo: "'")
+        if consume("?'") {
+            _ = consume(upTo: "'")
             return try rest { $0 }
         }
-        if take("?") { return try optionGroup(from: start) }
+        if consume("?") { return try optionGroup(from: start) }
         if next == "*" { throw Self.unknown(text[start...]) }
         return try rest { $0 }
     }
@@ -210,14 +210,14 @@ struct ExpressionParser {
         _ make: (ExpressionNode) -> ExpressionNode
     ) throws(PatternSyntaxError) -> ExpressionNode {
         let node = make(try choice())
-        guard take(")") else { throw Self.unknown(text[position...]) }
+        guard consume(")") else { throw Self.unknown(text[position...]) }
         return node
     }
 
     /// Parses an option group. `(?i)` applies to the end of the enclosing group, and `(?i:...)` only inside
     /// itself.
     private mutating func optionGroup(from start: Int) throws(PatternSyntaxError) -> ExpressionNode {
-        let letters = take(atMost: .max) { $0.isLetter || $0 == "-" || $0 == "^" }
+        let letters = consume(atMost: .max) { $0.isLetter || $0 == "-" || $0 == "^" }
         let before = (options, isExtended)
         options += "(?\(letters))"
         var isOn = true
@@ -229,8 +229,8 @@ struct ExpressionParser {
             default: break
             }
         }
-        if take(")") { return .empty }
-        guard take(":") else { throw Self.unknown(text[start...]) }
+        if consume(")") { return .empty }
+        guard consume(":") else { throw Self.unknown(text[start...]) }
         let node = try rest { $0 }
         (options, isExtended) = before
         return node
@@ -252,7 +252,7 @@ struct ExpressionParser {
         case "Y": return .character(CharacterSet([]))
         case "Q":
             var nodes: [ExpressionNode] = []
-            for character in take(upTo: "\\E") { nodes.append(try literal(character)) }
+            for character in consume(upTo: "\\E") { nodes.append(try literal(character)) }
             return .sequence(nodes)
         case "E": return .empty
         case "1"..."9", "k", "g": throw Self.reference
@@ -262,8 +262,8 @@ struct ExpressionParser {
     }
 
     private mutating func longEscape(_ letter: Character) throws(PatternSyntaxError) -> ExpressionNode {
-        if letter != "0", letter != "c", take("{") {
-            let name = take(upTo: "}")
+        if letter != "0", letter != "c", consume("{") {
+            let name = consume(upTo: "}")
             guard letter == "u" else { return try one("\\\(letter){\(name)}") }
             // One pair of braces may contain several characters.
             var nodes: [ExpressionNode] = []
@@ -272,11 +272,11 @@ struct ExpressionParser {
         }
         let digits =
             switch letter {
-            case "x": take(atMost: 2, where: \.isHexDigit)
-            case "u": take(atMost: 4, where: \.isHexDigit)
-            case "U": take(atMost: 8, where: \.isHexDigit)
-            case "0": take(atMost: 3) { ("0"..."7").contains($0) }
-            default: take(atMost: 1) { _ in true }
+            case "x": consume(atMost: 2, where: \.isHexDigit)
+            case "u": consume(atMost: 4, where: \.isHexDigit)
+            case "U": consume(atMost: 8, where: \.isHexDigit)
+            case "0": consume(atMost: 3) { ("0"..."7").contains($0) }
+            default: consume(atMost: 1) { _ in true }
             }
         return try one("\\\(letter)\(digits)")
     }

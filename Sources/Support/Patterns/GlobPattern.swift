@@ -37,7 +37,7 @@ package struct GlobPattern: Hashable, Sendable {
             case UInt8(ascii: "/"): elements.append([])
             case UInt8(ascii: "*"): elements[elements.count - 1].append(.anyRun)
             case UInt8(ascii: "?"): elements[elements.count - 1].append(.anyCharacter)
-            case UInt8(ascii: "["): elements[elements.count - 1].append(try Self.takeClass(&bytes))
+            case UInt8(ascii: "["): elements[elements.count - 1].append(try Self.parseClass(&bytes))
             case UInt8(ascii: "\\"):
                 guard let next = bytes.popFirst(), next != UInt8(ascii: "/") else {
                     throw PatternSyntaxError("it ends with a backslash")
@@ -121,7 +121,7 @@ package struct GlobPattern: Hashable, Sendable {
         }
     }
 
-    private static func takeClass(_ bytes: inout ArraySlice<UInt8>) throws(PatternSyntaxError) -> Token {
+    private static func parseClass(_ bytes: inout ArraySlice<UInt8>) throws(PatternSyntaxError) -> Token {
         var negated = false
         if bytes.first == UInt8(ascii: "^") {
             negated = true
@@ -133,11 +133,11 @@ package struct GlobPattern: Hashable, Sendable {
                 bytes.removeFirst()
                 return .characters(ranges: ranges, negated: negated)
             }
-            let low = try takeClassMember(&bytes)
+            let low = try parseClassMember(&bytes)
             var high = low
             if bytes.first == UInt8(ascii: "-") {
                 bytes.removeFirst()
-                high = try takeClassMember(&bytes)
+                high = try parseClassMember(&bytes)
             }
             guard low <= high else { throw PatternSyntaxError("a range in its [...] is reversed") }
             ranges.append(low...high)
@@ -145,7 +145,7 @@ package struct GlobPattern: Hashable, Sendable {
         throw PatternSyntaxError("its [...] is not closed")
     }
 
-    private static func takeClassMember(_ bytes: inout ArraySlice<UInt8>) throws(PatternSyntaxError) -> UInt8
+    private static func parseClassMember(_ bytes: inout ArraySlice<UInt8>) throws(PatternSyntaxError) -> UInt8
     {
         guard var member = bytes.popFirst(), member != UInt8(ascii: "-"), member != UInt8(ascii: "]") else {
             throw PatternSyntaxError("its [...] is missing a character")

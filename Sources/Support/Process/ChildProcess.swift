@@ -1,8 +1,5 @@
+import Glibc
 import Synchronization
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// Runs a program from the PATH to completion, with limits on time and output. It blocks, so call it only on
 /// threads that may block.
@@ -27,7 +24,7 @@ package enum ChildProcess {
     }
 
     /// The program to run and its limits.
-    package struct Order {
+    package struct Invocation {
         package var program: String
         package var arguments: [String]
         /// The standard input, at most 4 KiB.
@@ -82,18 +79,20 @@ package enum ChildProcess {
     package static func run(
         _ program: String, _ arguments: [String], input: [UInt8], limit: Int, within time: Duration
     ) throws(Failure) -> (output: [UInt8], status: Int) {
-        let order = Order(program: program, arguments: arguments, input: input, time: time)
-        let (output, ending) = try run(order, limit: limit)
+        let invocation = Invocation(program: program, arguments: arguments, input: input, time: time)
+        let (output, ending) = try run(invocation, limit: limit)
         return (output, ending.status)
     }
 
     /// - Parameter limit: The maximum size of the standard output in bytes.
-    package static func run(_ order: Order, limit: Int) throws(Failure) -> (output: [UInt8], ending: Ending) {
+    package static func run(_ invocation: Invocation, limit: Int) throws(Failure) -> (
+        output: [UInt8], ending: Ending
+    ) {
         var output: [UInt8] = []
         var isTooMuch = false
         let ending: Ending
         do throws(Failure) {
-            ending = try run(order) { bytes in
+            ending = try run(invocation) { bytes in
                 isTooMuch = output.count + bytes.count > limit
                 if !isTooMuch { output += bytes }
                 return !isTooMuch
@@ -107,13 +106,13 @@ package enum ChildProcess {
     /// - Parameter take: Receives the output in pieces. Returning false kills the program and throws
     ///   `stopped`.
     package static func run(
-        _ order: Order, taking take: (UnsafeRawBufferPointer) -> Bool
+        _ invocation: Invocation, taking consume: (UnsafeRawBufferPointer) -> Bool
     ) throws(Failure) -> Ending {
-        precondition(order.input.count <= 4096, "more might not fit into the pipe")
+        precondition(invocation.input.count <= 4096, "more might not fit into the pipe")
         // Spawn under a lock, because a concurrent child would inherit a pipe before FD_CLOEXEC is set on it.
         let (stdin, stdout, stderr, child) = try starting.withLock { _ throws(Failure) in
             let (stdin, stdout, stderr) = (try Pipe(), try Pipe(), try Pipe())
-            let child = try spawn(order, stdin: stdin.read, stdout: stdout.write, stderr: stderr.write)
+            let child = try spawn(invocation, stdin: stdin.read, stdout: stdout.write, stderr: stderr.write)
             return (stdin, stdout, stderr, child)
         }
         defer {
@@ -122,20 +121,20 @@ package enum ChildProcess {
             stderr.close()
         }
         // This process still has the read end open, so the write cannot raise SIGPIPE.
-        let written = order.input.withUnsafeBytes { write(stdin.write, $0.baseAddress, $0.count) }
+        let written = invocation.input.withUnsafeBytes { write(stdin.write, $0.baseAddress, $0.count) }
         stdin.close()
         stdout.closeWriting()
         stderr.closeWriting()
         var isReaped = false
         defer { if !isReaped { end(child) } }
-        guard written == order.input.count else { throw .system("failed to write to standard input") }
-        let ending = try attend(child, order, stdout, stderr, take)
+        guard written == invocation.input.count else { throw .system("failed to write to standard input") }
+        let ending = try attend(child, invocation, stdout, stderr, consume)
         isReaped = true
         return ending
     }
 
     private static func spawn(
-        _ order: Order, stdin: Int32, stdout: Int32, stderr: Int32
+        _ invocation: Invocation, stdin: Int32, stdout: Int32, stderr: Int32
     ) throws(Failure) -> pid_t {
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
@@ -156,17 +155,17 @@ package enum ChildProcess {
         posix_spawnattr_setsigdefault(&attributes, &all)
         // A new session also creates a process group. The Glibc module does not export its flag,
         // POSIX_SPAWN_SETSID.
-        let group = order.hasNoTerminal ? 0x80 : POSIX_SPAWN_SETPGROUP
+        let group = invocation.hasNoTerminal ? 0x80 : POSIX_SPAWN_SETPGROUP
         posix_spawnattr_setflags(
             &attributes, Int16(group | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF))
-        var words = list([order.program] + order.arguments)
+        var words = list([invocation.program] + invocation.arguments)
         defer { for word in words { free(word) } }
-        var settings = list(order.environment?.map { "\($0.key)=\($0.value)" } ?? [])
+        var settings = list(invocation.environment?.map { "\($0.key)=\($0.value)" } ?? [])
         defer { for setting in settings { free(setting) } }
         var child = pid_t()
         let code = settings.withUnsafeMutableBufferPointer { own in
-            let settings = order.environment == nil ? environ : own.baseAddress
-            return posix_spawnp(&child, order.program, &actions, &attributes, &words, settings)
+            let settings = invocation.environment == nil ? environ : own.baseAddress
+            return posix_spawnp(&child, invocation.program, &actions, &attributes, &words, settings)
         }
         guard code == 0 else { throw code == ENOENT ? .missing : .system(String(cString: strerror(code))) }
         return child
@@ -178,10 +177,10 @@ package enum ChildProcess {
     }
 
     private static func attend(
-        _ child: pid_t, _ order: Order, _ stdout: Pipe, _ stderr: Pipe,
-        _ take: (UnsafeRawBufferPointer) -> Bool
+        _ child: pid_t, _ invocation: Invocation, _ stdout: Pipe, _ stderr: Pipe,
+        _ consume: (UnsafeRawBufferPointer) -> Bool
     ) throws(Failure) -> Ending {
-        let deadline = ContinuousClock.now + order.time
+        let deadline = ContinuousClock.now + invocation.time
         var heard = ContinuousClock.now
         var errors: [UInt8] = []
         var status: Int?
@@ -197,7 +196,7 @@ package enum ChildProcess {
                 if pipe === stderr {
                     errors += bytes
                     if errors.count > 2 * errorsKept { errors.removeFirst(errors.count - errorsKept) }
-                } else if !take(bytes) {
+                } else if !consume(bytes) {
                     throw .stopped
                 }
             }
@@ -208,9 +207,9 @@ package enum ChildProcess {
             status = ending(of: child)
             if status != nil { continue }
             let now = ContinuousClock.now
-            guard now < deadline, now < heard + (order.silence ?? order.time) else { throw .slow }
-            guard !order.isUnwanted() else { throw .stopped }
-            if order.isPaused() != isPaused {
+            guard now < deadline, now < heard + (invocation.silence ?? invocation.time) else { throw .slow }
+            guard !invocation.isUnwanted() else { throw .stopped }
+            if invocation.isPaused() != isPaused {
                 isPaused.toggle()
                 kill(-child, isPaused ? SIGSTOP : SIGCONT)
             }

@@ -59,7 +59,7 @@ package struct JSONScanner {
     /// As `object`, with the position of each key instead of its text.
     package mutating func members(_ field: (Range<Int>, inout JSONScanner) -> Void) {
         each("{", "}") { scanner in
-            guard scanner.kind == .string, let key = scanner.rawString(), scanner.take(":") else {
+            guard scanner.kind == .string, let key = scanner.rawString(), scanner.consume(":") else {
                 scanner.isBroken = true
                 return
             }
@@ -83,16 +83,16 @@ package struct JSONScanner {
         _ open: Unicode.Scalar, _ close: Unicode.Scalar, _ member: (inout JSONScanner) -> Void
     ) {
         // The value has another type, such as the null that Go writes for an empty list.
-        guard take(open) else { return skip() }
-        if take(close) { return }
+        guard consume(open) else { return skip() }
+        if consume(close) { return }
         depth += 1
         defer { depth -= 1 }
         if depth > Self.depthLimit { isBroken = true }
         while !isBroken {
             member(&self)
-            guard take(",") else { break }
+            guard consume(",") else { break }
         }
-        if !take(close) { isBroken = true }
+        if !consume(close) { isBroken = true }
     }
 
     // MARK: scalars
@@ -101,7 +101,7 @@ package struct JSONScanner {
 
     /// The position of the string that begins here, between its quotes.
     package mutating func rawString() -> Range<Int>? {
-        guard take("\"") else {
+        guard consume("\"") else {
             skip()
             return nil
         }
@@ -188,7 +188,7 @@ package struct JSONScanner {
         }
     }
 
-    private mutating func take(_ sign: Unicode.Scalar) -> Bool {
+    private mutating func consume(_ sign: Unicode.Scalar) -> Bool {
         guard next == UInt8(ascii: sign) else { return false }
         at += 1
         return true

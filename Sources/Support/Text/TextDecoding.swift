@@ -86,13 +86,7 @@ public enum TextDecoding {
     /// Returns the text without leading and trailing whitespace, including invisible characters such as
     /// no-break spaces.
     public static func trimmed(_ text: some StringProtocol) -> String {
-        func isInk(_ character: Character) -> Bool {
-            !character.isWhitespace && character != "\u{200b}" && character != "\u{feff}"
-        }
-        guard let first = text.firstIndex(where: isInk), let last = text.lastIndex(where: isInk) else {
-            return ""
-        }
-        return String(text[first...last])
+        text.trimmed { $0.isWhitespace || $0 == "\u{200b}" || $0 == "\u{feff}" }
     }
 
     /// Cleans up a pasted word or name by removing surrounding whitespace and enclosing quotes.

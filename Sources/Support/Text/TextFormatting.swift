@@ -19,6 +19,14 @@ extension StringProtocol {
     }
 }
 
+extension BinaryInteger {
+    /// The digits of a non-negative number, with leading zeros up to `width`.
+    package func zeroPadded(to width: Int, radix: Int = 10) -> String {
+        let digits = String(self, radix: radix)
+        return String(repeating: "0", count: Swift.max(0, width - digits.utf8.count)) + digits
+    }
+}
+
 extension Double {
     /// The number with exactly `decimals` digits after the point, rounded as by `printf`.
     package func formatted(decimals: Int) -> String {

@@ -1,9 +1,6 @@
 import DequeModule
+import Glibc
 import Synchronization
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// A few threads for blocking work, so that the cooperative pool and the event loops never wait for a disk.
 package final class BlockingPool: Sendable {

@@ -1,6 +1,4 @@
-#if canImport(Glibc)
-    import Glibc
-#endif
+import Glibc
 
 /// A dedicated thread for blocking work.
 // Unchecked: `handle` is written once in `init` and read once in `join`, which the owner calls last.
@@ -41,7 +39,8 @@ package final class Thread: @unchecked Sendable {
         }
     }
 
-    private func detach() { pthread_detach(handle) }
+    /// Releases the thread's resources when its work returns. Call either this or `join`.
+    package func detach() { pthread_detach(handle) }
 
     /// Waits until the thread's work has returned.
     package func join() { pthread_join(handle, nil) }

@@ -1,6 +1,4 @@
-#if canImport(Glibc)
-    import Glibc
-#endif
+import Glibc
 
 /// The system could not start a thread.
 package struct ThreadError: Error, CustomStringConvertible {

@@ -1,6 +1,7 @@
 import ArgumentParser
-import EdgeNode
 import Testing
+
+@testable import EdgeNode
 
 private let commandNames: [String] = EdgeNodeCommand.configuration.subcommands.map {
     $0.configuration.commandName ?? ""

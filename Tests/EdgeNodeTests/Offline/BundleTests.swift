@@ -21,9 +21,9 @@ struct BundleTests {
         let (image, module) = (try TestImage(), TestModule("example.com/m", "v1.0.0"))
         let names = ["io.containerd.image.name": "registry.example.com/team/app:1.0"]
         let layout = try node.write(TestImage.tar(image.layout(annotations: names)), to: "layout.tar")
-        #expect(try await node.take(layout, isPublic: true).refusedCount == 0)
+        #expect(try await node.importPath(layout, isPublic: true).refusedCount == 0)
         try TestImage.write(module.tree, below: node.folder.path + "/tree")
-        #expect(try await node.take(node.folder.path + "/tree", isPublic: true).refusedCount == 0)
+        #expect(try await node.importPath(node.folder.path + "/tree", isPublic: true).refusedCount == 0)
         return (node, image, module)
     }
 
@@ -33,7 +33,7 @@ struct BundleTests {
         #expect(try await source.export(Self.request) == bundle, "the same content gives the same bytes")
         let target = try await OfflineNode("sumdb = []", trusting: [source.key.id])
         let path = try target.write(bundle, to: "a.bundle")
-        let summary = try await target.take(path)
+        let summary = try await target.importPath(path)
         #expect(summary.refused == [])
         #expect(summary.cached == 0)
         for part in image.parts { #expect(try await target.bytes(part.digest) == part.bytes) }
@@ -51,7 +51,7 @@ struct BundleTests {
         #expect(try await target.reference("go/example.com/m@v1.0.0.zip")?.h1 == module.h1)
         #expect(try await target.reference("gosum/example.com/m@v1.0.0.zip") != nil)
         // Again: everything is there, and nothing is read.
-        let again = try await target.take(path)
+        let again = try await target.importPath(path)
         #expect(again.stored == 0 && again.refused == [])
         #expect(try await target.export(Self.request).count == bundle.count)
     }
@@ -60,7 +60,7 @@ struct BundleTests {
         let (source, image, _) = try await Self.source()
         let target = try await OfflineNode("sumdb = []", trusting: [source.key.id])
         let wanted = ExportRequest(images: ["registry.example.com/team/app:1.0"], platforms: ["linux/arm64"])
-        try await target.take(try target.write(try await source.export(wanted), to: "b"))
+        try await target.importPath(try target.write(try await source.export(wanted), to: "b"))
         for (platform, part, _) in image.manifests {
             #expect(try await target.bytes(part.digest) == (platform == "linux/arm64" ? part.bytes : nil))
         }
@@ -89,7 +89,8 @@ struct BundleTests {
         request.isIncomplete = true
         let target = try await OfflineNode("sumdb = []", trusting: [source.key.id])
         #expect(
-            try await target.take(try target.write(try await source.export(request), to: "b")).refused == [])
+            try await target.importPath(try target.write(try await source.export(request), to: "b")).refused
+                == [])
         #expect(try await target.bytes(image.index.digest) == image.index.bytes)
         #expect(try await target.bytes(layer) == nil)
     }
@@ -98,20 +99,20 @@ struct BundleTests {
         let (source, _, _) = try await Self.source()
         let target = try await OfflineNode("sumdb = []")
         let path = try target.write(try await source.export(Self.request), to: "a.bundle")
-        let failure = await #expect(throws: CommandFailure.self) { try await target.take(path) }
+        let failure = await #expect(throws: CommandFailure.self) { try await target.importPath(path) }
         #expect(failure?.message.contains("\(source.key.id)") == true)
         #expect(failure?.message.contains("--trust") == true)
         #expect(try await target.store.totals().objects == 0)
         await #expect(throws: CommandFailure.self) {
-            try await target.take(path, trust: ["edgenode-ed25519:x"])
+            try await target.importPath(path, trust: ["edgenode-ed25519:x"])
         }
         await #expect(throws: CommandFailure.self) {
-            try await target.take(path, trust: ["\(try NodeKey.generate().id)"])
+            try await target.importPath(path, trust: ["\(try NodeKey.generate().id)"])
         }
         #expect(try await target.store.totals().objects == 0)
-        #expect(try await target.take(path, trust: ["\(source.key.id)"]).refused == [])
+        #expect(try await target.importPath(path, trust: ["\(source.key.id)"]).refused == [])
         // One's own are always believed.
-        #expect(try await source.take(path).refused == [])
+        #expect(try await source.importPath(path).refused == [])
     }
 
     @Test func rejectsBundleWithCorruptManifest() async throws {
@@ -124,7 +125,9 @@ struct BundleTests {
             var bytes = bundle
             bytes[position] ^= 1 << UInt8(position % 8)
             _ = try target.write(bytes, to: "a.bundle")
-            await #expect(throws: CommandFailure.self, "byte \(position)") { try await target.take(path) }
+            await #expect(throws: CommandFailure.self, "byte \(position)") {
+                try await target.importPath(path)
+            }
         }
         #expect(try await target.store.totals().objects == 0)
     }
@@ -142,7 +145,7 @@ struct BundleTests {
             var bytes = bundle
             bytes[start + Int(offset) + Int(object.size) / 2] ^= 0x10
             let path = try target.write(bytes, to: "a.bundle")
-            let summary = try await target.take(path)
+            let summary = try await target.importPath(path)
             #expect(summary.refusedCount >= 1, "\(object.digest)")
             // A pin that did not come is made again out of the module's own bytes.
             if object.references[0].name.text.hasPrefix("gosum/") {
@@ -156,7 +159,7 @@ struct BundleTests {
             for other in manifest.objects where other.digest != object.digest {
                 #expect(try await target.bytes(other.digest) != nil, "\(other.references[0].name)")
             }
-            #expect(try await target.take(try target.write(bundle, to: "b.bundle")).refused == [])
+            #expect(try await target.importPath(try target.write(bundle, to: "b.bundle")).refused == [])
             #expect(try await target.bytes(object.digest) != nil)
         }
     }
@@ -172,13 +175,13 @@ struct BundleTests {
             let path = try target.write(Array(bundle[..<length]), to: "a.bundle")
             var came = 0
             if length < start {
-                await #expect(throws: CommandFailure.self, "\(length)") { try await target.take(path) }
+                await #expect(throws: CommandFailure.self, "\(length)") { try await target.importPath(path) }
             } else {
-                let summary = try await target.take(path)
+                let summary = try await target.importPath(path)
                 came = summary.stored
                 #expect(summary.refused.contains { $0.contains("is truncated") })
             }
-            let rest = try await target.take(try target.write(bundle, to: "b.bundle"))
+            let rest = try await target.importPath(try target.write(bundle, to: "b.bundle"))
             #expect(rest.refused == [])
             #expect(rest.cached >= came)
             #expect(try await target.names() == names)
@@ -189,7 +192,7 @@ struct BundleTests {
         let (source, image, _) = try await Self.source()
         let target = try await OfflineNode("sumdb = []", trusting: [source.key.id])
         let images = ExportRequest(images: Self.request.images, platforms: ["linux/amd64"])
-        try await target.take(try target.write(try await source.export(images), to: "a"))
+        try await target.importPath(try target.write(try await source.export(images), to: "a"))
         var request = Self.request
         request.inventory = try source.write(try await target.inventory(), to: "target.inventory")
         let plan = try await source.plan(request)
@@ -197,12 +200,12 @@ struct BundleTests {
         let bundle = try await source.export(request)
         let whole = try await source.export(Self.request)
         #expect(Int64(whole.count - bundle.count) >= plan.leftOutBytes - 200)
-        #expect(try await target.take(try target.write(bundle, to: "b")).refused == [])
+        #expect(try await target.importPath(try target.write(bundle, to: "b")).refused == [])
         #expect(try await target.names() == source.names())
         for part in image.parts { #expect(try await target.bytes(part.digest) == part.bytes) }
         // Somebody who holds less is told what is lacking.
         let other = try await OfflineNode("sumdb = []", trusting: [source.key.id])
-        let summary = try await other.take(try other.write(bundle, to: "b"))
+        let summary = try await other.importPath(try other.write(bundle, to: "b"))
         #expect(summary.refusedCount == 5)
         #expect(summary.refused.allSatisfy { $0.contains("omitted from the bundle") })
         // One that is no inventory leaves nothing out, nor gives a bundle.
@@ -215,16 +218,18 @@ struct BundleTests {
         let source = try await OfflineNode("sumdb = []")
         let image = try TestImage()
         let names = ["io.containerd.image.name": "registry.example.com/team/app:1.0"]
-        try await source.take(try source.write(TestImage.tar(image.layout(annotations: names)), to: "l"))
+        try await source.importPath(
+            try source.write(TestImage.tar(image.layout(annotations: names)), to: "l"))
         try TestImage.write(TestModule("example.com/m", "v1.0.0").tree, below: source.folder.path + "/tree")
-        try await source.take(source.folder.path + "/tree")
+        try await source.importPath(source.folder.path + "/tree")
         let plan = try await source.plan(Self.request)
         #expect(plan.refused.count == 4)
         #expect(plan.refused.allSatisfy { $0.contains("--include-private") })
         var request = Self.request
         request.includesPrivate = true
         let target = try await OfflineNode("sumdb = []", trusting: [source.key.id])
-        try await target.take(try target.write(try await source.export(request), to: "b"), isPublic: true)
+        try await target.importPath(
+            try target.write(try await source.export(request), to: "b"), isPublic: true)
         for name in try await target.names() {
             #expect(try await target.reference(name)?.access == .private, "\(name)")
         }
@@ -236,8 +241,8 @@ struct BundleTests {
         let other = TestModule("example.com/m", "v1.0.0", "package other\n")
         let target = try await OfflineNode("sumdb = []", trusting: [source.key.id])
         try TestImage.write(other.tree, below: target.folder.path + "/tree")
-        #expect(try await target.take(target.folder.path + "/tree").pinnedCount == 2)
-        let summary = try await target.take(try target.write(bundle, to: "b"))
+        #expect(try await target.importPath(target.folder.path + "/tree").pinnedCount == 2)
+        let summary = try await target.importPath(try target.write(bundle, to: "b"))
         // The pin of the zip and the zip; the go.mod is the same.
         #expect(summary.refusedCount == 2)
         #expect(try await target.reference("go/example.com/m@v1.0.0.zip")?.h1 == other.h1)
@@ -248,7 +253,7 @@ struct BundleTests {
         try await liar.put(module.mod, as: "go/example.com/m@v1.0.0.mod")
         let lie = try await liar.export(ExportRequest(modules: ["example.com/m@v1.0.0"]))
         let fresh = try await OfflineNode("sumdb = []", trusting: [liar.key.id])
-        #expect(try await fresh.take(try fresh.write(lie, to: "b")).refusedCount == 1)
+        #expect(try await fresh.importPath(try fresh.write(lie, to: "b")).refusedCount == 1)
         #expect(try await fresh.reference("go/example.com/m@v1.0.0.zip") == nil)
     }
 
@@ -259,28 +264,28 @@ struct BundleTests {
         var bundles: [[UInt8]] = []
         for (number, image) in [old, new].enumerated() {
             let path = try source.write(TestImage.tar(image.layout(annotations: names)), to: "l\(number)")
-            try await source.take(path, isPublic: true)
+            try await source.importPath(path, isPublic: true)
             bundles.append(try await source.export(ExportRequest(images: Self.request.images)))
         }
         let target = try await OfflineNode("sumdb = []", trusting: [source.key.id])
         let paths = try bundles.enumerated().map { try target.write($0.element, to: "b\($0.offset)") }
         for (path, image) in [(0, old), (1, new), (0, new), (1, new)] {
-            #expect(try await target.take(paths[path]).refused == [])
+            #expect(try await target.importPath(paths[path]).refused == [])
             #expect(try await target.reference(Self.tag)?.digest == image.index.digest)
         }
         let pinned = try await OfflineNode("sumdb = []", trusting: [source.key.id])
-        try await pinned.take(paths[0])
+        try await pinned.importPath(paths[0])
         try await pinned.store.pin("oci/registry.example.com/team/app:*")
-        try await pinned.take(paths[1])
+        try await pinned.importPath(paths[1])
         #expect(try await pinned.reference(Self.tag)?.digest == old.index.digest)
 
         // Learned while the clock was a year ahead: that holds no tag back for a year.
         let ahead = try await OfflineNode("sumdb = []", trusting: [source.key.id])
-        try await ahead.take(paths[0])
+        try await ahead.importPath(paths[0])
         var tag = try #require(try await ahead.reference(Self.tag))
         tag.checked.addTimeInterval(365 * 86_400)
         try await ahead.store.setReference(tag)
-        try await ahead.take(paths[1])
+        try await ahead.importPath(paths[1])
         #expect(try await ahead.reference(Self.tag)?.digest == new.index.digest)
     }
 
@@ -288,7 +293,7 @@ struct BundleTests {
         let source = try await OfflineNode("sumdb = []")
         let image = try TestImage(layerSize: 200_000)
         let names = ["io.containerd.image.name": "registry.example.com/team/app:1.0"]
-        try await source.take(
+        try await source.importPath(
             try source.write(TestImage.tar(image.layout(annotations: names)), to: "l"), isPublic: true)
         let bundle = try await source.export(ExportRequest(images: Self.request.images))
         let folder = try TemporaryDirectory()
@@ -297,13 +302,13 @@ struct BundleTests {
         // Nothing gives way: what is here is wanted.
         try await target.store.pin("oci*")
         let path = try target.write(bundle, to: "b")
-        let failure = await #expect(throws: CommandFailure.self) { try await target.take(path) }
+        let failure = await #expect(throws: CommandFailure.self) { try await target.importPath(path) }
         #expect(failure?.message.contains("out of space") == true)
         let came = try await target.store.totals().objects
         #expect(came > 0)
         await target.store.close()
         let larger = try await OfflineNode("sumdb = []", trusting: [source.key.id], in: folder)
-        let summary = try await larger.take(path)
+        let summary = try await larger.importPath(path)
         #expect(summary.refused == [])
         #expect(summary.cached >= came)
         #expect(try await larger.names() == source.names())
@@ -313,7 +318,7 @@ struct BundleTests {
         let source = try await OfflineNode("sumdb = []")
         let image = try TestImage(layerSize: 200_000)
         let names = ["io.containerd.image.name": "registry.example.com/team/app:1.0"]
-        try await source.take(
+        try await source.importPath(
             try source.write(TestImage.tar(image.layout(annotations: names)), to: "l"), isPublic: true)
         let layer = image.manifests[0].children[1].digest
         let file = "\(source.folder.path)/store/blobs/sha256/\(layer.hex.prefix(2))/\(layer.hex)"
@@ -348,7 +353,8 @@ struct BundleTests {
                 BundleObject(digest: digest, size: 5, references: [reference])
             ]).encoded()
             let head = try BundleHead(key: "\(source.key.id)", manifest: manifest) { source.key.sign($0) }
-            let summary = try await target.take(try target.write(head.bytes + manifest + bytes, to: "b"))
+            let summary = try await target.importPath(
+                try target.write(head.bytes + manifest + bytes, to: "b"))
             #expect(summary.refusedCount == 1, "\(name)")
             #expect(try await target.reference(name) == nil, "\(name)")
         }

@@ -30,7 +30,7 @@ struct ImageImportTests {
         for isTar in [false, true] {
             let node = try await OfflineNode(Self.settings)
             let path = try isTar ? node.write(TestImage.tar(files), to: "l.tar") : folder(files, in: node)
-            let summary = try await node.take(path)
+            let summary = try await node.importPath(path)
             #expect(summary.refused == [] && summary.notes == [])
             #expect(summary.stored == image.parts.count)
             let repository = "registry.example.com/team/app"
@@ -52,7 +52,7 @@ struct ImageImportTests {
                     #expect(image.manifests.contains { $0.part.digest == holder })
                 }
             }
-            let again = try await node.take(path, isPublic: true)
+            let again = try await node.importPath(path, isPublic: true)
             #expect(again.stored == 0 && again.cached == image.parts.count)
             // Said to be public later, it is.
             for name in try await node.names() { #expect(try await node.reference(name)?.access == .public) }
@@ -77,7 +77,7 @@ struct ImageImportTests {
         let (annotations, given, name) = Self.names[row]
         let node = try await OfflineNode()
         let files = try TestImage().layout(annotations: annotations)
-        let summary = try await node.take(try folder(files, in: node), as: given)
+        let summary = try await node.importPath(try folder(files, in: node), as: given)
         #expect((summary.refusedCount == 0) == (name != nil), "\(summary.refused)")
         if let name {
             #expect(try await node.reference("oci/" + name) != nil)
@@ -90,14 +90,14 @@ struct ImageImportTests {
         let node = try await OfflineNode(PinPatternTests.configuration)
         let image = try TestImage()
         let layout = try folder(image.layout(annotations: [:]), in: node)
-        let summary = try await node.take(layout, as: "images.corp/base/os:1", isPublic: true)
+        let summary = try await node.importPath(layout, as: "images.corp/base/os:1", isPublic: true)
         #expect(summary.refused == [] && summary.notes == [])
         #expect(try await node.reference("oci/corp.lan:5000/platform/os:1")?.digest == image.index.digest)
         for name in ["images.corp/base/os:1", "corp.lan:5000/platform/os:1"] {
             #expect(try await node.plan(ExportRequest(images: [name])).refused == [], "\(name)")
         }
         // A registry that nobody may be asked for here: its images can be carried on, and it is said what is lacking.
-        let foreign = try await node.take(layout, as: "registry.example.com/team/app:1", isPublic: true)
+        let foreign = try await node.importPath(layout, as: "registry.example.com/team/app:1", isPublic: true)
         #expect(foreign.refused == [])
         #expect(foreign.notes.count == 1 && foreign.notes[0].contains("[[registry.upstream]]"))
         #expect(foreign.notes[0].hasPrefix("clients cannot pull registry.example.com/team/app: "))
@@ -133,7 +133,7 @@ struct ImageImportTests {
         cases.append(("is missing its manifest", files))
         for (number, (word, files)) in cases.enumerated() {
             let node = try await OfflineNode()
-            let summary = try await node.take(try folder(files, in: node))
+            let summary = try await node.importPath(try folder(files, in: node))
             #expect(
                 summary.refused.count == 1 && summary.refused[0].contains(word),
                 "\(number): \(summary.refused)")
@@ -152,7 +152,7 @@ struct ImageImportTests {
             }
         }
         let node = try await OfflineNode(Self.settings)
-        let summary = try await node.take(try folder(files, in: node))
+        let summary = try await node.importPath(try folder(files, in: node))
         #expect(summary.refused == [])
         #expect(summary.notes.count == 1 && summary.notes[0].contains("linux/amd64"))
         #expect(
@@ -170,7 +170,7 @@ struct ImageImportTests {
         // The right bytes, elsewhere: it is the link that is refused, not what it shows.
         let secret = try node.write(layer.bytes, to: "elsewhere")
         try FileManager.default.createSymbolicLink(atPath: "\(layout)/\(path)", withDestinationPath: secret)
-        let failure = await #expect(throws: CommandFailure.self) { try await node.take(layout) }
+        let failure = await #expect(throws: CommandFailure.self) { try await node.importPath(layout) }
         #expect(failure?.message.contains("symbolic link") == true)
         #expect(try await node.store.totals().objects == 0)
     }
@@ -189,7 +189,7 @@ struct ImageImportTests {
                 .file("manifest.json", Array(manifest.utf8)).bytes
         }
         let node = try await OfflineNode()
-        let summary = try await node.take(try node.write(archive(layers[1]), to: "a.tar"))
+        let summary = try await node.importPath(try node.write(archive(layers[1]), to: "a.tar"))
         #expect(summary.refused == [])
         let tag = try #require(try await node.reference("oci/docker.io/team/app:1.0"))
         #expect(try await node.reference("oci/docker.io/team/app:latest")?.digest == tag.digest)
@@ -202,17 +202,18 @@ struct ImageImportTests {
                 try await node.reference("oci-part/docker.io/team/app@\(part.digest)")?.digest == tag.digest)
         }
         // The same archive makes the same manifest, and a plan for an export holds.
-        #expect(try await node.take(try node.write(archive(layers[1]), to: "b.tar")).stored == 0)
+        #expect(try await node.importPath(try node.write(archive(layers[1]), to: "b.tar")).stored == 0)
         #expect(
             try await node.plan(ExportRequest(images: ["team/app:1.0"], includesPrivate: true)).refused == [])
         let other = try await OfflineNode()
-        let bad = try await other.take(try other.write(archive(Array("another".utf8)), to: "a.tar"))
+        let bad = try await other.importPath(try other.write(archive(Array("another".utf8)), to: "a.tar"))
         #expect(bad.refusedCount == 1)
         #expect(try await other.reference("oci/docker.io/team/app:1.0") == nil)
-        let unnamed = try await other.take(try other.write(archive(layers[1], tags: "null"), to: "b.tar"))
+        let unnamed = try await other.importPath(
+            try other.write(archive(layers[1], tags: "null"), to: "b.tar"))
         #expect(unnamed.refusedCount == 1 && unnamed.refused[0].contains("--as"))
         #expect(
-            try await other.take(other.folder.path + "/b.tar", as: "quay.io/x/y:7").refused == [])
+            try await other.importPath(other.folder.path + "/b.tar", as: "quay.io/x/y:7").refused == [])
         #expect(try await other.reference("oci/quay.io/x/y:7") != nil)
     }
 
@@ -239,7 +240,9 @@ struct ImageImportTests {
             ("/dev/null", "not a regular file"),
         ]
         for (path, word) in cases {
-            let failure = await #expect(throws: CommandFailure.self, "\(path)") { try await node.take(path) }
+            let failure = await #expect(throws: CommandFailure.self, "\(path)") {
+                try await node.importPath(path)
+            }
             #expect(failure?.message.contains(word) == true, "\(path): \(failure?.message ?? "")")
         }
     }
@@ -247,7 +250,8 @@ struct ImageImportTests {
     @Test func transfersReferrersWithTheirImage() async throws {
         let image = try TestImage()
         let source = try await OfflineNode()
-        try await source.take(try folder(image.layout(annotations: Self.named), in: source), isPublic: true)
+        try await source.importPath(
+            try folder(image.layout(annotations: Self.named), in: source), isPublic: true)
         let repository = "registry.example.com/team/app"
         let (config, layer) = (Array("{}".utf8), Array("a signature".utf8))
         let subject = image.index
@@ -269,7 +273,8 @@ struct ImageImportTests {
         try await source.put(layer, as: "oci/\(repository)@\(Digest(of: layer))", type: MediaType.octets)
         let target = try await OfflineNode(trusting: [source.key.id])
         #expect(
-            try await target.take(try target.write(try await source.export(request), to: "b")).refused == [])
+            try await target.importPath(try target.write(try await source.export(request), to: "b")).refused
+                == [])
         #expect(try await target.bytes(digest) == bytes)
         #expect(try await target.bytes(Digest(of: layer)) == layer)
         #expect(try await target.reference("oci-subject/\(repository)@\(subject.digest)@\(digest)") != nil)

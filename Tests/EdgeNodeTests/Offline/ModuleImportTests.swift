@@ -32,7 +32,7 @@ struct ModuleImportTests {
         files = Dictionary(uniqueKeysWithValues: files.map { (base + $0.key, $0.value) })
         let node = try await OfflineNode("sumdb = []")
         let path = try isTar ? node.write(TestImage.tar(files), to: "t.tar") : tree(files, in: node)
-        let summary = try await node.take(path)
+        let summary = try await node.importPath(path)
         #expect(summary.refused == [])
         #expect(summary.stored == 6 && summary.pinnedCount == 4)
         for module in modules {
@@ -43,7 +43,7 @@ struct ModuleImportTests {
             #expect(try await node.reference("go/\(module.name).mod") != nil)
             #expect(try await node.reference("go/\(module.name).info") != nil)
         }
-        let again = try await node.take(path)
+        let again = try await node.importPath(path)
         #expect(again.stored == 0 && again.cached == 6 && again.pinnedCount == 0)
         #expect(
             node.audit.events.filter { $0.reason?.contains("first seen in an import") == true }.count == 4)
@@ -53,7 +53,7 @@ struct ModuleImportTests {
         let (open, closed) = (TestModule("example.com/m", "v1.0.0"), TestModule("corp.example/m", "v1.0.0"))
         let files = open.tree.merging(closed.tree) { $1 }
         let node = try await OfflineNode("sumdb = []\n[go]\nprivate = [\"corp.example\"]\n")
-        try await node.take(try tree(files, in: node), isPublic: true)
+        try await node.importPath(try tree(files, in: node), isPublic: true)
         #expect(try await node.reference("go/example.com/m@v1.0.0.zip")?.access == .public)
         #expect(try await node.reference("go/corp.example/m@v1.0.0.zip")?.access == .private)
     }
@@ -64,20 +64,20 @@ struct ModuleImportTests {
         )
         // The public database answers for it, and nothing of it is held.
         let node = try await OfflineNode()
-        let summary = try await node.take(try tree(module.tree, in: node))
+        let summary = try await node.importPath(try tree(module.tree, in: node))
         #expect(summary.refused == [] && summary.unverified == 2 && summary.pinnedCount == 0)
         #expect(try await node.reference("go/example.com/m@v1.0.0.zip")?.verified == .unverified)
         // Neither has a proof: the first stays.
-        #expect(try await node.take(try tree(other.tree, in: node, "other")).refusedCount == 1)
+        #expect(try await node.importPath(try tree(other.tree, in: node, "other")).refusedCount == 1)
         #expect(try await node.reference("go/example.com/m@v1.0.0.zip")?.h1 == module.h1)
         let pinned = try await OfflineNode("sumdb = []")
-        try await pinned.take(try tree(module.tree, in: pinned))
-        let refused = try await pinned.take(try tree(other.tree, in: pinned, "other"))
+        try await pinned.importPath(try tree(module.tree, in: pinned))
+        let refused = try await pinned.importPath(try tree(other.tree, in: pinned, "other"))
         #expect(refused.refusedCount == 1 && refused.refused[0].contains(other.h1))
         // The pin outlives the file.
         let zip = try #require(try await pinned.reference("go/example.com/m@v1.0.0.zip"))
         try await pinned.store.remove(zip.digest, because: "the test says so")
-        let later = try await pinned.take(pinned.folder.path + "/other")
+        let later = try await pinned.importPath(pinned.folder.path + "/other")
         #expect(later.refusedCount == 1 && later.refused[0].contains("first saw the file"))
         #expect(try await pinned.reference("go/example.com/m@v1.0.0.zip") == nil)
         #expect(pinned.audit.events.contains { $0.reason?.contains("SECURITY ERROR") == true })
@@ -88,10 +88,10 @@ struct ModuleImportTests {
         let (module, other) = (
             TestModule("example.com/m", "v1.0.0"), TestModule("example.com/m", "v1.0.0", "package other\n")
         )
-        try await node.take(try tree(module.tree, in: node))
+        try await node.importPath(try tree(module.tree, in: node))
         let zip = try #require(try await node.reference("go/example.com/m@v1.0.0.zip"))
         try await node.store.remove(zip.digest, because: "the test says so")
-        let summary = try await node.take(try tree(other.tree, in: node, "other"))
+        let summary = try await node.importPath(try tree(other.tree, in: node, "other"))
         #expect(summary.refusedCount == 1 && summary.refused[0].contains("first saw the file"))
     }
 
@@ -100,7 +100,7 @@ struct ModuleImportTests {
         let name = "example.com/m@v1.0.0.mod"
         try await node.put([1], as: "go/\(name)", verified: .unverified)
         let module = TestModule("example.com/m", "v1.0.0")
-        let summary = try await node.take(try tree(module.tree, in: node))
+        let summary = try await node.importPath(try tree(module.tree, in: node))
         #expect(summary.refusedCount == 1 && summary.refused[0].contains("neither file can be verified"))
         #expect(try await node.reference("gosum/\(name)") == nil)
         #expect(try await node.reference("gosum/example.com/m@v1.0.0.zip") != nil)
@@ -121,7 +121,7 @@ struct ModuleImportTests {
             var files = module.tree
             files[base + name] = bytes
             let node = try await OfflineNode("sumdb = []")
-            let summary = try await node.take(try tree(files, in: node))
+            let summary = try await node.importPath(try tree(files, in: node))
             if word.isEmpty {
                 // Odd, and the client's to judge: its sum is what it is.
                 #expect(summary.refused == [])
@@ -142,7 +142,7 @@ struct ModuleImportTests {
         try FileManager.default.createSymbolicLink(
             atPath: path + "/example.com/m/@v/v1.0.0.mod", withDestinationPath: node.folder.path + "/node.key"
         )
-        try await node.take(path)
+        try await node.importPath(path)
         #expect(try await node.reference("go/example.com/m@v1.0.0.mod") == nil)
     }
 
@@ -169,7 +169,7 @@ struct ModuleImportTests {
 
     @Test func verifiesWithIncludedRecordsAndExportsProofs() async throws {
         let node = try await OfflineNode()
-        let summary = try await node.take(try recorded(mod: "module github.com/jtolds/gls\n", in: node))
+        let summary = try await node.importPath(try recorded(mod: "module github.com/jtolds/gls\n", in: node))
         #expect(summary.refused == [])
         let name = "go/github.com/jtolds/gls@v4.20.0+incompatible.mod"
         let cached = try #require(try await node.reference(name))
@@ -179,7 +179,7 @@ struct ModuleImportTests {
         let bundle = try await node.export(
             ExportRequest(modFiles: ["github.com/jtolds/gls@v4.20.0+incompatible"]))
         let target = try await OfflineNode(trusting: [node.key.id])
-        #expect(try await target.take(try target.write(bundle, to: "b")).refused == [])
+        #expect(try await target.importPath(try target.write(bundle, to: "b")).refused == [])
         #expect(try await target.reference(name)?.verified == .verified)
         #expect(
             try await target.reference(
@@ -189,13 +189,13 @@ struct ModuleImportTests {
         let onwards = try await OfflineNode(trusting: [target.key.id])
         let second = try await target.export(
             ExportRequest(modFiles: ["github.com/jtolds/gls@v4.20.0+incompatible"]))
-        #expect(try await onwards.take(try onwards.write(second, to: "b")).refused == [])
+        #expect(try await onwards.importPath(try onwards.write(second, to: "b")).refused == [])
         #expect(try await onwards.reference(name)?.verified == .verified)
     }
 
     @Test func rejectsModuleThatContradictsItsChecksumRecord() async throws {
         let node = try await OfflineNode()
-        let summary = try await node.take(
+        let summary = try await node.importPath(
             try recorded(mod: "module github.com/jtolds/gls\n\ngo 1.1\n", in: node))
         #expect(summary.refusedCount == 1 && summary.refused[0].contains("SECURITY ERROR"))
         #expect(try await node.reference("go/github.com/jtolds/gls@v4.20.0+incompatible.mod") == nil)
@@ -210,7 +210,7 @@ struct ModuleImportTests {
         let altered = text.replacingOccurrences(of: "/go.mod h1:Q", with: "/go.mod h1:R")
         #expect(altered != text)
         try altered.write(toFile: lookup, atomically: true, encoding: .utf8)
-        let summary = try await node.take(path)
+        let summary = try await node.importPath(path)
         #expect(summary.notes.contains { $0.contains("gls@v4.20.0+incompatible") })
         #expect(
             try await node.reference("go/github.com/jtolds/gls@v4.20.0+incompatible.mod")?.verified

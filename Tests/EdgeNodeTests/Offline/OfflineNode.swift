@@ -47,12 +47,12 @@ final class OfflineNode: Sendable {
         let hosting = try await HostingService(
             configuration.hostedTables, coordinator: coordinator, audit: audit, logger: logger)
         administration = LocalAdministration(hosting) {
-            try await ImportExport.alone(configuration, store: store, key: key, audit: audit, logger: quiet)
+            try await ImportExport.offline(configuration, store: store, key: key, audit: audit, logger: quiet)
         }
     }
 
     @discardableResult
-    func take(
+    func importPath(
         _ path: String, as name: String? = nil, isPublic: Bool = false, trust: [String] = []
     ) async throws -> ImportSummary {
         try await administration.importing(

@@ -1,8 +1,8 @@
-import EdgeNode
 import Foundation
 import NodeConfig
 import Testing
 
+@testable import EdgeNode
 @testable import NodeTestSupport
 
 @Suite("The package", .serialized)

@@ -67,7 +67,7 @@ struct EscapingTests {
     private static var withControls: [String] { Array(texts.prefix(11)) }
 
     @Test func quotedTextIsOneShellWord() async throws {
-        let script = Self.texts.map { "printf '%s\\0' \(ShellText.word($0))\n" }.joined()
+        let script = Self.texts.map { "printf '%s\\0' \(ShellText.argument($0))\n" }.joined()
         try await expectReadBack(try await shell(script), by: #"read = document.split("\0")[:-1]"#)
     }
 

@@ -1,0 +1,8 @@
+import FoundationEssentials
+
+extension JSONEncoder {
+    package convenience init(formatting: OutputFormatting) {
+        self.init()
+        outputFormatting = formatting
+    }
+}
