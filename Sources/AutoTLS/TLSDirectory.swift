@@ -48,8 +48,7 @@ package struct TLSDirectory: Sendable {
 
     func write(_ text: String, to file: String) throws {
         guard text != (try? TextFile(file).text) else { return }
-        mkdir(path, 0o700)
-        try AtomicFile.write(Array(text.utf8), to: file)
+        try StateFile(file).write(text.utf8)
     }
 
     /// Saves a certificate, unless the current one has the same names and is at most a month older.

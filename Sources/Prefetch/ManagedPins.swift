@@ -16,13 +16,13 @@ package actor ManagedPins {
 
     package nonisolated let store: ChunkStore
     private let protect: Protector?
-    private let file: DataFile
+    private let file: StateFile
     private let lock = AsyncMutex()
     private var ledger = Ledger()
 
     /// Blocks.
     package init(_ store: ChunkStore, file: String, logger: Logger, protect: Protector? = nil) {
-        (self.store, self.file, self.protect) = (store, DataFile(file), protect)
+        (self.store, self.file, self.protect) = (store, StateFile(file), protect)
         do { ledger = try self.file.read(Ledger.self) ?? Ledger() } catch {
             logger.error(
                 "failed to read \(file); the pins of earlier rollouts stay until you run edgenode unpin: \(error)"
@@ -86,7 +86,7 @@ package actor ManagedPins {
 
     private func save(_ next: Ledger) async throws {
         guard next != ledger else { return }
-        try await file.write(json: next)
+        try await file.save(json: next)
         ledger = next
     }
 }

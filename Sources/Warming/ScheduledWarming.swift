@@ -54,16 +54,19 @@ package final class ScheduledWarming: Sendable {
     /// The maximum number of failures logged per run.
     private static let loggedAtMost = 20
 
-    private let file: String
+    private let file: StateFile
     private let logger: Logger
     private let state: Mutex<State>
 
     /// - Parameter file: the file in which the results of runs are persisted.
     package init(_ plan: WarmPlan, file: String, logger: Logger) {
-        (self.file, self.logger) = (file, logger)
+        (self.file, self.logger) = (StateFile(file, mode: 0o666), logger)
         var state = State(plan: plan)
         do {
-            state.lists = try [String: WarmRecord](in: file).mapValues { List(record: $0) }
+            let decoder = JSONDecoder()
+decoder.dateDecodingStrategy = .iso8601
+let records = try self.file.read([String: WarmRecord].self, decoder: decoder) ?? [:]
+state.lists = records.mapValues { List(record: $0) }
         } catch {
             logger.warning(
                 "failed to read the warming history \(file); lists will be warmed at their next scheduled time: \(error)"
@@ -87,7 +90,7 @@ package final class ScheduledWarming: Sendable {
             }
             state.plan = plan
         }
-        if !plan.lists.isEmpty { keep() }
+        if !plan.lists.isEmpty { saveRecords() }
     }
 
     /// Warms the lists that are due, until the task is cancelled.
@@ -207,7 +210,7 @@ package final class ScheduledWarming: Sendable {
             }
             state.lists[list.name] = known
         }
-        keep()
+        saveRecords()
         guard let summary else { return }
         for failure in summary.failures.prefix(Self.loggedAtMost) {
             logger.warning("warming \(list.name): \(failure)")
@@ -220,10 +223,13 @@ package final class ScheduledWarming: Sendable {
             ])
     }
 
-    private func keep() {
-        do { try state.withLock { $0.lists.mapValues(\.record) }.write(to: file) } catch {
+    private func saveRecords() {
+        let encoder = JSONEncoder()
+encoder.dateEncodingStrategy = .iso8601
+encoder.outputFormatting = [.prettyPrinted, .sortedKeys]
+do { try file.write(encoder.encode(state.withLock { $0.lists.mapValues(\.record) })) } catch {
             logger.warning(
-                "failed to save the warming history to \(file); lists may be warmed again after a restart: \(error)"
+                "failed to save the warming history to \(file.path); lists may be warmed again after a restart: \(error)"
             )
         }
     }

@@ -1,7 +1,6 @@
 import Bandwidth
 import FoundationEssentials
 import NodeConfig
-import Support
 
 /// The persisted record of a list's runs.
 package struct WarmRecord: Codable, Sendable, Equatable {
@@ -34,26 +33,5 @@ package struct WarmRecord: Codable, Sendable, Equatable {
         // When daylight saving time ends, the start was an hour earlier than the wall clock suggests.
         if let more = times.minutesSinceStart(at: clock(start)), more <= 60 { start -= Double(more) * 60 }
         return start > began ?? known
-    }
-}
-
-extension [String: WarmRecord] {
-    /// Reads the records from a file, keyed by list name.
-    /// - Throws: if the file exists but cannot be read.
-    init(in path: String) throws {
-        guard FileManager.default.fileExists(atPath: path) else {
-            self = [:]
-            return
-        }
-        let decoder = JSONDecoder()
-        decoder.dateDecodingStrategy = .iso8601
-        self = try decoder.decode(Self.self, from: Data(contentsOf: URL(filePath: path)))
-    }
-
-    func write(to path: String) throws {
-        let encoder = JSONEncoder()
-        encoder.dateEncodingStrategy = .iso8601
-        encoder.outputFormatting = [.prettyPrinted, .sortedKeys]
-        try AtomicFile.write(encoder.encode(self), to: path, mode: 0o666)
     }
 }

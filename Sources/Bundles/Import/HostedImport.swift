@@ -98,7 +98,7 @@ final class HostedImport: Sendable {
         }
         // A module cache has no .info file for a version that the go command never had to resolve.
         if files[.info] == nil, var info = files[.mod] {
-            let bytes = Array(#"{"Version":"\#(module.version)"}"#.utf8)
+            let bytes = VersionInfo.bytes(version: module.version.text)
             (info.digest, info.size) = (Digest(of: bytes), Int64(bytes.count))
             reservation.add([info.digest])
             try await content.store.keep(bytes, expecting: info.digest, references: [], sync: true)

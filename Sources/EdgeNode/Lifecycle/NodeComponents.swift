@@ -140,7 +140,7 @@ final class NodeComponents: Sendable {
             configuration.inherited = names.table(for: configuration)
             let serving = try await ServingComponents(
                 configuration, secrets: secrets, clients: clients, over: persistent)
-            let fleet = try await DataFile.onThread {
+            let fleet = try await FileBytes.onThread {
                 FleetComponents(serving, over: persistent, key: key, records: records)
             }
             return NodeComponents(serving, over: persistent, fleet: fleet, auditFile: auditFile)

@@ -20,7 +20,7 @@ package struct RolloutBackup {
     /// Whether the files of a snapshot include those of a head office.
     package static func isAmong(_ paths: some Sequence<String>) -> Bool { paths.contains(drafts) }
 
-    private func file(_ path: String) -> DataFile { DataFile("\(dataDirectory)/\(path)") }
+    private func file(_ path: String) -> StateFile { StateFile("\(dataDirectory)/\(path)") }
 
     private static func path(ofList name: String) -> String { "fleet/\(name)\(RolloutLibrary.suffix)" }
 
@@ -54,11 +54,11 @@ package struct RolloutBackup {
         let saved = Self.decode(files[Self.drafts])
         var drafts = Self.decode(try file(Self.drafts).read())
         for list in lists { drafts[list.rollout.name] = saved[list.rollout.name] }
-        try await file(Self.drafts).write(json: drafts)
+        try await file(Self.drafts).save(json: drafts)
         if let reports = files[Self.reports], try file(Self.reports).read() == nil {
-            try await file(Self.reports).write(reports)
+            try await file(Self.reports).save(reports)
         }
-        for list in lists { try await file(Self.path(ofList: list.rollout.name)).write(list.bytes) }
+        for list in lists { try await file(Self.path(ofList: list.rollout.name)).save(list.bytes) }
     }
 
     /// A node ignores a corrupt file too, and raises an alarm about it.

@@ -32,7 +32,7 @@ actor RolloutPublisher {
     private let started = (wall: Int64(Date.now.timeIntervalSince1970 * 1000), steady: ContinuousClock.now)
     private let pins: ManagedPins
     private let environment: Watched<FleetEnvironment>
-    private let file: DataFile
+    private let file: StateFile
     private let logger: Logger
     private let lock = AsyncMutex()
     private var records: [String: Record] = [:]
@@ -49,7 +49,7 @@ actor RolloutPublisher {
             key, library, pins, environment, logger
         )
         self.table = table
-        file = DataFile("\(directory)/drafts.json")
+        file = StateFile("\(directory)/drafts.json")
         do { records = try file.read([String: Record].self) ?? [:] } catch {
             logger.critical("\(directory)/drafts.json is corrupt; create the rollouts again: \(error)")
         }
@@ -246,7 +246,7 @@ actor RolloutPublisher {
         try await pins.set(Set(patterns), tags: tags, for: "published rollout \(name)")
         var next = records
         next[name] = record
-        try await file.write(json: next)
+        try await file.save(json: next)
         records = next
         if record == nil { refreshFailures[name] = nil }
     }

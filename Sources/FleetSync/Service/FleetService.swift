@@ -17,7 +17,7 @@ package final class FleetService: Sendable {
     private let node: NodeID
     private let records: SiteRecords
     private let reporter: Reporter
-    private let tableFile: DataFile
+    private let tableFile: StateFile
     let logger: Logger
     private let appliedSettings = Watched([String]?.none)
 
@@ -28,7 +28,7 @@ package final class FleetService: Sendable {
     ) {
         (node, self.records, self.logger, environment) = (key.id, records, logger, Watched(initial))
         library = RolloutLibrary(directory: directory, logger: logger)
-        tableFile = DataFile("\(directory)/reports")
+        tableFile = StateFile("\(directory)/reports")
         do { table = Watched(try tableFile.read().map { try FleetTable(parsing: $0) } ?? FleetTable()) } catch
         {
             logger.error(
@@ -105,7 +105,7 @@ package final class FleetService: Sendable {
     }
 
     func saveTable() async {
-        do { try await tableFile.write(table.value.encoded) } catch {
+        do { try await tableFile.save(table.value.encoded) } catch {
             logger.error("failed to save the reports of sites: \(error)")
         }
     }

@@ -16,12 +16,12 @@ package final class SiteRecords: Sendable {
     }
 
     let records: Watched<[String: Record]>
-    private let file: DataFile
+    private let file: StateFile
     private let lock = AsyncMutex()
 
     /// Blocks.
     package init(directory: String, logger: Logger) {
-        file = DataFile("\(directory)/active.json")
+        file = StateFile("\(directory)/active.json")
         do { records = Watched(try file.read([String: Record].self) ?? [:]) } catch {
             logger.critical("\(directory)/active.json is corrupt; rollouts are activated again: \(error)")
             records = Watched([:])
@@ -38,7 +38,7 @@ package final class SiteRecords: Sendable {
             var next = records.value
             guard next[name] != record else { return }
             next[name] = record
-            try await file.write(json: next)
+            try await file.save(json: next)
             records.update { [next] in $0 = next }
         }
     }

@@ -26,7 +26,7 @@ final class RolloutLibrary: Sendable {
         for file in (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
         where file.hasSuffix(Self.suffix) {
             do {
-                let signed = try SignedRollout(parsing: try DataFile("\(directory)/\(file)").read() ?? [])
+                let signed = try SignedRollout(parsing: try StateFile("\(directory)/\(file)").read() ?? [])
                 found[signed.rollout.name] = signed
             } catch {
                 logger.critical("\(directory)/\(file) is corrupt and is ignored: \(error)")
@@ -56,7 +56,7 @@ final class RolloutLibrary: Sendable {
                 throw Refusal(
                     description: "a node has at most \(Rollout.countLimit) rollouts; remove one first")
             }
-            try await DataFile("\(directory)/\(new.name)\(Self.suffix)").write(signed.bytes)
+            try await StateFile("\(directory)/\(new.name)\(Self.suffix)").save(signed.bytes)
             lists.update { $0[new.name] = signed }
             return true
         }

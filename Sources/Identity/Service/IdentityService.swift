@@ -68,7 +68,7 @@ package final class IdentityService: ExternalIdentities {
     let denialPatterns: [TextPattern]
     /// All label patterns that the configuration uses, sorted.
     let labelPatterns: [String]
-    private let files: IdentityFiles
+    private let directory: String
     let logger: Logger
     private let state = Mutex(State())
     private let fetches = SingleFlight<String, Void>()
@@ -78,23 +78,23 @@ package final class IdentityService: ExternalIdentities {
     package init(_ settings: IdentitySettings, access: AccessSettings, directory: String, logger: Logger)
         throws(CommandFailure)
     {
-        (self.settings, files, self.logger) = (settings, IdentityFiles(directory: directory), logger)
-        logins = LoginAuthority(keys: settings.loginKeys, files: files, logger: logger)
+        (self.settings, self.directory, self.logger) = (settings, directory, logger)
+        logins = LoginAuthority(keys: settings.loginKeys, directory: directory, logger: logger)
         rulePatterns = access.labels.map { TextPattern($0) }
         let denials = access.rules.filter { !$0.grant.includes(.private) }
         denialPatterns = denials.flatMap(\.who).compactMap(\.label).map { TextPattern($0) }
         labelPatterns = Set(access.labels + settings.providers.flatMap(\.labelPatterns)).sorted()
         for provider in settings.providers {
-            let keys = try provider.configuredKeys() ?? KeySet(file: files.path(file(of: provider)))
+            let keys = try provider.configuredKeys() ?? KeySet(file: file(of: provider).path)
             state.withLock { $0.keys[provider.name] = keys }
         }
     }
 
     /// The name changes with the source, so that no keys of an earlier one are used.
-    private func file(of provider: Provider) -> String {
+    private func file(of provider: Provider) -> StateFile {
         let source =
             "\(provider.issuer) \(provider.keysURL?.description ?? "") \(provider.getsKeysFromParent)\(provider.discoveryURL ?? "")"
-        return "\(provider.name)-\("\(Digest(of: source.utf8))".suffix(12)).json"
+        return StateFile("\(directory)/\(provider.name)-\("\(Digest(of: source.utf8))".suffix(12)).json")
     }
 
     package func connect(_ links: Links) { logins.links = links }
@@ -311,7 +311,7 @@ package final class IdentityService: ExternalIdentities {
                 }
                 if state.withLock({ $0.keys[provider.name]?.bytes }) != keys.bytes {
                     // Saved first, so that a token which was accepted is accepted after a crash too.
-                    do { try await files.write(keys.bytes, to: file(of: provider)) } catch {
+                    do { try await file(of: provider).save(keys.bytes) } catch {
                         logger.error("failed to save the keys of \(provider.name): \(error)")
                     }
                     state.withLock {

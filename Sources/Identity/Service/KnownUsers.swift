@@ -3,9 +3,6 @@ import Logging
 import Support
 import Synchronization
 
-import struct FoundationEssentials.Data
-import class FoundationEssentials.JSONDecoder
-import class FoundationEssentials.JSONEncoder
 
 /// The users whose logins this node has issued or accepted, so that a revocation can report whom it has matched.
 /// No access decision depends on it.
@@ -24,15 +21,14 @@ final class KnownUsers: Sendable {
         }
     }
 
-    private static let file = "users.json"
 
-    private let files: IdentityFiles
+    private let file: StateFile
     private let logger: Logger
     private let unsaved = Mutex<[String: Entry]>([:])
     /// Shared, because the services of two configurations overlap during a reload.
     private static let lock = AsyncMutex()
 
-    init(files: IdentityFiles, logger: Logger) { (self.files, self.logger) = (files, logger) }
+    init(file: StateFile, logger: Logger) { (self.file, self.logger) = (file, logger) }
 
     /// Does not block.
     func record(_ login: LoginToken) {
@@ -54,7 +50,7 @@ final class KnownUsers: Sendable {
                 guard !recent.isEmpty else { return }
                 let old = await saved()
                 let new = Self.current(old, adding: recent)
-                if new != old { try await files.write(Array(try JSONEncoder().encode(new)), to: Self.file) }
+                if new != old { try await file.save(json: new, formatting: []) }
                 unsaved.withLock { entries in entries = entries.filter { recent[$0.key] != $0.value } }
             }
         } catch { logger.error("failed to save the users with logins: \(error)") }
@@ -66,9 +62,9 @@ final class KnownUsers: Sendable {
     }
 
     private func saved() async -> [String: Entry] {
-        guard let bytes = await files.read(Self.file) else { return [:] }
-        if let users = try? JSONDecoder().decode([String: Entry].self, from: Data(bytes)) { return users }
-        logger.warning("\(files.path(Self.file)) is damaged; it is rebuilt as logins are used")
-        return [:]
+        do { return try await file.load([String: Entry].self) ?? [:] } catch {
+if error is DecodingError { logger.warning("\(file.path) is damaged; it is rebuilt as logins are used") }
+return [:]
+}
     }
 }

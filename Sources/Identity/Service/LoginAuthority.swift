@@ -24,18 +24,21 @@ final class LoginAuthority: Sendable {
     let damage: String?
     let users: KnownUsers
     private let keys: [NodeID]
-    private let files: IdentityFiles
+    private let revocationsFile: StateFile
+private let issuersFile: StateFile
     private let logger: Logger
     private let state = Mutex(State())
     private let lock = AsyncMutex()
 
     /// Blocks.
     /// - Parameter keys: `access.login_keys`.
-    init(keys: [NodeID], files: IdentityFiles, logger: Logger) {
-        (self.keys, self.files, self.logger) = (keys, files, logger)
-        users = KnownUsers(files: files, logger: logger)
-        let file = files.path("revocations")
-        let saved = access(file, F_OK) == 0 ? try? TextFile(file).bytes : []
+    init(keys: [NodeID], directory: String, logger: Logger) {
+(self.keys, self.logger) = (keys, logger)
+users = KnownUsers(file: StateFile("\(directory)/users.json"), logger: logger)
+revocationsFile = StateFile("\(directory)/revocations")
+issuersFile = StateFile("\(directory)/issuers")
+var saved: [UInt8]?
+do { saved = try revocationsFile.read() ?? [UInt8]() } catch { saved = nil }
         damage =
             saved?.split(separator: 10).allSatisfy { Self.open($0) != nil } == true
             ? nil
@@ -104,11 +107,11 @@ final class LoginAuthority: Sendable {
     private func update(_ change: @escaping @Sendable () -> Void) async throws {
         if let damage { throw CommandFailure(.unavailable, damage) }
         try await lock.locked { @Sendable [self] in
-            let saved = await files.read("revocations") ?? []
+            let saved = (try? await revocationsFile.load()) ?? []
             take(saved, isTrusted: true)
             change()
             let lists = lists()
-            if lists != saved { try await files.write(lists, to: "revocations") }
+            if lists != saved { try await revocationsFile.save(lists) }
         }
     }
 
@@ -150,7 +153,7 @@ final class LoginAuthority: Sendable {
     /// The cluster checks every saved record again, so an issuer that was revoked or lost its role is dropped.
     private func updateIssuers() async throws {
         guard let gossip = links?.network?.gossip else { return }
-        let saved = await files.read("issuers") ?? []
+        let saved = (try? await issuersFile.load()) ?? []
         var (reader, records) = (WireReader(saved), [NodeID: CertifiedMemberRecord]())
         while let record = try? CertifiedMemberRecord(from: &reader) { records[record.record.node] = record }
         for member in gossip.members where member.roles.contains(.issuer) {
@@ -163,7 +166,7 @@ final class LoginAuthority: Sendable {
             if isIssuer { record.write(to: &writer) }
         }
         state.withLock { [issuers] in $0.issuers = issuers }
-        if writer.bytes != saved { try await files.write(writer.bytes, to: "issuers") }
+        if writer.bytes != saved { try await issuersFile.save(writer.bytes) }
     }
 
     private func fetchLists() async {

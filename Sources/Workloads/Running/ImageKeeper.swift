@@ -47,7 +47,7 @@ package actor ImageKeeper {
     /// The reference names of the kept digests and tags; nil until they are known.
     package nonisolated let namesInUse = Watched(Set<String>?.none)
     private let pins: ManagedPins
-    private let file: DataFile
+    private let file: StateFile
     private let logger: Logger
     /// By pin.
     private var entries: [String: Entry] = [:]
@@ -59,7 +59,7 @@ package actor ImageKeeper {
 
     /// Blocks.
     package init(pins: ManagedPins, file: String, logger: Logger) {
-        (self.pins, self.file, self.logger) = (pins, DataFile(file), logger)
+        (self.pins, self.file, self.logger) = (pins, StateFile(file), logger)
         do {
             let saved = try self.file.read([String: Entry].self) ?? [:]
             entries = saved
@@ -101,7 +101,7 @@ package actor ImageKeeper {
 
     private func update(_ plan: Plan, _ cluster: KubernetesWatcher.State?) async {
         var (names, problem) = (cluster?.images ?? [], cluster?.failures.values.min())
-        do { names.formUnion(try await DataFile.onThread(plan.listed)) } catch { problem = "\(error)" }
+        do { names.formUnion(try await StateFile.onThread(plan.listed)) } catch { problem = "\(error)" }
         let isKnown = problem == nil && cluster?.isComplete != false
         if let nodes = cluster?.nodes, nodes.isEmpty || !nodes.allSatisfy(\.showsPauseImage) {
             // A pause image stays in use until every machine shows that it has another.
@@ -223,7 +223,7 @@ package actor ImageKeeper {
     }
 
     private func save(_ next: [String: Entry]) async throws {
-        if next != entries { try await file.write(json: next) }
+        if next != entries { try await file.save(json: next) }
         entries = next
         let tags = Set(next.values.flatMap { $0.tags ?? [] })
         pins.store.tagsInUse.replace(with: tags)

@@ -75,7 +75,7 @@ final class KubernetesWatcher: Sendable {
 
     private func get(_ target: String, _ client: HTTPClient) async throws -> HTTPClientResponse.Body {
         // The kubelet renews the token.
-        let token = try await DataFile(api.tokenFile).firstLine()
+        let token = try await StateFile.onThread { [api] in try TextFile.firstLine(of: api.tokenFile) ?? "" }
         var request = HTTPClientRequest(url: "\(api.server)/\(target)")
         request.headers.add(name: "Authorization", value: "Bearer \(token)")
         let response = try await client.execute(request, timeout: .seconds(60))
