@@ -47,7 +47,7 @@ package final class CertificateService: Responder {
     /// Never reads the local time of day, which may be wrong.
     private func renewPeriodically() async {
         var (last, due, failure) = (Set<HostName>(), ContinuousClock.now, String?.none)
-        repeat {
+        await PeriodicTask.run(every: Self.interval) {
             let issuers = aliveMembers.filter { $0.roles.contains(.issuer) }.map(\.node)
             if isRenewalRequested.update({ exchange(&$0, with: false) }) { due = .now }
             do {
@@ -55,7 +55,7 @@ package final class CertificateService: Responder {
                     (directory.isIssuer, directory.isIssuer || !issuers.isEmpty ? hosts() : [])
                 }
                 // An address that disappears is no reason for a new certificate.
-                guard !wanted.isEmpty, .now >= due || !last.isSuperset(of: wanted) else { continue }
+                guard !wanted.isEmpty, .now >= due || !last.isSuperset(of: wanted) else { return }
                 (last, due) = (Set(wanted), .now + .seconds(10))
                 if isIssuer {
                     try await NIOThreadPool.singleton.runIfActive { [self] in
@@ -74,7 +74,7 @@ package final class CertificateService: Responder {
                 }
                 failure = "\(error)"
             }
-        } while (try? await Task.sleep(for: Self.interval)) != nil
+        }
     }
 
     private func renew(_ hosts: [HostName], at issuers: [NodeID]) async throws {
@@ -131,8 +131,9 @@ package final class CertificateService: Responder {
 
     /// Tells members when their names have changed, so that they need not poll over the WAN.
     private func announceGrants() async {
-        var (last, waiting) = (String?.none, Set<String>())
-        while network != nil, (try? await Task.sleep(for: Self.interval)) != nil {
+        guard network != nil else { return }
+var (last, waiting) = (String?.none, Set<String>())
+await PeriodicTask.run(every: Self.interval, starting: .afterInterval) {
             do {
                 let text = try await NIOThreadPool.singleton.runIfActive { [directory] in
                     try? TextFile(directory.grantsFile).text
@@ -147,7 +148,7 @@ package final class CertificateService: Responder {
             } catch {
                 if !Task.isCancelled { logger.error("\(error)") }
             }
-            guard !waiting.isEmpty else { continue }
+            guard !waiting.isEmpty else { return }
             for node in aliveMembers.map(\.node) where waiting.contains("\(node)") {
                 if (try? await send(Self.renewQuery, to: node)) != nil { waiting.remove("\(node)") }
             }

@@ -27,7 +27,7 @@ package final class DeltaService: LayerDeltas {
 
     /// Removes expired deltas until the task is canceled.
     package func maintain() async {
-        repeat { await context.cache.trim() } while (try? await Task.sleep(for: .seconds(600))) != nil
+        await PeriodicTask.run(every: .seconds(600)) { await context.cache.trim() }
     }
 
     /// Removes all deltas that are not in use.

@@ -48,11 +48,11 @@ package final class ScheduledWarming: Sendable {
         func has(_ list: WarmSettings) -> Bool { plan.lists.contains(list) }
     }
 
-    private static let look = Duration.seconds(5)
-    /// The backoff before the first retry, which doubles with each retry, and the maximum number of attempts.
-    private static let (firstPause, attemptsAtMost) = (Duration.seconds(300), 6)
+    private static let checkInterval = Duration.seconds(5)
+    private static let backoff = Backoff(initial: .seconds(300), maximum: .seconds(4800))
+private static let attemptLimit = 6
     /// The maximum number of failures logged per run.
-    private static let loggedAtMost = 20
+    private static let loggedFailureLimit = 20
 
     private let file: StateFile
     private let logger: Logger
@@ -95,9 +95,8 @@ state.lists = records.mapValues { List(record: $0) }
 
     /// Warms the lists that are due, until the task is cancelled.
     package func run() async {
-        while !Task.isCancelled {
+        await PeriodicTask.run(every: Self.checkInterval) {
             for list in state.withLock({ $0.plan.lists }) where isDue(list) { await warm(list) }
-            try? await Task.sleep(for: Self.look)
         }
     }
 
@@ -137,8 +136,8 @@ state.lists = records.mapValues { List(record: $0) }
         let alarm = end.map { end in
             Task {
                 // Poll, because the system clock may be changed in the meantime.
-                while end > .now { try await Task.sleep(for: Self.look) }
-                run.cancel()
+                await PeriodicTask.run { end > .now ? Self.checkInterval : nil }
+if !Task.isCancelled { run.cancel() }
             }
         }
         let result = await withTaskCancellationHandler {
@@ -202,17 +201,17 @@ state.lists = records.mapValues { List(record: $0) }
                 known.record.failed = summary.failures.count
                 known.record.failure = summary.failures.first.map { String($0.prefix(500)) }
             }
-            if isOver || summary?.failures.isEmpty ?? true || known.attempts >= Self.attemptsAtMost {
+            if isOver || summary?.failures.isEmpty ?? true || known.attempts >= Self.attemptLimit {
                 known.record.began = began
                 (known.attempts, known.nextAttempt, known.end) = (0, nil, nil)
             } else {
-                known.nextAttempt = .now + Self.firstPause * (1 << (known.attempts - 1))
+                known.nextAttempt = .now + Self.backoff.delay(doublings: known.attempts - 1)
             }
             state.lists[list.name] = known
         }
         saveRecords()
         guard let summary else { return }
-        for failure in summary.failures.prefix(Self.loggedAtMost) {
+        for failure in summary.failures.prefix(Self.loggedFailureLimit) {
             logger.warning("warming \(list.name): \(failure)")
         }
         logger.notice(

@@ -65,16 +65,12 @@ package final class FleetService: Sendable {
             group.addTask { await self.publisher.restorePins() }
             group.addTask { await self.reporter.run(health: health) }
             group.addTask {
-                await self.every(.seconds(1)) { await self.publisher.promoteCanaries { self.status } }
+                await PeriodicTask.run(every: .seconds(1), starting: .afterInterval) { await self.publisher.promoteCanaries { self.status } }
             }
-            group.addTask { await self.every(.seconds(1)) { await self.publisher.refresh() } }
+            group.addTask { await PeriodicTask.run(every: .seconds(1), starting: .afterInterval) { await self.publisher.refresh() } }
             group.addTask { await self.keepTableSaved() }
             group.addTask { await self.followSettings(apply) }
         }
-    }
-
-    private func every(_ interval: Duration, _ work: () async -> Void) async {
-        while (try? await Task.sleep(for: interval)) != nil { await work() }
     }
 
     private func followSettings(_ apply: ([String]) async throws -> Void) async {
@@ -95,7 +91,7 @@ package final class FleetService: Sendable {
     /// Saves new nodes soon, so that a crash does not hide a site that then stays offline.
     private func keepTableSaved() async {
         var saved = (count: table.value.rows.count, time: ContinuousClock.now)
-        await every(.seconds(2)) {
+        await PeriodicTask.run(every: .seconds(2), starting: .afterInterval) {
             let count = table.value.rows.count
             guard count != saved.count || count > 0 && .now - saved.time >= .seconds(60) else { return }
             await saveTable()

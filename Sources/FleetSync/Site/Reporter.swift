@@ -83,7 +83,7 @@ actor Reporter {
 
     func run(health: @escaping @Sendable () async -> NodeReport.Health) async {
         var loops: [Uplink: Task<Void, Never>] = [:]
-        repeat {
+        await PeriodicTask.run {
             let uplinks = Uplink.all(in: environment.value)
             for (uplink, loop) in loops where !uplinks.contains(uplink) {
                 loop.cancel()
@@ -94,7 +94,8 @@ actor Reporter {
                 // As a client's traffic, reports would keep pausing the downloads that they report on.
                 loops[uplink] = Flow.$isPrefetch.withValue(true) { Task { await loop(uplink, health) } }
             }
-        } while (try? await Task.sleep(for: min(environment.value.interval, .seconds(2)))) != nil
+        return min(environment.value.interval, .seconds(2))
+}
         for loop in loops.values { loop.cancel() }
     }
 
@@ -154,15 +155,17 @@ actor Reporter {
         async
     {
         let (start, kept) = (ContinuousClock.now, environment.value.keptNames())
-        while .now - start < pause, (try? await Task.sleep(for: min(pause, .seconds(1)))) != nil {
-            rejections = rejections.filter { $0.value.retry > .now }
-            guard let sent else { continue }
-            if environment.value.keptNames() != kept { return }
-            let now = entries
-            if now.mapValues(\.progress.state) != sent.mapValues(\.progress.state) { return }
-            let hasNews =
-                now != sent || table.value.rows.contains { forwarded[$0] != $1.signed.report.sequence }
-            if hasNews, .now - start >= .seconds(4) { return }
+        let step = min(pause, .seconds(1))
+await PeriodicTask.run(after: step) {
+let next = .now - start < pause ? step : nil
+rejections = rejections.filter { $0.value.retry > .now }
+guard let sent else { return next }
+if environment.value.keptNames() != kept { return nil }
+let now = entries
+if now.mapValues(\.progress.state) != sent.mapValues(\.progress.state) { return nil }
+let hasNews =
+now != sent || table.value.rows.contains { forwarded[$0] != $1.signed.report.sequence }
+return hasNews && .now - start >= .seconds(4) ? nil : next
         }
     }
 

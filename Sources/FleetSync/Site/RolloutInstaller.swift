@@ -7,7 +7,6 @@ import Prefetch
 import Support
 import Synchronization
 
-import struct FoundationEssentials.Date
 
 /// One attempt to bring a rollout onto this node: it pins, fetches and checks the content, and then switches the tags.
 /// An attempt may be canceled or killed at any point and repeated.
@@ -249,15 +248,17 @@ struct RolloutInstaller: Sendable {
             }
             group.addTask {
                 var estimator = RateEstimator()
-                repeat {
+                await PeriodicTask.run {
+guard hours?.contains(.now) ?? true else { return nil }
                     var progress = Self.progress(.fetching, survey)
                     let count = received.value
                     progress.bytes += count
                     estimator.note(count, at: .now)
                     progress.secondsLeft = estimator.seconds(for: max(0, survey.missingBytes - count))
                     report(progress)
-                    try await Task.sleep(for: .milliseconds(500))
-                } while hours?.contains(.now) ?? true
+                    return .milliseconds(500)
+}
+try Task.checkCancellation()
                 return false
             }
             defer { group.cancelAll() }

@@ -163,9 +163,10 @@ actor SiteAgent {
                     metadata: progress.detail.map { ["reason": "\($0)"] })
             }
             last = progress
-            let pause =
-                switch progress.state {
-                case .failed: min(interval, .seconds(2)) * (1 << min(failures - 1, 7))
+            let firstRetry = min(interval, .seconds(2))
+let pause =
+switch progress.state {
+                case .failed: Backoff(initial: firstRetry, maximum: firstRetry * 128).delay(doublings: failures - 1)
                 case .waiting where progress.totalBytes == nil && rollout.promoted: min(interval, .seconds(3))
                 case .waiting: interval
                 default: interval * 4

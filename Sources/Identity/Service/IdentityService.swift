@@ -286,7 +286,7 @@ package final class IdentityService: ExternalIdentities {
     /// Keeps the keys and revocations current until the task is cancelled.
     package func run() async {
         async let revocations: Void = logins.run()
-        repeat {
+        await PeriodicTask.run(every: .seconds(15)) {
             for provider in settings.providers where provider.keysFile == nil {
                 let (attempt, hasFailed) = state.withLock {
                     ($0.attempts[provider.name], $0.failures[provider.name] != nil)
@@ -295,7 +295,7 @@ package final class IdentityService: ExternalIdentities {
                     await refresh(provider)
                 }
             }
-        } while (try? await Task.sleep(for: .seconds(15))) != nil
+        }
         await revocations
     }
 

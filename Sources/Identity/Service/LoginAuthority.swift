@@ -136,17 +136,17 @@ do { saved = try revocationsFile.read() ?? [UInt8]() } catch { saved = nil }
 
     /// Follows the issuers and their revocations until the task is cancelled.
     func run() async {
-        repeat {
+        await PeriodicTask.run(every: .seconds(15)) {
             do {
                 try await updateIssuers()
             } catch { logger.error("failed to save the issuers of logins: \(error)") }
             await users.save()
             await fetchLists()
-            guard damage == nil else { continue }
-            do { try await update {} } catch  where !Task.isCancelled {
-                logger.error("failed to save revoked logins: \(error)")
-            } catch { return }
-        } while (try? await Task.sleep(for: .seconds(15))) != nil
+            guard damage == nil else { return }
+            do { try await update {} } catch {
+if !Task.isCancelled { logger.error("failed to save revoked logins: \(error)") }
+}
+        }
         await Task { await users.save() }.value
     }
 
