@@ -50,7 +50,7 @@ struct SignatureSearch {
         if referrers.contains(where: \.annotations.declareAttestation) { hasAttestation = true }
         var outages = 0
         for attachment in tagged + referrers.possibleSignatures where !tried.contains(attachment) {
-            guard outages < Self.outageLimit, takeRoom() else { break }
+            guard outages < Self.outageLimit, countSignature() else { break }
             tried.insert(attachment)
             do {
                 if try await isTrusted(attachment) { return true }
@@ -63,7 +63,7 @@ struct SignatureSearch {
     }
 
     /// Counts one possible signature, and returns whether it is within the limits.
-    private mutating func takeRoom() -> Bool {
+    private mutating func countSignature() -> Bool {
         room.signatures -= 1
         if room.signatures >= 0, room.bytes > 0 { return true }
         gap = "it has too many attachments to examine them all; delete old ones from the registry"
@@ -82,7 +82,7 @@ struct SignatureSearch {
                 && $0.size <= signatureByteLimit
         }
         for (index, layer) in layers.reversed().enumerated() {
-            if index > 0, !takeRoom() { break }
+            if index > 0, !countSignature() { break }
             let bytes = try await read(.blob(repository, layer.digest), limit: Int64(signatureByteLimit))
             do {
                 try signers.verify(

@@ -45,7 +45,7 @@ struct BitWriter {
     mutating func append(_ raw: UnsafeBufferPointer<UInt8>) { bytes.append(contentsOf: raw) }
 
     /// Removes and returns the complete bytes. The remaining bits stay in the writer.
-    mutating func take() -> [UInt8] {
+    mutating func drain() -> [UInt8] {
         spill()
         defer { bytes = [] }
         return bytes

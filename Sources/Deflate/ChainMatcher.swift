@@ -97,7 +97,7 @@ final class ChainMatcher {
                 }
             }
             if lengthBefore >= Self.shortest, state.length <= lengthBefore {
-                take(lengthBefore, distanceBefore, lowest, end, bytes, &state, &tokens)
+                emitMatch(lengthBefore, distanceBefore, lowest, end, bytes, &state, &tokens)
             } else {
                 if state.length >= Self.shortest { state.idle = 0 }
                 state.position += 1
@@ -157,7 +157,7 @@ final class ChainMatcher {
 
     /// Emits the match that begins at the previous byte, or a longer one that extends past its end.
     @inline(__always)
-    private func take(
+    private func emitMatch(
         _ lengthBefore: Int, _ distanceBefore: Int, _ lowest: Int, _ end: Int, _ bytes: UnsafePointer<UInt8>,
         _ state: inout State, _ tokens: inout [DeflateToken]
     ) {

@@ -96,7 +96,7 @@ final class ChainedEncoder: ExactEncoder {
         mark.course = .init(
             sinceEntry: state.position - state.entry, idle: Int(state.idle), skipped: state.skipped)
         mark.codes = writer.state
-        let run = writer.sink.take()
+        let run = writer.sink.drain()
         (mark.partial, mark.bits) = writer.sink.partial
         return EncodedRun(bytes: run, isLast: false)
     }
@@ -105,6 +105,6 @@ final class ChainedEncoder: ExactEncoder {
         writer.finish()
         mark = DeflateCheckpoint()
         mark.uncompressed = position
-        return EncodedRun(bytes: writer.sink.take(), isLast: true)
+        return EncodedRun(bytes: writer.sink.drain(), isLast: true)
     }
 }

@@ -126,7 +126,7 @@ struct ParsedBlock {
             var copy = BitWriter()
             copy.copy(reader.position - start.position, from: start)
             copy.align()
-            header = copy.take()
+            header = copy.drain()
             guard readTokens(codes, from: &reader, limit: limit) else { return nil }
         }
         if isLast, reader.read(-reader.position & 7) != 0 { return nil }

@@ -133,7 +133,7 @@ package struct RunRebuilder {
             var sink = BitWriter(partial: run.start.partial, bits: run.start.bits)
             try blocks.write(
                 corrections, TokenPredictor(level: level, bytes, from: run.history), bytes, to: &sink)
-            return sink.take()
+            return sink.drain()
         }
     }
 }

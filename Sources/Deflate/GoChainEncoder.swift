@@ -57,7 +57,7 @@ final class GoChainEncoder: ExactEncoder {
     {
         mark.uncompressed = window.start + Int64(state.position)
         mark.pending = state.isPending ? .init(length: state.length, distance: state.distance) : nil
-        let bytes = writer.sink.take()
+        let bytes = writer.sink.drain()
         (mark.partial, mark.bits) = writer.sink.partial
         return EncodedRun(bytes: bytes, isLast: false)
     }
@@ -65,6 +65,6 @@ final class GoChainEncoder: ExactEncoder {
     private func finish(_ mark: inout DeflateCheckpoint) -> EncodedRun {
         writer.sink.store(UnsafeBufferPointer(start: nil, count: 0), isLast: true)
         (mark.partial, mark.bits, mark.pending) = (0, 0, nil)
-        return EncodedRun(bytes: writer.sink.take(), isLast: true)
+        return EncodedRun(bytes: writer.sink.drain(), isLast: true)
     }
 }

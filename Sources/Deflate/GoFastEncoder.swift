@@ -73,7 +73,7 @@ final class GoFastEncoder: ExactEncoder {
             guard position >= goal, length == Self.blockLength else { continue }
             if isFirst, !canRestart(at: position, bytes, window) { continue }
             mark.uncompressed = position
-            let result = writer.sink.take()
+            let result = writer.sink.drain()
             (mark.partial, mark.bits) = writer.sink.partial
             return EncodedRun(bytes: result, isLast: false)
         }
@@ -84,7 +84,7 @@ final class GoFastEncoder: ExactEncoder {
     private func finish(_ mark: inout DeflateCheckpoint) -> EncodedRun {
         writer.sink.store(UnsafeBufferPointer(start: nil, count: 0), isLast: true)
         (mark.partial, mark.bits) = (0, 0)
-        return EncodedRun(bytes: writer.sink.take(), isLast: true)
+        return EncodedRun(bytes: writer.sink.drain(), isLast: true)
     }
 
     private func prepare(

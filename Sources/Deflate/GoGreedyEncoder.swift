@@ -68,7 +68,7 @@ final class GoGreedyEncoder: ExactEncoder {
                 guard end == position, positions.isEquivalent(trial, at: position) else { continue }
             }
             mark.uncompressed = window.start + Int64(position)
-            let run = writer.sink.take()
+            let run = writer.sink.drain()
             (mark.partial, mark.bits) = writer.sink.partial
             return EncodedRun(bytes: run, isLast: false)
         }
@@ -79,7 +79,7 @@ final class GoGreedyEncoder: ExactEncoder {
         writer.sink.store(UnsafeBufferPointer(start: nil, count: 0), isLast: true)
         mark = DeflateCheckpoint()
         mark.uncompressed = position
-        return EncodedRun(bytes: writer.sink.take(), isLast: true)
+        return EncodedRun(bytes: writer.sink.drain(), isLast: true)
     }
 
     /// Rebuilds the hash chains by replaying the bytes before `position`.

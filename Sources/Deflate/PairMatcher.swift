@@ -171,7 +171,7 @@ final class PairMatcher: BlockMatcher {
         _ match: inout Match, _ value: UInt64, _ next: Int, _ following: UInt64, _ candidates: (Int, Int),
         _ distance: Int, _ block: Block
     ) {
-        func take(_ position: Int, _ from: Int) -> Bool {
+        func replaceIfLonger(_ position: Int, _ from: Int) -> Bool {
             let length = block.length(position, from)
             guard length > match.length else { return false }
             match = Match(position: position, from: from, length: length)
@@ -180,17 +180,17 @@ final class PairMatcher: BlockMatcher {
         if isThorough {
             // Try the distance of the previous match.
             let from = match.position + 1 - distance
-            if LookaheadBytes.stand(value >> 8, at: from, block.bytes), take(match.position + 1, from) {
+            if LookaheadBytes.stand(value >> 8, at: from, block.bytes), replaceIfLonger(match.position + 1, from) {
                 return
             }
         }
         guard next - candidates.0 < MatchLimits.farthest else { return }
-        if LookaheadBytes.stand(following, at: candidates.0, block.bytes), take(next, candidates.0),
+        if LookaheadBytes.stand(following, at: candidates.0, block.bytes), replaceIfLonger(next, candidates.0),
             !isThorough
         {
             return
         }
-        if block.matches(following, next, candidates.1) { _ = take(next, candidates.1) }
+        if block.matches(following, next, candidates.1) { _ = replaceIfLonger(next, candidates.1) }
     }
 
     /// Looks for a longer match using the hash of the bytes after this one. Its first two bytes may differ.

@@ -30,7 +30,7 @@ final class ParallelEncoder: ExactEncoder {
             if isLast { series.writer.finish() }
             guard isLast || position >= goal else { continue }
             mark.uncompressed = position
-            return EncodedRun(bytes: series.writer.sink.take(), isLast: isLast)
+            return EncodedRun(bytes: series.writer.sink.drain(), isLast: isLast)
         }
     }
 

@@ -46,7 +46,7 @@ final class StreamedEncoder: ExactEncoder {
             followed = (position, window.start)
             mark.uncompressed = position
             mark.codes = series.writer.state
-            let run = series.writer.sink.take()
+            let run = series.writer.sink.drain()
             (mark.partial, mark.bits) = series.writer.sink.partial
             return EncodedRun(bytes: run, isLast: false)
         }
@@ -57,7 +57,7 @@ final class StreamedEncoder: ExactEncoder {
         series.writer.finish()
         mark = DeflateCheckpoint()
         mark.uncompressed = position
-        return EncodedRun(bytes: series.writer.sink.take(), isLast: true)
+        return EncodedRun(bytes: series.writer.sink.drain(), isLast: true)
     }
 
     private func prepare(

@@ -38,7 +38,7 @@ struct ZlibBlockWriter {
         var bits = BitWriter(bits: 5)
         bits.write(header, lengths.table, listed: (literals.last + 1, distances.last + 1), isLast: false)
         bits.align()
-        return Array(bits.take().dropFirst())
+        return Array(bits.drain().dropFirst())
     }
 
     private mutating func findCodes(for tokens: [DeflateToken]) {

@@ -181,7 +181,7 @@ final class ZlibEncoder: ExactEncoder {
     ) -> EncodedRun {
         mark.uncompressed = window.start + Int64(position)
         mark.pending = pending
-        let bytes = writer.sink.take()
+        let bytes = writer.sink.drain()
         (mark.partial, mark.bits) = writer.sink.partial
         return EncodedRun(bytes: bytes, isLast: false)
     }
@@ -191,6 +191,6 @@ final class ZlibEncoder: ExactEncoder {
     {
         writer.write(tokens, uncompressed: uncompressed, isLast: true)
         (mark.partial, mark.bits, mark.pending) = (0, 0, nil)
-        return EncodedRun(bytes: writer.sink.take(), isLast: true)
+        return EncodedRun(bytes: writer.sink.drain(), isLast: true)
     }
 }

@@ -30,7 +30,7 @@ struct GitArchive {
     /// Parses the next bytes of the stream.
     /// - Returns: false if they are not a valid tar stream.
     mutating func receive<Failure: Error>(
-        _ bytes: UnsafeRawBufferPointer, _ take: (Part) throws(Failure) -> Void
+        _ bytes: UnsafeRawBufferPointer, _ emit: (Part) throws(Failure) -> Void
     ) throws(Failure) -> Bool {
         var rest = bytes[...]
         while !rest.isEmpty {
@@ -44,14 +44,14 @@ struct GitArchive {
                 pending += part
                 rest = rest.dropFirst(part.count)
                 guard pending.count == Self.block else { continue }
-                guard try begin(take) else { return false }
+                guard try begin(emit) else { return false }
                 pending.removeAll(keepingCapacity: true)
             case .file(let left):
                 let part = rest.prefix(Int(min(left, Int64(rest.count))))
                 rest = rest.dropFirst(part.count)
                 let isLast = left == Int64(part.count)
                 state = isLast ? .header : .file(left: left - Int64(part.count))
-                try take(.bytes(UnsafeRawBufferPointer(rebasing: part), isLast: isLast))
+                try emit(.bytes(UnsafeRawBufferPointer(rebasing: part), isLast: isLast))
             case .skipped(let left):
                 let count = Int(min(left, Int64(rest.count)))
                 rest = rest.dropFirst(count)
@@ -72,7 +72,7 @@ struct GitArchive {
         return true
     }
 
-    private mutating func begin<Failure: Error>(_ take: (Part) throws(Failure) -> Void) throws(Failure)
+    private mutating func begin<Failure: Error>(_ emit: (Part) throws(Failure) -> Void) throws(Failure)
         -> Bool
     {
         // Two zero blocks mark the end of the archive.
@@ -88,12 +88,12 @@ struct GitArchive {
         case UInt8(ascii: "0"), 0:
             let name = longName ?? shortName
             longName = nil
-            try take(.file(name: name, size: size))
+            try emit(.file(name: name, size: size))
             guard size == 0 else {
                 state = .file(left: size)
                 break
             }
-            try take(.bytes(UnsafeRawBufferPointer(start: nil, count: 0), isLast: true))
+            try emit(.bytes(UnsafeRawBufferPointer(start: nil, count: 0), isLast: true))
         default:
             longName = nil
             if size > 0 { state = .skipped(left: size) }

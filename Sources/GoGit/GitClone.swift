@@ -84,10 +84,10 @@ final class GitClone: Sendable {
     /// Returns the last listed refs, whose history is in the clone, or nil if there are none.
     func known() async -> GitRefs? {
         if let listing = listing.withLock({ $0 }) { return listing.refs }
-        return try? await program.onThread(.clone) { [self] () throws(GitFailure) in written() }
+        return try? await program.onThread(.clone) { [self] () throws(GitFailure) in savedRefs() }
     }
 
-    private func written() -> GitRefs? {
+    private func savedRefs() -> GitRefs? {
         FileManager.default.contents(atPath: refsFile).map { GitRefs(parsing: Array($0)) }
     }
 
@@ -129,7 +129,7 @@ final class GitClone: Sendable {
         let (output, ending) = try program.run(.listRefs(of: remote), in: nil, within: Timeouts.listing)
         guard ending.status == 0 else { throw GitFailure.ofRemote(ending.errors, remote) }
         let refs = GitRefs(parsing: output)
-        if refs != written() { try fetch(refs, pace) }
+        if refs != savedRefs() { try fetch(refs, pace) }
         utimensat(AT_FDCWD, refsFile, nil, 0)
         let new = Listing(refs: refs, asked: asked)
         listing.withLock { $0 = new }
@@ -139,7 +139,7 @@ final class GitClone: Sendable {
     private func fetch(_ refs: GitRefs, _ pace: GitThrottle?) throws(GitFailure) {
         try prepare(isSHA256: refs.isSHA256)
         // A full clone stays a full clone.
-        let commitsOnly = (written() == nil || contents.isPartial) && contents.allowsPartialClone
+        let commitsOnly = (savedRefs() == nil || contents.isPartial) && contents.allowsPartialClone
         let start = ContinuousClock.now
         var wanted: [GitCommand.Refspec] = [.branchesAndTags]
         if let head = refs.head, !refs.commits.contains(where: { $0.value == head && $0.key != "HEAD" }) {
@@ -195,8 +195,8 @@ final class GitClone: Sendable {
     /// point.
     private func removeRemains() {
         let files = (try? FileManager.default.subpathsOfDirectory(atPath: folder)) ?? []
-        let isAlone = contents.isIdle
-        for file in files where file.hasSuffix(".lock") || isAlone && file.contains("/tmp_") {
+        let isIdle = contents.isIdle
+        for file in files where file.hasSuffix(".lock") || isIdle && file.contains("/tmp_") {
             unlink(folder + "/" + file)
         }
     }

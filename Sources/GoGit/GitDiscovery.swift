@@ -45,7 +45,7 @@ final class GitDiscovery: Sendable {
         if let location = locations.withLock({ $0.value(for: module, now: .now) }) { return location }
         let location: GitRepositoryLocation
         do throws(GitFailure) {
-            location = try await asked(module)
+            location = try await queryHost(module)
         } catch {
             guard case .unreachable = error, let last = remembered(module) else { throw error }
             return last
@@ -75,7 +75,7 @@ final class GitDiscovery: Sendable {
 
     // MARK: querying the host
 
-    private func asked(_ module: ModulePath) async throws(GitFailure) -> GitRepositoryLocation {
+    private func queryHost(_ module: ModulePath) async throws(GitFailure) -> GitRepositoryLocation {
         let tag = try await tag(for: module.text, at: module.text)
         // The author of a page must not control the paths above it, so the prefix's own page must agree.
         if tag.prefix != module.text, try await self.tag(for: module.text, at: tag.prefix) != tag {

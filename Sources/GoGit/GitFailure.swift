@@ -67,34 +67,34 @@ package enum GitFailure: Error, Sendable, Equatable, CustomStringConvertible {
     /// Classifies git's error output for a remote repository. The output is in English, because the node sets
     /// the locale.
     static func ofRemote(_ errors: [UInt8], _ remote: GitRemote) -> GitFailure {
-        let reason = "\(remote): \(words(String(decoding: errors, as: UTF8.self)))"
-        if says(lacks, in: errors) { return .unable(reason) }
-        if says(["Host key verification failed"], in: errors) {
+        let reason = "\(remote): \(causeLine(String(decoding: errors, as: UTF8.self)))"
+        if containsAny(lacks, in: errors) { return .unable(reason) }
+        if containsAny(["Host key verification failed"], in: errors) {
             return .unable(
                 "\(remote): the ssh host key is unknown; add it to /etc/ssh/ssh_known_hosts on the node")
         }
-        if says(["dubious ownership"], in: errors) {
+        if containsAny(["dubious ownership"], in: errors) {
             return .unable(
                 "\(remote) belongs to another user; on the node, run: git config --system --add safe.directory PATH"
             )
         }
-        if says(absences, in: errors) { return .unreachable(reason) }
-        return says(refusals, in: errors) ? .refused(reason) : .unable(reason)
+        if containsAny(absences, in: errors) { return .unreachable(reason) }
+        return containsAny(refusals, in: errors) ? .refused(reason) : .unable(reason)
     }
 
     /// Classifies git's error output for the node's own clone.
     static func ofClone(_ errors: [UInt8]) -> GitFailure {
-        let reason = words(String(decoding: errors, as: UTF8.self))
-        return says(damages, in: errors) ? .damaged(reason) : .unable(reason)
+        let reason = causeLine(String(decoding: errors, as: UTF8.self))
+        return containsAny(damages, in: errors) ? .damaged(reason) : .unable(reason)
     }
 
     /// Whether a fetch into a partial clone failed because the server did not send an object that was requested.
     static func reportsOmittedObjects(_ errors: [UInt8]) -> Bool {
-        says(omissions, in: errors) && !says(absences, in: errors)
+        containsAny(omissions, in: errors) && !containsAny(absences, in: errors)
     }
 
     /// Returns whether git's error output contains one of the phrases outside quoted text, URLs and paths.
-    private static func says(_ phrases: [String], in errors: [UInt8]) -> Bool {
+    private static func containsAny(_ phrases: [String], in errors: [UInt8]) -> Bool {
         errors.split { $0 == 0x0a || $0 == 0x0d }.contains { line in
             let text = withoutNames(line)
             return phrases.contains { text.firstRange(of: Array($0.utf8)) != nil }
@@ -117,7 +117,7 @@ package enum GitFailure: Error, Sendable, Equatable, CustomStringConvertible {
     }
 
     /// Returns the line that gives the cause, without any passwords from URLs in git's configuration.
-    package static func words(_ text: String) -> String {
+    package static func causeLine(_ text: String) -> String {
         let lines = text.split { $0 == "\n" || $0 == "\r" || $0 == "\r\n" }.map {
             String($0.drop { $0 == " " })
         }

@@ -271,10 +271,10 @@ struct GitModule: Sendable {
             .notFound("\(module.path): \(reason) at revision \(commit.short)")
         }
         let declared = found[0].map(RepositoryModule.declared) ?? ""
-        let isOwn = found[0] != nil && module.takes(declared: declared)
+        let isOwn = found[0] != nil && module.accepts(declared: declared)
         if let majorFile, let folder = module.majorFolder, let other = found[1] {
             let declared = RepositoryModule.declared(in: other)
-            let isMajors = module.takes(declared: declared)
+            let isMajors = module.accepts(declared: declared)
             if isOwn, isMajors {
                 throw refused("both \(file) and \(majorFile) declare the major version \(module.majorSuffix)")
             }

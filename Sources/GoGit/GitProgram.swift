@@ -96,10 +96,10 @@ final class GitProgram: Sendable {
         _ command: GitCommand, in folder: String?, limit: Int = 64 << 20, within time: Duration,
         silence: Duration? = nil, pace: GitThrottle? = nil
     ) throws(GitFailure) -> (output: [UInt8], ending: ChildProcess.Ending) {
-        var order = order(command, in: folder, within: time, silence: silence)
-        if let pace, let folder { order.isPaused = { pace.holds(folder) } }
+        var invocation = invocation(command, in: folder, within: time, silence: silence)
+        if let pace, let folder { invocation.isPaused = { pace.mustPause(folder) } }
         do throws(ChildProcess.Failure) {
-            return try ChildProcess.run(order, limit: limit)
+            return try ChildProcess.run(invocation, limit: limit)
         } catch {
             throw failure(error, command)
         }
@@ -112,13 +112,13 @@ final class GitProgram: Sendable {
     ) throws(GitFailure) -> ChildProcess.Ending {
         do throws(ChildProcess.Failure) {
             return try ChildProcess.run(
-                order(command, in: folder, within: time, silence: nil), taking: take)
+                invocation(command, in: folder, within: time, silence: nil), taking: take)
         } catch {
             throw failure(error, command)
         }
     }
 
-    private func order(
+    private func invocation(
         _ command: GitCommand, in folder: String?, within time: Duration, silence: Duration?
     ) -> ChildProcess.Invocation {
         let (checkout, repository) = command.scope == .checkout ? (folder, String?.none) : (nil, folder)

@@ -22,7 +22,7 @@ final class GitThrottle: Sendable {
     init(_ stream: ThrottledStream) { self.stream = stream }
 
     /// Returns whether git must pause now. Call it several times a second while git fetches into `folder`.
-    func holds(_ folder: String) -> Bool {
+    func mustPause(_ folder: String) -> Bool {
         if state.withLock({ $0.isWaiting }) { return true }
         let size = Self.size(of: folder + "/objects/pack")
         let isNew = state.withLock { state in

@@ -46,7 +46,7 @@ package struct RepositoryModule: Hashable, Sendable {
 
     /// Returns whether a go.mod that declares the module path `declared` can belong to this module. Only the
     /// major version is compared, because the module may be a fork of the declared one.
-    func takes(declared: String) -> Bool {
+    func accepts(declared: String) -> Bool {
         guard !declared.isEmpty else { return false }
         // The go command once accepted any gopkg.in path here, and still does for compatibility.
         if majorSuffix.isEmpty, declared.hasPrefix("gopkg.in/") { return true }

@@ -28,12 +28,12 @@ extension Certificate {
     /// Returns whether one of the logs has signed a timestamp that is embedded in the certificate (RFC 6962, section 3.2).
     /// - Parameter issuers: certificates among which the issuer is.
     func isLogged(in logs: [TrustedRoot.Log], issuers: [Certificate]) -> Bool {
-        func take(_ count: Int, _ rest: inout ArraySlice<UInt8>) -> ArraySlice<UInt8> {
+        func readBytes(_ count: Int, _ rest: inout ArraySlice<UInt8>) -> ArraySlice<UInt8> {
             defer { rest = rest.dropFirst(count) }
             return rest.prefix(count)
         }
         func block(_ rest: inout ArraySlice<UInt8>) -> ArraySlice<UInt8> {
-            take(take(2, &rest).reduce(0) { $0 << 8 | Int($1) }, &rest)
+            readBytes(readBytes(2, &rest).reduce(0) { $0 << 8 | Int($1) }, &rest)
         }
         func length(_ count: Int, bytes: Int) -> [UInt8] {
             withUnsafeBytes(of: count.bigEndian) { Array($0.suffix(bytes)) }
@@ -44,9 +44,9 @@ extension Certificate {
         for _ in 0..<8 where !list.isEmpty {
             var entry = block(&list)
             let (version, id, time, extensions) = (
-                take(1, &entry), take(32, &entry), take(8, &entry), block(&entry)
+                readBytes(1, &entry), readBytes(32, &entry), readBytes(8, &entry), block(&entry)
             )
-            _ = take(2, &entry)
+            _ = readBytes(2, &entry)
             let (signature, seconds) = (
                 Array(block(&entry)), Int(time.reduce(UInt64(0)) { $0 << 8 | UInt64($1) } / 1000)
             )

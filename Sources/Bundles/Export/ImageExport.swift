@@ -128,17 +128,17 @@ struct ImageExport: Sendable {
             guard let link = try await link(child.digest) else {
                 if isEntry, platforms.isEmpty {
                     skipped += 1
-                    plan.note("\(image): \(words(for: child)) is not cached and is omitted")
+                    plan.note("\(image): \(label(for: child)) is not cached and is omitted")
                 } else if let location = child.urls.first {
                     plan.note("\(image): layer \(child.digest) is omitted: clients fetch it from \(location)")
                 } else if !isIncomplete, !isAttestation {
-                    problems.append("\(words(for: child)) is not cached: \(remedy(ofPart: true))")
+                    problems.append("\(label(for: child)) is not cached: \(remedy(ofPart: true))")
                 }
                 continue
             }
             if link.access != .public, !includesPrivate {
                 if isAttestation { continue }
-                problems.append("\(words(for: child)) is private: use --include-private to export it")
+                problems.append("\(label(for: child)) is private: use --include-private to export it")
             } else if !isEntry || !MediaType.isManifest(child.mediaType) {
                 part.blobs.append((child, link))
             }
@@ -173,7 +173,7 @@ struct ImageExport: Sendable {
         }
     }
 
-    private func words(for descriptor: Descriptor) -> String {
+    private func label(for descriptor: Descriptor) -> String {
         "\(descriptor.digest)" + (descriptor.platform.map { " (\($0))" } ?? "")
     }
 }

@@ -112,7 +112,7 @@ private struct ReferenceLine: Codable {
         origin = found.origin.text
         learned = found.learned.milliseconds
         checked = found.checked.milliseconds
-        verification = found.verified.word
+        verification = found.verified.manifestValue
         access = found.access == .public ? "public" : "private"
         type = found.contentType
         validator = found.validator
@@ -120,7 +120,7 @@ private struct ReferenceLine: Codable {
     }
 
     func reference(to object: BundleObject) throws -> Reference {
-        guard let verified = Verification.allCases.first(where: { $0.word == verification }) else {
+        guard let verified = Verification.allCases.first(where: { $0.manifestValue == verification }) else {
             throw BadLine("unknown verification \(verification.prefix(40))")
         }
         guard access == "public" || access == "private" else {
@@ -184,7 +184,7 @@ private struct BadLine: Error, CustomStringConvertible {
 }
 
 extension Verification {
-    fileprivate var word: String {
+    fileprivate var manifestValue: String {
         switch self {
         case .unverified: "unverified"
         case .verified: "verified"

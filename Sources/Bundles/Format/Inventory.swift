@@ -39,7 +39,7 @@ public struct InventoryReader: Sendable {
         // and editors add.
         for byte in bytes where byte != 0 && byte != 0x0d && byte < 0x80 {
             if byte == UInt8(ascii: "\n") {
-                try take(String(decoding: partial, as: UTF8.self))
+                try parseLine(String(decoding: partial, as: UTF8.self))
                 partial.removeAll(keepingCapacity: true)
             } else {
                 guard partial.count < Self.maximumLine else { throw InventoryError(line: lines + 1) }
@@ -54,7 +54,7 @@ public struct InventoryReader: Sendable {
         guard announced != nil else { throw InventoryError(line: lines + 1, isCut: true) }
     }
 
-    private mutating func take(_ line: String) throws(InventoryError) {
+    private mutating func parseLine(_ line: String) throws(InventoryError) {
         lines += 1
         if lines == 1 {
             guard line == Inventory.firstLine else { throw InventoryError(line: 1) }

@@ -15,40 +15,40 @@ struct BundleImport: Sendable {
     func run() async throws {
         let objects = bundle.manifest.objects
         tally.begin("a bundle from \(bundle.head.key)", total: objects.count)
-        try await takeRecords()
+        try await importRecords()
         let images = ImageImporter(
             store: importer.store, registries: importer.registries, audit: importer.audit, tally: tally,
             clock: importer.clock, hosted: hosted)
         for index in objects.indices {
             try Task.checkCancellation()
             for reference in objects[index].references where reference.name.text.hasPrefix("go") {
-                try await collecting {
-                    try await take(reference, at: index)
+                try await recordingRefusals {
+                    try await importModuleEntry(reference, at: index)
                     if let file = ModuleFile(reference.name) { try await hosted?.add(file) }
                 }
             }
-            let pictures = objects[index].references.filter { StoredImageName($0.name) != nil }
-            if !pictures.isEmpty {
-                try await collecting {
-                    let rebuilt = try await rebuild(index, for: pictures[0].name)
-                    let slice = rebuilt == nil ? try await available(index, for: pictures[0].name) : nil
-                    let outcome = try await images.take(
+            let imageReferences = objects[index].references.filter { StoredImageName($0.name) != nil }
+            if !imageReferences.isEmpty {
+                try await recordingRefusals {
+                    let rebuilt = try await rebuild(index, for: imageReferences[0].name)
+                    let slice = rebuilt == nil ? try await available(index, for: imageReferences[0].name) : nil
+                    let outcome = try await images.importBlob(
                         objects[index].digest, size: objects[index].size, from: slice, rebuilt: rebuilt,
-                        references: pictures)
+                        references: imageReferences)
                     outcome == .cached ? tally.cached() : tally.stored(objects[index].size)
                 }
             }
             if let list = objects[index].references.first(where: {
                 $0.name.text.hasPrefix(BundleManifest.rolloutPrefix)
             }) {
-                try await collecting {
+                try await recordingRefusals {
                     tally.found(rollout: try await bytes(index, limit: 8 << 20, for: list.name))
                 }
             }
             if var database = objects[index].references.first(where: {
                 $0.name.text == BundleManifest.databaseName
             }) {
-                try await collecting {
+                try await recordingRefusals {
                     let zip = try await bytes(index, limit: 64 << 20, for: database.name)
                     // The node uses it only if it is valid and newer. Each has its own name, because the node
                     // may be stopped while several bundles are imported.
@@ -86,7 +86,7 @@ struct BundleImport: Sendable {
 
     /// Runs the import of one object. An error that affects only this object is recorded, and the import
     /// continues.
-    private func collecting(_ body: () async throws -> Void) async throws {
+    private func recordingRefusals(_ body: () async throws -> Void) async throws {
         do { try await body() } catch let refusal as ModuleImportError {
             tally.refuse("\(refusal)")
         } catch let refusal as ImageImportError {
@@ -127,7 +127,7 @@ struct BundleImport: Sendable {
                 : "\(name): missing because the bundle is truncated")
     }
 
-    private func take(_ reference: Reference, at index: Int) async throws {
+    private func importModuleEntry(_ reference: Reference, at index: Int) async throws {
         let object = bundle.manifest.objects[index]
         if let pin = PinnedSumName(reference.name) {
             let bytes = try await bytes(index, limit: 256, for: reference.name)
@@ -148,9 +148,9 @@ struct BundleImport: Sendable {
         if let slice = try await available(index, for: reference.name) {
             let outcome = try await importer.modules.take(
                 file, from: slice, expecting: object.digest, claim: claim, progress: tally.read)
-            tally.took(file, outcome, bytes: object.size)
+            tally.record(file, outcome, bytes: object.size)
         } else if let outcome = try await importer.modules.adopt(file, object.digest, claim: claim) {
-            tally.took(file, outcome, bytes: 0)
+            tally.record(file, outcome, bytes: 0)
         }
     }
 
@@ -172,7 +172,7 @@ struct BundleImport: Sendable {
 
     // MARK: checksum databases
 
-    private func takeRecords() async throws {
+    private func importRecords() async throws {
         let (bundle, store) = (bundle, importer.store)
         for records in try await FileBytes.onThread({ BundleRecords.all(in: bundle, store: store) }) {
             guard let intake = await importer.sums.absorb(records) else {

@@ -67,7 +67,7 @@ struct DockerArchiveImport: Sendable {
                 let repoTags = entry.repoTags ?? []
                 for text in repoTags { tags.append(try names.name(full: text, ref: nil, shown: text)) }
                 if repoTags.isEmpty { tags.append(try names.name(full: nil, ref: nil, shown: entry.config)) }
-                try await take(entry, as: tags)
+                try await importImage(entry, as: tags)
             } catch let refusal as ImageImportError {
                 tally.refuse("\(refusal)")
             } catch StoreError.digestMismatch(let expected, let found) {
@@ -77,7 +77,7 @@ struct DockerArchiveImport: Sendable {
         }
     }
 
-    private func take(_ entry: Entry, as tags: [ImageReference]) async throws {
+    private func importImage(_ entry: Entry, as tags: [ImageReference]) async throws {
         let (config, layers) = try await FileBytes.onThread { try self.parts(of: entry) }
         let bytes = try Self.manifest(config.descriptor, layers.map(\.descriptor))
         let manifest = Descriptor(
@@ -88,7 +88,7 @@ struct DockerArchiveImport: Sendable {
         for part in layers + [config] {
             try Task.checkCancellation()
             let isCached = try await images.store.holding(part.descriptor.digest) != nil
-            let outcome = try await images.take(
+            let outcome = try await images.importBlob(
                 part.descriptor.digest, size: part.descriptor.size, from: isCached ? nil : part.slice,
                 references: repositories.map {
                     reference($0.referenceName(of: part.descriptor.digest), part.descriptor, MediaType.octets)
@@ -121,7 +121,7 @@ struct DockerArchiveImport: Sendable {
         } else {
             tally.cached()
         }
-        _ = try await images.take(
+        _ = try await images.importBlob(
             manifest.digest, size: manifest.size, from: nil, references: references)
         tally.finished()
     }

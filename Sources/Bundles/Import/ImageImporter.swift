@@ -30,7 +30,7 @@ struct ImageImporter: Sendable {
     ///   - references: the blob's references, all of which must have image names.
     /// - Throws: `ImageImportError` if a name does not match the content, `StoreError.digestMismatch`, or the
     ///   store's other errors.
-    func take(
+    func importBlob(
         _ digest: Digest, size: Int64, from slice: FileSlice?, rebuilt: Ingest? = nil, references: [Reference]
     ) async throws -> Outcome {
         var (wanted, pushed) = ([Reference](), [Reference]())

@@ -34,13 +34,13 @@ final class ImportCounters: Sendable {
 
     /// Records that `count` more bytes were read.
     func read(_ count: Int64) {
-        tell {
+        updateProgress {
             $0.bytes += count
         }
     }
 
     /// Records that one object is finished.
-    func finished() { tell { $0.done += 1 } }
+    func finished() { updateProgress { $0.done += 1 } }
 
     func stored(_ bytes: Int64) {
         state.withLock {
@@ -51,7 +51,7 @@ final class ImportCounters: Sendable {
 
     func cached() { state.withLock { $0.summary.cached += 1 } }
 
-    func took(_ file: ModuleFile, _ outcome: ModuleImportOutcome, bytes: Int64) {
+    func record(_ file: ModuleFile, _ outcome: ModuleImportOutcome, bytes: Int64) {
         switch outcome {
         case .cached: cached()
         case .stored(let verified):
@@ -63,7 +63,7 @@ final class ImportCounters: Sendable {
         }
     }
 
-    private func tell(_ change: (inout State) -> Void) {
+    private func updateProgress(_ change: (inout State) -> Void) {
         let progress = state.withLock { state in
             change(&state)
             return WorkProgress(done: state.done, total: state.total, bytes: state.bytes)

@@ -51,11 +51,11 @@ struct ImportedImageNames: Sendable {
             guard let ref else { return Self.tagged(name) }
             return ImageReference(name.repository, tag: try Tag(ref), digest: nil)
         } catch {
-            throw ImageImportError(words(of: error, shown: shown, ref: ref))
+            throw ImageImportError(message(for: error, shown: shown, ref: ref))
         }
     }
 
-    private func words(of error: RegistryNameError, shown: String, ref: String?) -> String {
+    private func message(for error: RegistryNameError, shown: String, ref: String?) -> String {
         if given == nil {
             return "\(shown): the imported archive or directory does not name this image"
                 + (ref.map { " (only \($0.debugDescription))" } ?? "") + "; specify --as NAME[:TAG]"

@@ -53,7 +53,7 @@ package struct Importer: Sendable {
                 let trust = try trusted + Self.keys(request.trusted)
                 let bundle = try await FileBytes.onThread { try BundleFile(file, trusting: trust) }
                 try await BundleImport(bundle: bundle, importer: self, tally: tally, hosted: hosted).run()
-            case .tree(let tree): try await take(tree, request, tally, hosted)
+            case .tree(let tree): try await importTree(tree, request, tally, hosted)
             }
             try await hosted?.push(tally, audit: audit)
         } catch let error as SourceError {
@@ -70,7 +70,7 @@ package struct Importer: Sendable {
         return tally.summary
     }
 
-    private func take(
+    private func importTree(
         _ tree: any SourceTree, _ request: ImportRequest, _ tally: ImportCounters, _ hosted: HostedImport?
     ) async throws {
         let access: Visibility = request.isPublic ? .public : .private

@@ -35,7 +35,7 @@ struct ModuleTreeImport: Sendable {
         for (file, path) in tree.files {
             try Task.checkCancellation()
             do {
-                try await take(file, path)
+                try await importFile(file, path)
             } catch let refusal as ModuleImportError {
                 tally.refuse("\(refusal)")
             } catch let error as SourceError {
@@ -47,7 +47,7 @@ struct ModuleTreeImport: Sendable {
         }
     }
 
-    private func take(_ file: ModuleFile, _ path: String) async throws {
+    private func importFile(_ file: ModuleFile, _ path: String) async throws {
         let tree = tree
         let (slice, noted) = try await FileBytes.onThread {
             (try tree.tree.file(path), tree.notedSum(of: path))
@@ -55,7 +55,7 @@ struct ModuleTreeImport: Sendable {
         guard let slice else { return }
         let claim = ModuleClaim(from: .imported, at: now, h1: noted, access: access)
         let outcome = try await modules.take(file, from: slice, claim: claim, progress: tally.read)
-        tally.took(file, outcome, bytes: slice.count)
+        tally.record(file, outcome, bytes: slice.count)
         try await hosted?.add(file)
     }
 }

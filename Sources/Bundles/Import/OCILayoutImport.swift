@@ -40,7 +40,7 @@ struct OCILayoutImport: Sendable {
             }
         }
         tally.begin("an OCI image layout", total: plans.reduce(0) { $0 + $1.parts.count })
-        for plan in plans { try await take(plan) }
+        for plan in plans { try await importImage(plan) }
     }
 
     /// The parts of an image, in import order.
@@ -143,7 +143,7 @@ struct OCILayoutImport: Sendable {
         }
     }
 
-    private func take(_ plan: Plan) async throws {
+    private func importImage(_ plan: Plan) async throws {
         for child in plan.skipped {
             tally.note(
                 "\(plan.image): skipped \(child.platform.map { "\($0)" } ?? "\(child.digest)"), which the image lists but the imported files do not contain"
@@ -173,7 +173,7 @@ struct OCILayoutImport: Sendable {
                 references.append(mutable)
             }
             do {
-                try await take(part.descriptor, references)
+                try await importPart(part.descriptor, references)
             } catch StoreError.digestMismatch(let expected, let found) {
                 tally.refuse("\(plan.image): \(expected) is corrupt: its content has the digest \(found)")
                 return
@@ -185,12 +185,12 @@ struct OCILayoutImport: Sendable {
         }
     }
 
-    private func take(_ descriptor: Descriptor, _ references: [Reference]) async throws {
+    private func importPart(_ descriptor: Descriptor, _ references: [Reference]) async throws {
         let tree = tree
         let isCached = try await images.store.holding(descriptor.digest) != nil
         let slice =
             isCached ? nil : try await FileBytes.onThread { try tree.file(Self.path(descriptor.digest)) }
-        let outcome = try await images.take(
+        let outcome = try await images.importBlob(
             descriptor.digest, size: descriptor.size, from: slice, references: references)
         outcome == .cached ? tally.cached() : tally.stored(descriptor.size)
     }

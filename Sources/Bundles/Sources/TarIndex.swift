@@ -70,7 +70,7 @@ package struct TarIndex: Sendable {
             case "L": extended.path = Self.text(try contents())
             case "K": extended.link = Self.text(try contents())
             default:
-                try take(header, extended, start: start, size: size)
+                try addEntry(header, extended, start: start, size: size)
                 extended = Extended()
             }
             offset = start + (size + Self.block - 1) / Self.block * Self.block
@@ -78,7 +78,7 @@ package struct TarIndex: Sendable {
         guard offset >= byteCount else { throw TarError(offset: offset, reason: "truncated header") }
     }
 
-    private mutating func take(_ header: Header, _ extended: Extended, start: Int64, size: Int64) throws {
+    private mutating func addEntry(_ header: Header, _ extended: Extended, start: Int64, size: Int64) throws {
         func malformed(_ reason: String) -> TarError { TarError(offset: start - Self.block, reason: reason) }
         let name = extended.path ?? header.name
         switch header.kind {

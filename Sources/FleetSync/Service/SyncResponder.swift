@@ -37,7 +37,7 @@ package struct SyncResponder: Responder {
                 if let name = fields.values("rollout").first {
                     return try await list(name, request, environment.access)
                 }
-                return try await take(Base64URL.decode(fields.values("report").first ?? "") ?? [], request)
+                return try await recordReport(Base64URL.decode(fields.values("report").first ?? "") ?? [], request)
             } catch let denial as AccessDenial {
                 return .text(denial.status, denial.reason, headers: denial.headers)
             } catch {
@@ -46,7 +46,7 @@ package struct SyncResponder: Responder {
         }
     }
 
-    private func take(_ bytes: [UInt8], _ request: Request) async throws -> Response {
+    private func recordReport(_ bytes: [UInt8], _ request: Request) async throws -> Response {
         let signed = try SignedReport(parsing: bytes)
         let (outcome, sequence) = fleet.table.update {
             ($0.record(signed, now: FleetService.now), $0.rows[signed.node]?.signed.report.sequence)

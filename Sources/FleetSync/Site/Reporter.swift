@@ -121,7 +121,7 @@ actor Reporter {
                 isUrgent = reply.sequence > sequence
                 sequence = max(sequence, reply.sequence)
                 if last.outage != nil { agent.wake() }
-                try await take(reply.offers, from: uplink)
+                try await fetchLists(reply.offers, from: uplink)
                 try await forward(to: uplink, &forwarded)
             } catch let refusal as Uplink.Refusal where refusal.status < 500 {
                 // A node of an earlier release takes the path for a module's.
@@ -175,7 +175,7 @@ return hasNews && .now - start >= .seconds(4) ? nil : next
                 "report=\(Base64URL.encode(signed.bytes))", limit: 64 << 10, environment.value))
     }
 
-    private func take(_ offers: [String: UInt64], from uplink: Uplink) async throws {
+    private func fetchLists(_ offers: [String: UInt64], from uplink: Uplink) async throws {
         for (name, serial) in offers {
             do {
                 let bytes = try await uplink.get(

@@ -34,7 +34,7 @@ struct Deflater: ~Copyable {
     /// Compresses the next bytes.
     /// - Parameter isLast: whether these bytes end the stream.
     mutating func pack(
-        _ input: UnsafeRawBufferPointer, isLast: Bool, into take: (UnsafeRawBufferPointer) throws -> Void
+        _ input: UnsafeRawBufferPointer, isLast: Bool, into emit: (UnsafeRawBufferPointer) throws -> Void
     ) rethrows {
         let start = input.baseAddress?.assumingMemoryBound(to: UInt8.self)
         state.pointee.next_in = UnsafeMutablePointer(mutating: start)
@@ -46,7 +46,7 @@ struct Deflater: ~Copyable {
             let result = isal_deflate(state)
             precondition(result == COMP_OK, "the workspace is large enough, and nothing else can fail")
             let count = output.count - Int(state.pointee.avail_out)
-            if count > 0 { try take(UnsafeRawBufferPointer(UnsafeBufferPointer(rebasing: output[..<count]))) }
+            if count > 0 { try emit(UnsafeRawBufferPointer(UnsafeBufferPointer(rebasing: output[..<count]))) }
         } while state.pointee.avail_out == 0
     }
 }

@@ -81,14 +81,14 @@ public struct ZipDirectory: Sendable {
     /// Reads the header at the window's position and advances past it. Returns nil if there is no header.
     private static func nextHeader(_ window: inout FileWindow) throws -> Header? {
         let start = window.position
-        guard let fixed = try window.take(ZipCentralHeader.byteCount),
+        guard let fixed = try window.nextBytes(ZipCentralHeader.byteCount),
             LittleEndian.uint32(fixed, at: 0) == ZipSignature.centralHeader
         else {
             window.position = start
             return nil
         }
         let fields = ZipCentralHeader(fixed)
-        guard let rest = try window.take(fields.followingByteCount) else {
+        guard let rest = try window.nextBytes(fields.followingByteCount) else {
             window.position = start
             return nil
         }
@@ -112,21 +112,21 @@ public struct ZipDirectory: Sendable {
             var field = extra.dropFirst(4).prefix(count)
             extra = extra.dropFirst(4 + count)
             guard tag == 1 else { continue }
-            func takeNumber() -> Int64? {
+            func readNumber() -> Int64? {
                 guard field.count >= 8 else { return nil }
                 defer { field = field.dropFirst(8) }
                 return Int64(exactly: LittleEndian.uint64(field, at: 0))
             }
             if header.fields.unpacked == .max {
-                guard let number = takeNumber() else { return false }
+                guard let number = readNumber() else { return false }
                 header.unpacked = number
             }
             if header.fields.packed == .max {
-                guard let number = takeNumber() else { return false }
+                guard let number = readNumber() else { return false }
                 header.packed = number
             }
             if header.fields.offset == .max {
-                guard let number = takeNumber() else { return false }
+                guard let number = readNumber() else { return false }
                 header.offset = number
             }
         }
@@ -228,7 +228,7 @@ package struct FileWindow {
     }
 
     /// Reads the next `count` bytes. Returns nil if the file ends before that.
-    package mutating func take(_ count: Int) throws -> ArraySlice<UInt8>? {
+    package mutating func nextBytes(_ count: Int) throws -> ArraySlice<UInt8>? {
         guard position >= 0, Int64(count) <= byteCount - position else { return nil }
         let end = bufferOffset + Int64(buffer.count)
         if position < bufferOffset || position + Int64(count) > end {

@@ -101,7 +101,7 @@ public struct ZipVerifier: ~Copyable, Sendable {
                 let taken = rest.prefix(wanted - pending.count)
                 pending += taken
                 rest = rest.dropFirst(taken.count)
-                if pending.count == wanted { takeRecord() }
+                if pending.count == wanted { parseRecord() }
             }
         }
     }
@@ -146,9 +146,9 @@ public struct ZipVerifier: ~Copyable, Sendable {
         wanted = count
     }
 
-    private mutating func takeRecord() {
+    private mutating func parseRecord() {
         switch expected {
-        case .record: takeSignature()
+        case .record: parseSignature()
         case .localHeader(nil):
             let header = ZipLocalHeader(pending)
             expected = .localHeader(header)
@@ -159,20 +159,20 @@ public struct ZipVerifier: ~Copyable, Sendable {
                 begin(header)
             }
         case .localHeader(let header?): begin(header)
-        case .descriptor: takeDescriptor()
+        case .descriptor: parseDescriptor()
         case .centralHeader:
             let header = ZipCentralHeader(pending)
             if pending.count < ZipCentralHeader.byteCount + header.followingByteCount {
                 wanted += header.followingByteCount
             } else {
-                takeCentralHeader(header)
+                parseCentralHeader(header)
             }
-        case .end: takeEnd()
+        case .end: parseEnd()
         case .stored, .deflated, .nothing: undecidable("found a zip record where entry data was expected")
         }
     }
 
-    private mutating func takeSignature() {
+    private mutating func parseSignature() {
         switch LittleEndian.uint32(pending, at: 0) {
         case ZipSignature.localHeader where directoryCount == 0:
             expected = .localHeader(nil)
@@ -285,7 +285,7 @@ public struct ZipVerifier: ~Copyable, Sendable {
         current?.absorb(contents)
     }
 
-    private mutating func takeDescriptor() {
+    private mutating func parseDescriptor() {
         guard let current else { return }
         let isSigned = LittleEndian.uint32(pending, at: 0) == ZipSignature.dataDescriptor
         if isSigned, wanted == 12 {
@@ -321,7 +321,7 @@ public struct ZipVerifier: ~Copyable, Sendable {
         expect(.record)
     }
 
-    private mutating func takeCentralHeader(_ header: ZipCentralHeader) {
+    private mutating func parseCentralHeader(_ header: ZipCentralHeader) {
         guard directoryCount < table.count else {
             return undecidable("the central directory lists more entries than the archive contains")
         }
@@ -336,7 +336,7 @@ public struct ZipVerifier: ~Copyable, Sendable {
         expect(.record)
     }
 
-    private mutating func takeEnd() {
+    private mutating func parseEnd() {
         let end = ZipEnd(pending)
         guard end.disk == 0, end.directoryDisk == 0, end.entriesOnDisk == end.entries, end.entries != .max,
             Int(end.entries) == table.count, directoryCount == table.count,

@@ -17,19 +17,19 @@ package struct SemanticVersion: Sendable {
     package init?(_ text: some StringProtocol) {
         var rest = Substring(text).utf8
         let zero = ("0" as Substring).utf8
-        guard rest.popFirst() == UInt8(ascii: "v"), let major = Self.takeNumber(&rest) else { return nil }
+        guard rest.popFirst() == UInt8(ascii: "v"), let major = Self.readNumber(&rest) else { return nil }
         self.major = major
         var minor = zero
         var patch = zero
         var written = 0
         if rest.first == UInt8(ascii: ".") {
             rest.removeFirst()
-            guard let number = Self.takeNumber(&rest) else { return nil }
+            guard let number = Self.readNumber(&rest) else { return nil }
             minor = number
             written = 1
             if rest.first == UInt8(ascii: ".") {
                 rest.removeFirst()
-                guard let number = Self.takeNumber(&rest) else { return nil }
+                guard let number = Self.readNumber(&rest) else { return nil }
                 patch = number
                 written = 2
             }
@@ -71,7 +71,7 @@ package struct SemanticVersion: Sendable {
         return comparePrereleases(left.prerelease, right.prerelease)
     }
 
-    private static func takeNumber(_ rest: inout Substring.UTF8View) -> Substring.UTF8View? {
+    private static func readNumber(_ rest: inout Substring.UTF8View) -> Substring.UTF8View? {
         let digits = rest.prefix(while: ASCII.isDigit)
         guard let first = digits.first, first != UInt8(ascii: "0") || digits.count == 1 else { return nil }
         rest = rest[digits.endIndex...]

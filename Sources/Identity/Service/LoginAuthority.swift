@@ -45,7 +45,7 @@ do { saved = try revocationsFile.read() ?? [UInt8]() } catch { saved = nil }
             : "identity/revocations in the node's data directory is unreadable, so no login is accepted; "
                 + "restore it, or remove it to accept revoked logins again, and reload"
         if let damage { logger.critical("\(damage)") }
-        take(saved ?? [], isTrusted: true)
+        mergeLists(saved ?? [], isTrusted: true)
     }
 
     var links: IdentityService.Links? {
@@ -87,7 +87,7 @@ do { saved = try revocationsFile.read() ?? [UInt8]() } catch { saved = nil }
         try await update { [self] in
             var list = state.withLock { $0.lists[key.id]?.list } ?? LoginRevocations()
             list.revoke(subject, now: Int64(time(nil)))
-            take(Array(Base64URL.encode(list.signed(by: key)).utf8), isTrusted: true)
+            mergeLists(Array(Base64URL.encode(list.signed(by: key)).utf8), isTrusted: true)
         }
     }
 
@@ -108,7 +108,7 @@ do { saved = try revocationsFile.read() ?? [UInt8]() } catch { saved = nil }
         if let damage { throw CommandFailure(.unavailable, damage) }
         try await lock.locked { @Sendable [self] in
             let saved = (try? await revocationsFile.load()) ?? []
-            take(saved, isTrusted: true)
+            mergeLists(saved, isTrusted: true)
             change()
             let lists = lists()
             if lists != saved { try await revocationsFile.save(lists) }
@@ -120,7 +120,7 @@ do { saved = try revocationsFile.read() ?? [UInt8]() } catch { saved = nil }
         return LoginRevocations.open(bytes).map { ($0.value, $0.signer, bytes) }
     }
 
-    private func take(_ text: [UInt8], isTrusted: Bool) {
+    private func mergeLists(_ text: [UInt8], isTrusted: Bool) {
         for line in text.split(separator: 10) {
             let start = Base64URL.decode(String(decoding: line.prefix(44), as: UTF8.self)) ?? []
             guard isTrusted || NodeID(bytes: Array(start.prefix(NodeID.byteCount))).map(trusts) == true,
@@ -181,10 +181,10 @@ if !Task.isCancelled { logger.error("failed to save revoked logins: \(error)") }
         for member in signers where member.node != links.key.id {
             let reply = try? await links.network?.tunnel(
                 TunneledRequest(Self.path + "?" + query), at: member.node, until: .now + .seconds(10))
-            take(reply?.body ?? [], isTrusted: false)
+            mergeLists(reply?.body ?? [], isTrusted: false)
         }
         for parent in links.parents {
-            take((try? await links.get(Self.path, query: query, from: parent)) ?? [], isTrusted: false)
+            mergeLists((try? await links.get(Self.path, query: query, from: parent)) ?? [], isTrusted: false)
         }
     }
 }

@@ -54,7 +54,7 @@ package struct DeltaDecoder {
             } else if !packs.isFull, !lastPackIsSerial || packs.isEmpty,
                 let completed = try await frames.next()
             {
-                try take(completed)
+                try process(completed)
             } else if let bytes = try await packs.next() {
                 if let checked = try check(bytes) { return checked }
             } else if hasEndFrame {
@@ -96,7 +96,7 @@ package struct DeltaDecoder {
         guard budget >= 0, pieces.length <= DeltaFrame.sizeLimit else { throw .tooLarge }
     }
 
-    private mutating func take(_ completed: Completed) throws {
+    private mutating func process(_ completed: Completed) throws {
         switch completed {
         case .uncompressed(let bytes):
             let surplus = max(0, consumed - DeflateRun.historyLimit)
