@@ -132,8 +132,8 @@ package final class CertificateService: Responder {
     /// Tells members when their names have changed, so that they need not poll over the WAN.
     private func announceGrants() async {
         guard network != nil else { return }
-var (last, waiting) = (String?.none, Set<String>())
-await PeriodicTask.run(every: Self.interval, starting: .afterInterval) {
+        var (last, waiting) = (String?.none, Set<String>())
+        await PeriodicTask.run(every: Self.interval, starting: .afterInterval) {
             do {
                 let text = try await NIOThreadPool.singleton.runIfActive { [directory] in
                     try? TextFile(directory.grantsFile).text

@@ -8,7 +8,7 @@ extension TLSDirectory {
     package func readGrants() throws -> NameGrants {
         if access(grantsFile, F_OK) != 0, errno == ENOENT { return NameGrants() }
         let text = try TextFile(grantsFile).text
-        guard let grants = try? JSONDecoder().decode(NameGrants.self, from: Data(text.utf8)) else {
+        guard let grants = try? JSONCoding.decode(NameGrants.self, from: text.utf8) else {
             throw CommandFailure(
                 .badData,
                 "\(grantsFile) is corrupt, so members get no certificates; restore it from a backup, or remove it and review `edgenode tls grants`"
@@ -28,9 +28,7 @@ extension TLSDirectory {
         var grants = before
         let value = try change(&grants)
         if grants != before {
-            let encoder = JSONEncoder()
-            encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-            try write(String(decoding: try encoder.encode(grants), as: UTF8.self) + "\n", to: grantsFile)
+            try write(String(decoding: try JSONCoding.encode(grants), as: UTF8.self) + "\n", to: grantsFile)
         }
         return value
     }

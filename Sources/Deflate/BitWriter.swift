@@ -16,9 +16,6 @@ struct BitWriter {
         (UInt8(truncatingIfNeeded: waiting >> UInt64(count & ~7)), count & 7)
     }
 
-    /// The number of complete bytes written so far.
-    var wholeCount: Int { bytes.count + count / 8 }
-
     /// Writes the low `bits` bits of `value`, at most 32.
     @inline(__always)
     mutating func write(_ value: UInt64, _ bits: Int) {

@@ -180,12 +180,15 @@ final class PairMatcher: BlockMatcher {
         if isThorough {
             // Try the distance of the previous match.
             let from = match.position + 1 - distance
-            if LookaheadBytes.stand(value >> 8, at: from, block.bytes), replaceIfLonger(match.position + 1, from) {
+            if LookaheadBytes.stand(value >> 8, at: from, block.bytes),
+                replaceIfLonger(match.position + 1, from)
+            {
                 return
             }
         }
         guard next - candidates.0 < MatchLimits.farthest else { return }
-        if LookaheadBytes.stand(following, at: candidates.0, block.bytes), replaceIfLonger(next, candidates.0),
+        if LookaheadBytes.stand(following, at: candidates.0, block.bytes),
+            replaceIfLonger(next, candidates.0),
             !isThorough
         {
             return

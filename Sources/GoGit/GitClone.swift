@@ -203,11 +203,7 @@ final class GitClone: Sendable {
 
     /// Starts prefetching the files of all refs, so that they are available while the server is unreachable.
     func complete(_ refs: GitRefs) {
-        let isNew = completed.withLock { last in
-            defer { last = refs }
-            return last != refs
-        }
-        guard isNew else { return }
+        guard completed.withLock({ exchange(&$0, with: refs) }) != refs else { return }
         Task { [self] in
             do throws(GitFailure) {
                 try await contents.provide(

@@ -214,8 +214,8 @@ struct GitModule: Sendable {
     private func checked(
         _ version: ModuleVersion, _ commit: GitCommit, _ home: Home, wanted: ModuleVersion?
     ) async throws(GitFailure) -> GitRevision {
-        let core = version.isIncompatible ? String(version.text.dropLast(13)) : version.text
-        let wantedCore = wanted.map { $0.isIncompatible ? String($0.text.dropLast(13)) : $0.text }
+        let core = version.tagText
+        let wantedCore = wanted?.tagText
         func refused(_ reason: String) -> GitFailure { .notFound("\(module.path)@\(version): \(reason)") }
         var text = core == wantedCore ? wanted?.text ?? core : version.text
         guard let plain = try? ModuleVersion(core) else { throw refused("not a valid version") }
@@ -336,7 +336,7 @@ struct GitModule: Sendable {
             }
             return
         }
-        let core = base.isIncompatible ? String(base.text.dropLast(13)) : base.text
+        let core = base.tagText
         guard !commit.tags.contains(module.tagPrefix + core) else {
             throw refused("the commit has the tag \(module.tagPrefix + core); request that version instead")
         }

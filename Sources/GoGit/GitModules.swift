@@ -6,8 +6,6 @@ import Support
 import Synchronization
 import Upstream
 
-import class FoundationEssentials.FileManager
-
 #if canImport(Glibc)
     import Glibc
 #endif
@@ -228,8 +226,7 @@ package final class GitModules: UpstreamTransport {
         _ version: ModuleVersion, _ refs: GitRefs, _ home: RepositoryModule, _ clone: GitClone
     ) async -> Bool {
         guard let pseudo = PseudoVersion(version) else {
-            let text = version.isIncompatible ? String(version.text.dropLast(13)) : version.text
-            return refs.commits["refs/tags/\(home.tagPrefix)\(text)"] != nil
+            return refs.commits["refs/tags/\(home.tagPrefix)\(version.tagText)"] != nil
         }
         guard let digits = GitObjectID(pseudo.revision.utf8) else { return false }
         let module = GitModule(module: home, clone: clone, refs: refs, timeout: configuration.timeout)

@@ -1,8 +1,6 @@
 import GoModule
 import Support
 
-import class FoundationEssentials.JSONEncoder
-
 /// The `Origin` field of a version's `.info`, in the go command's format.
 struct GitOrigin: Encodable {
     private struct Info: Encodable {
@@ -33,13 +31,10 @@ struct GitOrigin: Encodable {
 
     /// The `.info` of a version.
     static func info(of revision: GitRevision, _ module: GitModule) -> [UInt8] {
-        let encoder = JSONEncoder()
-        // Sorted keys make the output deterministic.
-        encoder.outputFormatting = [.withoutEscapingSlashes, .sortedKeys]
         let info = Info(
             version: revision.version.text, time: CommitTime(revision.commit.time).text,
             origin: GitOrigin(revision, module))
-        return (try? encoder.encode(info)).map { Array($0) } ?? []
+        return (try? JSONCoding.encode(info)) ?? []
     }
 
     private init(_ revision: GitRevision, _ module: GitModule) {

@@ -51,11 +51,7 @@ final class GitProgram: Sendable {
     ) async throws(GitFailure) -> Result {
         let pool = location == .clone ? clones : remotes
         do {
-            return try await pool.runIfActive { () -> Swift.Result<Result, GitFailure> in
-                do throws(GitFailure) { return .success(try work()) } catch {
-                    return .failure(error)
-                }
-            }.get()
+            return try await pool.runIfActive { try work() }
         } catch let failure as GitFailure {
             throw failure
         } catch {

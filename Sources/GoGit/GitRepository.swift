@@ -35,7 +35,7 @@ struct GitRepository: Sendable {
     /// on the clone.
     func disableExportAttributes() throws(GitFailure) {
         mkdir(folder + "/info", 0o700)
-try Self.write(Array("* -export-subst -export-ignore\n".utf8), to: folder + "/info/attributes")
+        try Self.write(Array("* -export-subst -export-ignore\n".utf8), to: folder + "/info/attributes")
     }
 
     /// Replaces a file of a repository atomically.

@@ -99,24 +99,9 @@ public struct GitSource: Hashable, Sendable {
     private static func filled(_ url: String, _ root: String) throws(GitRemoteError) -> GitRemote {
         let path = root.split(separator: "/").dropFirst().joined(separator: "/")
         let name = root.split(separator: "/").last.map(String.init) ?? root
-        var text = ""
-        var rest = url[...]
-        while let first = rest.first {
-            if rest.hasPrefix("{path}") {
-                text += path
-                rest = rest.dropFirst(6)
-            } else if rest.hasPrefix("{repository}") {
-                text += root
-                rest = rest.dropFirst(12)
-            } else if rest.hasPrefix("{name}") {
-                text += name
-                rest = rest.dropFirst(6)
-            } else {
-                text.append(first)
-                rest = rest.dropFirst()
-            }
-        }
-        return try GitRemote(text)
+        return try GitRemote(
+            url.replacing("{path}", with: path).replacing("{repository}", with: root).replacing(
+                "{name}", with: name))
     }
 }
 

@@ -11,10 +11,7 @@ final class MemoryBody: UpstreamBody {
     init(_ bytes: [UInt8]) { rest = Mutex(bytes) }
 
     func next() async throws(UpstreamFailure) -> ByteBuffer? {
-        let bytes = rest.withLock { rest in
-            defer { rest = [] }
-            return rest
-        }
+        let bytes = rest.withLock { exchange(&$0, with: []) }
         return bytes.isEmpty ? nil : ByteBuffer(bytes: bytes)
     }
 

@@ -1,4 +1,5 @@
 import GoModule
+import Support
 
 /// The location of a module in its repository, and the tags that belong to it (golang.org/ref/mod, "Mapping
 /// versions to commits").
@@ -65,9 +66,9 @@ package struct RepositoryModule: Hashable, Sendable {
         for line in Lines(file) where !line.isEmpty {
             var text = String(decoding: line, as: UTF8.self)
             if let comment = text.firstRange(of: "//") { text = String(text[..<comment.lowerBound]) }
-            let words = text.trimmed
+            let words = text.trimmed(of: \.isWhitespace)
             guard words.hasPrefix("module") else { continue }
-            let path = String(words.dropFirst(6)).trimmed
+            let path = String(words.dropFirst(6)).trimmed(of: \.isWhitespace)
             guard !path.isEmpty, path.utf8.count < words.utf8.count - 6 else { continue }
             guard let quote = path.first, quote == "\"" || quote == "`" else { return path }
             guard path.count > 1, path.last == quote, !path.dropFirst().dropLast().contains(quote) else {
@@ -76,12 +77,5 @@ package struct RepositoryModule: Hashable, Sendable {
             return String(path.dropFirst().dropLast())
         }
         return ""
-    }
-}
-
-extension String {
-    fileprivate var trimmed: String {
-        let start = drop { $0.isWhitespace }
-        return start.lastIndex { !$0.isWhitespace }.map { String(start[...$0]) } ?? ""
     }
 }

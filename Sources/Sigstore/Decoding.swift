@@ -1,5 +1,6 @@
+import Support
+
 import struct FoundationEssentials.Data
-import class FoundationEssentials.JSONDecoder
 
 /// The reason why a signature does not count.
 package struct SignatureError: Error, CustomStringConvertible {
@@ -15,7 +16,7 @@ func decode<Value: Decodable>(_ bytes: some Collection<UInt8>, as what: String) 
     -> Value
 {
     guard bytes.count <= signatureByteLimit else { throw SignatureError("the \(what) is larger than 1 MiB") }
-    do { return try JSONDecoder().decode(Value.self, from: Data(bytes)) } catch {
+    do { return try JSONCoding.decode(Value.self, from: bytes) } catch {
         throw SignatureError("the \(what) is malformed")
     }
 }

@@ -1,8 +1,5 @@
 import Support
 
-import struct FoundationEssentials.Data
-import class FoundationEssentials.JSONDecoder
-
 /// Bounds the time and memory for decoding one database. Limits in bytes do not, because a JSON value of two bytes
 /// can take hundreds when it is decoded.
 struct DecodingBudget {
@@ -25,7 +22,7 @@ struct DecodingBudget {
         guard count <= limit, values <= Self.valueLimit else {
             throw CommandFailure(.badData, "the database has too many JSON values")
         }
-        return try JSONDecoder().decode(type, from: Data(bytes))
+        return try JSONCoding.decode(type, from: bytes)
     }
 
     /// Counts the estimated memory of an advisory that is kept.

@@ -50,7 +50,7 @@ package final class ScheduledWarming: Sendable {
 
     private static let checkInterval = Duration.seconds(5)
     private static let backoff = Backoff(initial: .seconds(300), maximum: .seconds(4800))
-private static let attemptLimit = 6
+    private static let attemptLimit = 6
     /// The maximum number of failures logged per run.
     private static let loggedFailureLimit = 20
 
@@ -64,9 +64,9 @@ private static let attemptLimit = 6
         var state = State(plan: plan)
         do {
             let decoder = JSONDecoder()
-decoder.dateDecodingStrategy = .iso8601
-let records = try self.file.read([String: WarmRecord].self, decoder: decoder) ?? [:]
-state.lists = records.mapValues { List(record: $0) }
+            decoder.dateDecodingStrategy = .iso8601
+            let records = try self.file.read([String: WarmRecord].self, decoder: decoder) ?? [:]
+            state.lists = records.mapValues { List(record: $0) }
         } catch {
             logger.warning(
                 "failed to read the warming history \(file); lists will be warmed at their next scheduled time: \(error)"
@@ -137,7 +137,7 @@ state.lists = records.mapValues { List(record: $0) }
             Task {
                 // Poll, because the system clock may be changed in the meantime.
                 await PeriodicTask.run { end > .now ? Self.checkInterval : nil }
-if !Task.isCancelled { run.cancel() }
+                if !Task.isCancelled { run.cancel() }
             }
         }
         let result = await withTaskCancellationHandler {
@@ -224,9 +224,9 @@ if !Task.isCancelled { run.cancel() }
 
     private func saveRecords() {
         let encoder = JSONEncoder()
-encoder.dateEncodingStrategy = .iso8601
-encoder.outputFormatting = [.prettyPrinted, .sortedKeys]
-do { try file.write(encoder.encode(state.withLock { $0.lists.mapValues(\.record) })) } catch {
+        encoder.dateEncodingStrategy = .iso8601
+        encoder.outputFormatting = [.prettyPrinted, .sortedKeys]
+        do { try file.write(encoder.encode(state.withLock { $0.lists.mapValues(\.record) })) } catch {
             logger.warning(
                 "failed to save the warming history to \(file.path); lists may be warmed again after a restart: \(error)"
             )

@@ -47,10 +47,8 @@ package struct Exporter: Sendable {
 
     private func collect(_ request: ExportRequest, hosted: ReplicatedContent?) async throws -> ExportPlan {
         var plan = ExportPlan()
-        var modules: [ModuleIdentity] = []
-        for text in request.modules { modules.append(try Self.module(text)) }
-        var modFiles: [ModuleIdentity] = []
-        for text in request.modFiles { modFiles.append(try Self.module(text)) }
+        var modules = try request.modules.map(Self.module)
+        var modFiles = try request.modFiles.map(Self.module)
         for group in (modules + modFiles).map({ HostedGroup($0) })
         where hosted?.tables.modules(of: group) != nil {
             do { try await hosted?.fetchModule(group) } catch { plan.note("\(error)") }
@@ -194,15 +192,13 @@ package struct Exporter: Sendable {
     }
 
     private static func module(_ text: String) throws(CommandFailure) -> ModuleIdentity {
+        guard let at = text.lastIndex(of: "@") else {
+            throw CommandFailure(.usage, "\(text) has no version: expected module@version")
+        }
         do {
-            guard let at = text.lastIndex(of: "@") else {
-                throw CommandFailure(.usage, "\(text) has no version: expected module@version")
-            }
             return ModuleIdentity(
                 path: try ModulePath(String(text[..<at])), version: try ModuleVersion(text[at...].dropFirst())
             )
-        } catch let failure as CommandFailure {
-            throw failure
         } catch {
             throw CommandFailure(.usage, "\(text): \(error)")
         }

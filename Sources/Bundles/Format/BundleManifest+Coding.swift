@@ -1,20 +1,15 @@
 import ChunkStore
 import Support
 
-import struct FoundationEssentials.Data
 import struct FoundationEssentials.Date
-import class FoundationEssentials.JSONDecoder
-import class FoundationEssentials.JSONEncoder
 
 extension BundleManifest {
     /// Encodes the manifest for a bundle. Equal manifests have equal encodings.
     public func encoded() throws -> [UInt8] {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         var bytes: [UInt8] = []
         func append(_ line: some Encodable) throws {
             let start = bytes.count
-            bytes += try encoder.encode(line)
+            bytes += try JSONCoding.encode(line)
             bytes.append(UInt8(ascii: "\n"))
             guard bytes.count - start <= Self.maximumLine else {
                 throw BundleError.tooLarge("a line of the manifest has \(bytes.count - start) bytes")
@@ -36,7 +31,6 @@ extension BundleManifest {
         guard bytes.isEmpty || bytes.last == UInt8(ascii: "\n") else {
             throw .malformedManifest(line: 0, "the last line has no newline")
         }
-        let decoder = JSONDecoder()
         var objects: [BundleObject] = []
         var names = 0
         var number = 0
@@ -50,7 +44,7 @@ extension BundleManifest {
                 throw malformed("the line is longer than \(Self.maximumLine) bytes")
             }
             let parsed: AnyLine
-            do { parsed = try decoder.decode(AnyLine.self, from: Data(line)) } catch {
+            do { parsed = try JSONCoding.decode(AnyLine.self, from: line) } catch {
                 throw malformed("not a valid manifest entry")
             }
             guard parsed.unknown == nil else { throw malformed("unknown key \(parsed.unknown ?? "")") }
@@ -153,20 +147,13 @@ private struct AnyLine: Decodable {
     var reference: ReferenceLine?
     var unknown: String?
 
-    private struct Key: CodingKey {
-        var stringValue: String
-        var intValue: Int? { nil }
-        init(stringValue: String) { self.stringValue = stringValue }
-        init?(intValue: Int) { nil }
-    }
-
     private static let objectKeys: Set = ["object", "size", "absent", "delta"]
     private static let referenceKeys: Set = [
         "reference", "origin", "learned", "checked", "verification", "access", "type", "validator", "h1",
     ]
 
     init(from decoder: any Decoder) throws {
-        let keys = Set(try decoder.container(keyedBy: Key.self).allKeys.map(\.stringValue))
+        let keys = Set(try decoder.container(keyedBy: JSONCoding.Key.self).allKeys.map(\.stringValue))
         let isObject = keys.contains("object")
         unknown = keys.subtracting(isObject ? Self.objectKeys : Self.referenceKeys).min()
         guard unknown == nil else { return }

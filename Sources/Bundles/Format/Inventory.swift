@@ -78,12 +78,7 @@ public struct InventoryError: Error, Equatable, CustomStringConvertible {
     /// The line number, starting at 1.
     public let line: Int
     /// Whether the file is truncated.
-    public let isCut: Bool
-
-    init(line: Int, isCut: Bool = false) {
-        self.line = line
-        self.isCut = isCut
-    }
+    public var isCut = false
 
     public var description: String {
         isCut

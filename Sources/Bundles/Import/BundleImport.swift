@@ -31,7 +31,8 @@ struct BundleImport: Sendable {
             if !imageReferences.isEmpty {
                 try await recordingRefusals {
                     let rebuilt = try await rebuild(index, for: imageReferences[0].name)
-                    let slice = rebuilt == nil ? try await available(index, for: imageReferences[0].name) : nil
+                    let slice =
+                        rebuilt == nil ? try await available(index, for: imageReferences[0].name) : nil
                     let outcome = try await images.importBlob(
                         objects[index].digest, size: objects[index].size, from: slice, rebuilt: rebuilt,
                         references: imageReferences)

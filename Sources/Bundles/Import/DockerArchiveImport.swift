@@ -3,10 +3,7 @@ import OCI
 import PullThrough
 import Support
 
-import struct FoundationEssentials.Data
 import struct FoundationEssentials.Date
-import class FoundationEssentials.JSONDecoder
-import class FoundationEssentials.JSONEncoder
 
 /// Imports the `docker save` format of older Docker releases, which has uncompressed layers and no image
 /// manifest. A manifest is generated deterministically; its digest differs from the one in the image's
@@ -54,7 +51,7 @@ struct DockerArchiveImport: Sendable {
         let tree = tree
         let entries = try await FileBytes.onThread { () throws -> [Entry] in
             let bytes = try tree.bytes("manifest.json", limit: Manifest.limit) ?? []
-            do { return try JSONDecoder().decode([Entry].self, from: Data(bytes)) } catch {
+            do { return try JSONCoding.decode([Entry].self, from: bytes) } catch {
                 throw SourceError("manifest.json is not in docker save format: \(error)")
             }
         }
@@ -131,7 +128,7 @@ struct DockerArchiveImport: Sendable {
         guard let bytes = try tree.bytes(entry.config, limit: Manifest.limit),
             let file = try tree.file(entry.config)
         else { throw ImageImportError("the archive is missing \(entry.config)") }
-        guard let configuration = try? JSONDecoder().decode(Configuration.self, from: Data(bytes)),
+        guard let configuration = try? JSONCoding.decode(Configuration.self, from: bytes),
             configuration.rootfs.layers.count == entry.layers.count,
             entry.layers.count <= Self.layersAtMost
         else {
@@ -156,7 +153,7 @@ struct DockerArchiveImport: Sendable {
         return (config, layers)
     }
 
-    private struct Made: Encodable {
+    private struct GeneratedManifest: Encodable {
         struct Pointer: Encodable {
             var digest: String
             var mediaType: String
@@ -174,10 +171,10 @@ struct DockerArchiveImport: Sendable {
     }
 
     private static func manifest(_ config: Descriptor, _ layers: [Descriptor]) throws -> [UInt8] {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-        return Array(
-            try encoder.encode(Made(config: Made.Pointer(config), layers: layers.map { Made.Pointer($0) })))
+        try JSONCoding.encode(
+            GeneratedManifest(
+                config: GeneratedManifest.Pointer(config),
+                layers: layers.map { GeneratedManifest.Pointer($0) }))
     }
 
     private func reference(_ name: ReferenceName, _ target: Descriptor, _ type: String) -> Reference {

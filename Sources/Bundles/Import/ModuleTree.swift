@@ -55,8 +55,8 @@ struct CachedRecords: SumDBImportData {
     let database: String
     let modules: [ModuleIdentity]
     let head: [UInt8]? = nil
-    private let tree: any SourceTree
-    private let folder: String
+    let tree: any SourceTree
+    let folder: String
 
     /// Returns the records of every database in the tree, sorted by database name.
     static func all(in files: ModuleTree) -> [CachedRecords] {
@@ -73,13 +73,6 @@ struct CachedRecords: SumDBImportData {
         return found.sorted { $0.key < $1.key }.map { name, modules in
             CachedRecords(database: name, modules: modules, tree: files.tree, folder: "\(prefix)\(name)/")
         }
-    }
-
-    private init(database: String, modules: [ModuleIdentity], tree: any SourceTree, folder: String) {
-        self.database = database
-        self.modules = modules
-        self.tree = tree
-        self.folder = folder
     }
 
     private static func identity(_ text: Substring) -> ModuleIdentity? {

@@ -136,7 +136,7 @@ package struct TarIndex: Sendable {
         return parts.isEmpty ? nil : parts.joined(separator: "/")
     }
 
-    private static func text(_ bytes: [UInt8]) -> String {
+    fileprivate static func text(_ bytes: some Collection<UInt8>) -> String {
         String(decoding: bytes.prefix { $0 != 0 }, as: UTF8.self)
     }
 }
@@ -150,9 +150,7 @@ private struct Header {
 
     /// Returns nil if the size field is not a number.
     init?(_ bytes: [UInt8]) {
-        func text(_ range: Range<Int>) -> String {
-            String(decoding: bytes[range].prefix { $0 != 0 }, as: UTF8.self)
-        }
+        func text(_ range: Range<Int>) -> String { TarIndex.text(bytes[range]) }
         guard let size = Self.number(bytes[124..<136]) else { return nil }
         self.size = size
         kind = Character(Unicode.Scalar(bytes[156]))

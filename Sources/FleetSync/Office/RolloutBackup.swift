@@ -2,9 +2,7 @@ import Fleet
 import Prefetch
 import Support
 
-import struct FoundationEssentials.Data
 import class FoundationEssentials.FileManager
-import class FoundationEssentials.JSONDecoder
 
 /// The files of `fleet/` that a head office cannot get from anywhere else: its drafts, its signed lists, and the
 /// reports that tell it which sites exist. They are named by their paths relative to the data directory. Calls block.
@@ -63,6 +61,6 @@ package struct RolloutBackup {
 
     /// A node ignores a corrupt file too, and raises an alarm about it.
     private static func decode(_ bytes: [UInt8]?) -> Drafts {
-        bytes.flatMap { try? JSONDecoder().decode(Drafts.self, from: Data($0)) } ?? [:]
+        bytes.flatMap { try? JSONCoding.decode(Drafts.self, from: $0) } ?? [:]
     }
 }

@@ -65,9 +65,15 @@ package final class FleetService: Sendable {
             group.addTask { await self.publisher.restorePins() }
             group.addTask { await self.reporter.run(health: health) }
             group.addTask {
-                await PeriodicTask.run(every: .seconds(1), starting: .afterInterval) { await self.publisher.promoteCanaries { self.status } }
+                await PeriodicTask.run(every: .seconds(1), starting: .afterInterval) {
+                    await self.publisher.promoteCanaries { self.status }
+                }
             }
-            group.addTask { await PeriodicTask.run(every: .seconds(1), starting: .afterInterval) { await self.publisher.refresh() } }
+            group.addTask {
+                await PeriodicTask.run(every: .seconds(1), starting: .afterInterval) {
+                    await self.publisher.refresh()
+                }
+            }
             group.addTask { await self.keepTableSaved() }
             group.addTask { await self.followSettings(apply) }
         }

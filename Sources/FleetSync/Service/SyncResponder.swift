@@ -37,7 +37,8 @@ package struct SyncResponder: Responder {
                 if let name = fields.values("rollout").first {
                     return try await list(name, request, environment.access)
                 }
-                return try await recordReport(Base64URL.decode(fields.values("report").first ?? "") ?? [], request)
+                return try await recordReport(
+                    Base64URL.decode(fields.values("report").first ?? "") ?? [], request)
             } catch let denial as AccessDenial {
                 return .text(denial.status, denial.reason, headers: denial.headers)
             } catch {

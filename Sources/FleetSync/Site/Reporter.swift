@@ -94,8 +94,8 @@ actor Reporter {
                 // As a client's traffic, reports would keep pausing the downloads that they report on.
                 loops[uplink] = Flow.$isPrefetch.withValue(true) { Task { await loop(uplink, health) } }
             }
-        return min(environment.value.interval, .seconds(2))
-}
+            return min(environment.value.interval, .seconds(2))
+        }
         for loop in loops.values { loop.cancel() }
     }
 
@@ -156,16 +156,16 @@ actor Reporter {
     {
         let (start, kept) = (ContinuousClock.now, environment.value.keptNames())
         let step = min(pause, .seconds(1))
-await PeriodicTask.run(after: step) {
-let next = .now - start < pause ? step : nil
-rejections = rejections.filter { $0.value.retry > .now }
-guard let sent else { return next }
-if environment.value.keptNames() != kept { return nil }
-let now = entries
-if now.mapValues(\.progress.state) != sent.mapValues(\.progress.state) { return nil }
-let hasNews =
-now != sent || table.value.rows.contains { forwarded[$0] != $1.signed.report.sequence }
-return hasNews && .now - start >= .seconds(4) ? nil : next
+        await PeriodicTask.run(after: step) {
+            let next = .now - start < pause ? step : nil
+            rejections = rejections.filter { $0.value.retry > .now }
+            guard let sent else { return next }
+            if environment.value.keptNames() != kept { return nil }
+            let now = entries
+            if now.mapValues(\.progress.state) != sent.mapValues(\.progress.state) { return nil }
+            let hasNews =
+                now != sent || table.value.rows.contains { forwarded[$0] != $1.signed.report.sequence }
+            return hasNews && .now - start >= .seconds(4) ? nil : next
         }
     }
 

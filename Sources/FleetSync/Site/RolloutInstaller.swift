@@ -3,10 +3,10 @@ import Bandwidth
 import ChunkStore
 import Fleet
 import Gossip
+import OCI
 import Prefetch
 import Support
 import Synchronization
-
 
 /// One attempt to bring a rollout onto this node: it pins, fetches and checks the content, and then switches the tags.
 /// An attempt may be canceled or killed at any point and repeated.
@@ -166,10 +166,7 @@ struct RolloutInstaller: Sendable {
         for image in content.imageReferences {
             let subject = PolicySubject.image(
                 try prefetcher.storedRepository(of: image), tag: image.tag, digest: image.digest)
-            guard case .deny(let reason) = await environment.policy.verdict(on: subject).value else {
-                continue
-            }
-            throw Prefetcher.Failure("this node's policy denies \(image): \(reason)", isDenial: true)
+            try require(await environment.policy.verdict(on: subject).value, for: image)
         }
     }
 
@@ -179,10 +176,13 @@ struct RolloutInstaller: Sendable {
             guard let digest = image.digest else { continue }
             let manifest = PolicyContent.manifest(
                 try prefetcher.storedRepository(of: image), tag: image.tag, digest)
-            if case .deny(let reason) = await environment.policy.verdict(onContent: manifest).value {
-                throw Prefetcher.Failure("this node's policy denies \(image): \(reason)", isDenial: true)
-            }
+            try require(await environment.policy.verdict(onContent: manifest).value, for: image)
         }
+    }
+
+    private func require(_ verdict: PolicyVerdict, for image: ImageReference) throws {
+        guard case .deny(let reason) = verdict else { return }
+        throw Prefetcher.Failure("this node's policy denies \(image): \(reason)", isDenial: true)
     }
 
     /// Gives up the previous revision if only that makes room.
@@ -249,7 +249,7 @@ struct RolloutInstaller: Sendable {
             group.addTask {
                 var estimator = RateEstimator()
                 await PeriodicTask.run {
-guard hours?.contains(.now) ?? true else { return nil }
+                    guard hours?.contains(.now) ?? true else { return nil }
                     var progress = Self.progress(.fetching, survey)
                     let count = received.value
                     progress.bytes += count
@@ -257,8 +257,8 @@ guard hours?.contains(.now) ?? true else { return nil }
                     progress.secondsLeft = estimator.seconds(for: max(0, survey.missingBytes - count))
                     report(progress)
                     return .milliseconds(500)
-}
-try Task.checkCancellation()
+                }
+                try Task.checkCancellation()
                 return false
             }
             defer { group.cancelAll() }

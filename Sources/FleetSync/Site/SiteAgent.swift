@@ -164,9 +164,10 @@ actor SiteAgent {
             }
             last = progress
             let firstRetry = min(interval, .seconds(2))
-let pause =
-switch progress.state {
-                case .failed: Backoff(initial: firstRetry, maximum: firstRetry * 128).delay(doublings: failures - 1)
+            let pause =
+                switch progress.state {
+                case .failed:
+                    Backoff(initial: firstRetry, maximum: firstRetry * 128).delay(doublings: failures - 1)
                 case .waiting where progress.totalBytes == nil && rollout.promoted: min(interval, .seconds(3))
                 case .waiting: interval
                 default: interval * 4

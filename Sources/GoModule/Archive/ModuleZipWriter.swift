@@ -102,12 +102,8 @@ package struct ModuleZipWriter: ~Copyable {
     /// Adds a whole file.
     package mutating func add(_ bytes: [UInt8], as name: [UInt8]) throws(Failure) {
         try begin(name, size: Int64(bytes.count))
-        let result = bytes.withUnsafeBytes { bytes -> Result<Void, Failure> in
-            do throws(Failure) { return .success(try add(bytes, isLast: true)) } catch {
-                return .failure(error)
-            }
-        }
-        try result.get()
+        try bytes.withUnsafeBytes { bytes in Result { () throws(Failure) in try add(bytes, isLast: true) } }
+            .get()
     }
 
     /// Writes the central directory and completes the zip.

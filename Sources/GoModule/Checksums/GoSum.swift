@@ -100,12 +100,6 @@ public struct GoSum: Sendable {
         self.lines = lines
     }
 
-    /// Returns the checksums listed for one file of a module. There are several if the version was retagged
-    /// upstream.
-    public func hashes(of module: ModuleIdentity, _ subject: GoSumLine.Subject) -> [ModuleHash] {
-        lines.filter { $0.module == module && $0.subject == subject }.map(\.hash)
-    }
-
     /// The distinct module versions that have a zip checksum, not only a go.mod checksum, in file order.
     public var modulesWithZips: [ModuleIdentity] { Self.unique(lines.filter { $0.subject == .zip }) }
 

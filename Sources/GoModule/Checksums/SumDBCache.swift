@@ -28,9 +28,6 @@ public struct SumDBCache: Sendable {
     /// Adds a record whose lookup is now cached.
     public mutating func insert(record: Int64) { records.insert(record) }
 
-    /// Forgets a record whose lookup was dropped.
-    public mutating func remove(record: Int64) { records.remove(record) }
-
     /// Offers a head that was verified to be consistent with all earlier heads. It is ignored unless it is
     /// newer than the known heads.
     public mutating func offer(_ head: SignedTreeHead) {

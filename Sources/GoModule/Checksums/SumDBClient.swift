@@ -1,3 +1,4 @@
+import Support
 import Synchronization
 
 /// The network and storage operations that a `SumDBClient` depends on.
@@ -159,17 +160,7 @@ public final class SumDBClient: Sendable {
 
     private func hashes(of nodes: [TreeNode], in head: TreeHead) async throws -> [TreeHash] {
         let plan = TilePlan(head: head, nodes: nodes)
-        let data = try await withThrowingTaskGroup(of: (Int, [UInt8]).self) { group in
-            var data = [[UInt8]](repeating: [], count: plan.tiles.count)
-            for (index, tile) in plan.tiles.enumerated() {
-                if index >= Self.tilesAtOnce, let (done, bytes) = try await group.next() {
-                    data[done] = bytes
-                }
-                group.addTask { (index, try await self.fetch(tile)) }
-            }
-            for try await (index, bytes) in group { data[index] = bytes }
-            return data
-        }
+        let data = try await plan.tiles.concurrentMap(atOnce: Self.tilesAtOnce) { try await self.fetch($0) }
         let hashes = try plan.authenticate(data)
         await source.save(zip(plan.tiles, data).map { (tile: $0, hashes: $1) })
         return hashes

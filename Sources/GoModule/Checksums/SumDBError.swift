@@ -49,14 +49,6 @@ public struct SumDBFork: Error, Hashable, Sendable, CustomStringConvertible {
     /// the same size.
     public let proof: [TreeHash]
 
-    /// Whether the report proves the fork without further requests, given that both notes are signed: the
-    /// newer tree contains `found` where the older one has a different hash.
-    public var isVerified: Bool {
-        guard found != older.head.hash else { return false }
-        let roots = TreeProof.roots(older: older.size, hash: found, size: newer.size, proof: proof)
-        return roots?.older == found && roots?.newer == newer.head.hash
-    }
-
     /// The full report for the operator, including both notes.
     public var description: String {
         """

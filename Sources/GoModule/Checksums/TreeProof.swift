@@ -22,37 +22,6 @@ enum TreeProof {
         return proof.reversed()
     }
 
-    /// Computes the root hashes of the older and the newer tree from a proof. Returns nil if the proof has
-    /// the wrong length.
-    ///
-    /// - Parameter hash: the hash of the older tree. The proof omits it if that tree is a complete subtree.
-    static func roots(
-        older: Int64, hash: TreeHash, size: Int64, proof: [TreeHash]
-    ) -> (older: TreeHash, newer: TreeHash)? {
-        guard older > 0, older <= size else { return nil }
-        var olderIsLeft: [Bool] = []
-        var range = 0..<size
-        while range.upperBound != older {
-            let middle = range.lowerBound + split(Int64(range.count))
-            olderIsLeft.append(older <= middle)
-            range = older <= middle ? range.lowerBound..<middle : middle..<range.upperBound
-        }
-        var rest = proof[...]
-        guard let start = range.lowerBound == 0 ? hash : rest.popFirst(), rest.count == olderIsLeft.count
-        else {
-            return nil
-        }
-        var roots = (older: start, newer: start)
-        for (isLeft, sibling) in zip(olderIsLeft.reversed(), rest) {
-            if isLeft {
-                roots.newer = .node(roots.newer, sibling)
-            } else {
-                roots = (.node(sibling, roots.older), .node(sibling, roots.newer))
-            }
-        }
-        return roots
-    }
-
     /// The largest power of two below `count`, which must be above one.
     private static func split(_ count: Int64) -> Int64 { 1 << Int64(63 - (count - 1).leadingZeroBitCount) }
 }

@@ -69,6 +69,9 @@ public struct ModuleVersion: Hashable, Sendable, CustomStringConvertible {
 
     public var isIncompatible: Bool { text.hasSuffix("+incompatible") }
 
+    /// The version as its tag spells it, without `+incompatible`.
+    package var tagText: String { String(text.prefix { $0 != "+" }) }
+
     /// Whether the version has a pre-release part; pseudo-versions have one too.
     public var isPrerelease: Bool { SemanticVersion(text)?.prerelease.isEmpty == false }
 

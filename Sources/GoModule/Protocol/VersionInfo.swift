@@ -1,5 +1,4 @@
-import struct FoundationEssentials.Data
-import class FoundationEssentials.JSONDecoder
+import Support
 
 /// The contents of an `.info` or `@latest` file (https://go.dev/ref/mod, "GOPROXY protocol").
 package struct VersionInfo: Decodable, Equatable {
@@ -7,17 +6,17 @@ package struct VersionInfo: Decodable, Equatable {
 
     /// - Returns: nil unless the bytes are a JSON object with a version.
     package init?(parsing bytes: [UInt8]) {
-        guard let info = try? JSONDecoder().decode(Self.self, from: Data(bytes)) else { return nil }
+        guard let info = try? JSONCoding.decode(Self.self, from: bytes) else { return nil }
         self = info
     }
 
     package init(from decoder: any Decoder) throws {
-        let fields = try decoder.container(keyedBy: Key.self)
+        let fields = try decoder.container(keyedBy: JSONCoding.Key.self)
         // The go command also accepts `version`, and some proxies use that spelling.
         let key = fields.allKeys.filter { $0.stringValue.lowercased() == "version" }.min { a, _ in
             a.stringValue == "Version"
         }
-        version = try fields.decode(String.self, forKey: key ?? Key(stringValue: "Version"))
+        version = try fields.decode(String.self, forKey: key ?? JSONCoding.Key(stringValue: "Version"))
     }
 
     /// Builds an `.info` file.
@@ -27,13 +26,5 @@ package struct VersionInfo: Decodable, Equatable {
     package static func bytes(version: String, time: String? = nil) -> [UInt8] {
         let time = time.map { #","Time":"\#($0)""# } ?? ""
         return Array(#"{"Version":"\#(version)"\#(time)}"#.utf8)
-    }
-
-    private struct Key: CodingKey {
-        let stringValue: String
-        var intValue: Int? { nil }
-
-        init(stringValue: String) { self.stringValue = stringValue }
-        init?(intValue: Int) { nil }
     }
 }

@@ -3,7 +3,6 @@ import Logging
 import Support
 import Synchronization
 
-
 /// The users whose logins this node has issued or accepted, so that a revocation can report whom it has matched.
 /// No access decision depends on it.
 final class KnownUsers: Sendable {
@@ -20,7 +19,6 @@ final class KnownUsers: Sendable {
                 expires: max(a.expires, b.expires))
         }
     }
-
 
     private let file: StateFile
     private let logger: Logger
@@ -63,8 +61,10 @@ final class KnownUsers: Sendable {
 
     private func saved() async -> [String: Entry] {
         do { return try await file.load([String: Entry].self) ?? [:] } catch {
-if error is DecodingError { logger.warning("\(file.path) is damaged; it is rebuilt as logins are used") }
-return [:]
-}
+            if error is DecodingError {
+                logger.warning("\(file.path) is damaged; it is rebuilt as logins are used")
+            }
+            return [:]
+        }
     }
 }

@@ -25,7 +25,7 @@ final class LoginAuthority: Sendable {
     let users: KnownUsers
     private let keys: [NodeID]
     private let revocationsFile: StateFile
-private let issuersFile: StateFile
+    private let issuersFile: StateFile
     private let logger: Logger
     private let state = Mutex(State())
     private let lock = AsyncMutex()
@@ -33,12 +33,12 @@ private let issuersFile: StateFile
     /// Blocks.
     /// - Parameter keys: `access.login_keys`.
     init(keys: [NodeID], directory: String, logger: Logger) {
-(self.keys, self.logger) = (keys, logger)
-users = KnownUsers(file: StateFile("\(directory)/users.json"), logger: logger)
-revocationsFile = StateFile("\(directory)/revocations")
-issuersFile = StateFile("\(directory)/issuers")
-var saved: [UInt8]?
-do { saved = try revocationsFile.read() ?? [UInt8]() } catch { saved = nil }
+        (self.keys, self.logger) = (keys, logger)
+        users = KnownUsers(file: StateFile("\(directory)/users.json"), logger: logger)
+        revocationsFile = StateFile("\(directory)/revocations")
+        issuersFile = StateFile("\(directory)/issuers")
+        var saved: [UInt8]?
+        do { saved = try revocationsFile.read() ?? [UInt8]() } catch { saved = nil }
         damage =
             saved?.split(separator: 10).allSatisfy { Self.open($0) != nil } == true
             ? nil
@@ -144,8 +144,8 @@ do { saved = try revocationsFile.read() ?? [UInt8]() } catch { saved = nil }
             await fetchLists()
             guard damage == nil else { return }
             do { try await update {} } catch {
-if !Task.isCancelled { logger.error("failed to save revoked logins: \(error)") }
-}
+                if !Task.isCancelled { logger.error("failed to save revoked logins: \(error)") }
+            }
         }
         await Task { await users.save() }.value
     }

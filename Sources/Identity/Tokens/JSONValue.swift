@@ -1,5 +1,4 @@
-import struct FoundationEssentials.Data
-import class FoundationEssentials.JSONDecoder
+import Support
 
 /// Any JSON value.
 enum JSONValue: Decodable, Sendable {
@@ -11,7 +10,7 @@ enum JSONValue: Decodable, Sendable {
     case null
 
     static func object(parsing bytes: [UInt8]) -> [String: JSONValue]? {
-        try? JSONDecoder().decode([String: JSONValue].self, from: Data(bytes))
+        try? JSONCoding.decode([String: JSONValue].self, from: bytes)
     }
 
     init(from decoder: any Decoder) throws {

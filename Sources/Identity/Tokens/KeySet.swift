@@ -2,9 +2,6 @@ import Certificates
 import Gossip
 import Support
 
-import struct FoundationEssentials.Data
-import class FoundationEssentials.JSONDecoder
-
 /// The signature keys of a JSON Web Key Set (RFC 7517).
 package struct KeySet: Sendable {
     private struct Entry: Decodable {
@@ -26,7 +23,7 @@ package struct KeySet: Sendable {
         struct Document: Decodable { var keys: [Entry] }
         let entries =
             bytes.count <= Self.byteLimit
-            ? (try? JSONDecoder().decode(Document.self, from: Data(bytes)))?.keys ?? [] : []
+            ? (try? JSONCoding.decode(Document.self, from: bytes))?.keys ?? [] : []
         keys = entries.filter { $0.use ?? "sig" == "sig" }.prefix(256).compactMap { entry in
             Self.der(of: entry).flatMap { try? PublicKey(der: $0) }.map { (entry.kid, entry.alg, $0) }
         }

@@ -150,3 +150,11 @@ import Testing
         #expect { try GoModFile(parsing: text) } throws: { ($0 as? GoFileError)?.line == line }
     }
 }
+
+extension GoSum {
+    /// Returns the checksums listed for one file of a module. There are several if the version was retagged
+    /// upstream.
+    fileprivate func hashes(of module: ModuleIdentity, _ subject: GoSumLine.Subject) -> [ModuleHash] {
+        lines.filter { $0.module == module && $0.subject == subject }.map(\.hash)
+    }
+}
