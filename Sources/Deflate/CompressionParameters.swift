@@ -34,7 +34,9 @@ package struct CompressionParameters: Hashable, Sendable {
     /// The uncompressed size with all inner streams expanded. This is the total size of the recipe's
     /// segments.
     package var openSize: Int64 {
-        inner.last.map { uncompressedLength - $0.location.packed.upperBound + $0.location.open.upperBound }
+        inner.last.map {
+            uncompressedLength - $0.location.packed.upperBound + $0.location.expanded.upperBound
+        }
             ?? uncompressedLength
     }
 

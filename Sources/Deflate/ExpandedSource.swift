@@ -13,13 +13,13 @@ package final class ExpandedSource: BlobSource, Sendable {
     }
 
     package var size: Int64 {
-        uncompressed.size + (locations.last.map { $0.open.upperBound - $0.packed.upperBound } ?? 0)
+        uncompressed.size + (locations.last.map { $0.expanded.upperBound - $0.packed.upperBound } ?? 0)
     }
 
     package func read(_ range: Range<Int64>) throws -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(range.count)
-        for part in locations.parts(ofOpen: range) {
+        for part in locations.parts(ofExpanded: range) {
             bytes += try part.stream.map { try source($0).read(part.range) } ?? uncompressed.read(part.range)
         }
         return bytes

@@ -3,7 +3,7 @@ import Support
 /// A compressed stream inside a layer's uncompressed bytes, such as a program's debug data, that the recipe
 /// stores decompressed.
 ///
-/// With all inner streams decompressed, the layer's bytes are called *expanded* (`open` in the code). The
+/// With all inner streams decompressed, the layer's bytes are called *expanded*. The
 /// recipe's segments produce the expanded bytes.
 package struct InnerStream: Hashable, Sendable {
     /// The maximum number of inner streams per layer.
@@ -26,9 +26,11 @@ package struct ExpandedRange: Hashable, Sendable {
 
     /// The range of the compressed stream, including header and trailer.
     package let packed: Range<Int64>
-    package let open: Range<Int64>
+    package let expanded: Range<Int64>
 
-    package init(packed: Range<Int64>, open: Range<Int64>) { (self.packed, self.open) = (packed, open) }
+    package init(packed: Range<Int64>, expanded: Range<Int64>) {
+        (self.packed, self.expanded) = (packed, expanded)
+    }
 }
 
 /// A part of a layer that lies either within one inner stream or outside all of them.
@@ -42,10 +44,14 @@ package struct ExpandedPart: Hashable {
 
 extension [ExpandedRange] {
     /// Splits a range of expanded bytes at the boundaries of the inner streams.
-    package func parts(ofOpen range: Range<Int64>) -> [ExpandedPart] { parts(of: range, \.open, \.packed) }
+    package func parts(ofExpanded range: Range<Int64>) -> [ExpandedPart] {
+        parts(of: range, \.expanded, \.packed)
+    }
 
     /// Splits a range of uncompressed bytes at the boundaries of the inner streams.
-    package func parts(ofPlain range: Range<Int64>) -> [ExpandedPart] { parts(of: range, \.packed, \.open) }
+    package func parts(ofPlain range: Range<Int64>) -> [ExpandedPart] {
+        parts(of: range, \.packed, \.expanded)
+    }
 
     private func parts(
         of range: Range<Int64>, _ side: KeyPath<ExpandedRange, Range<Int64>>,
@@ -76,14 +82,15 @@ extension [ExpandedRange] {
     /// Returns whether the ranges are valid for a layer of this size: they are in order, with the same gaps
     /// in the uncompressed and expanded bytes.
     package func arePossible(in uncompressedLength: Int64) -> Bool {
-        var (packed, open) = (Int64(0), Int64(0))
+        var (packed, expanded) = (Int64(0), Int64(0))
         for next in self {
             guard next.packed.lowerBound >= packed,
-                next.packed.lowerBound - packed == next.open.lowerBound - open, !next.open.isEmpty,
+                next.packed.lowerBound - packed == next.expanded.lowerBound - expanded,
+                !next.expanded.isEmpty,
                 next.packed.count > ExpandedRange.headerCount + ExpandedRange.trailerCount,
                 next.packed.upperBound <= uncompressedLength
             else { return false }
-            (packed, open) = (next.packed.upperBound, next.open.upperBound)
+            (packed, expanded) = (next.packed.upperBound, next.expanded.upperBound)
         }
         return count <= InnerStream.most
     }

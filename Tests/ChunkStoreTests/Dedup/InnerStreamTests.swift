@@ -157,7 +157,7 @@ struct InnerStreamTests {
         let blob = try #require(store.sources(of: object)?.blob)
         let (uncompressed, open) = (try blob.unpacked(), try blob.unpacked(opening: recipe.opened))
         for stream in recipe.opened {
-            let (packed, inner) = (try uncompressed.read(stream.packed), try open.read(stream.open))
+            let (packed, inner) = (try uncompressed.read(stream.packed), try open.read(stream.expanded))
             #expect(TestProgram.zlib(Array(inner), .go(level: 1)) == Array(packed))
         }
         await store.close()
@@ -168,14 +168,15 @@ struct InnerStreamTests {
             let location = compression.inner[1].location
             let other: (Range<Int64>, Range<Int64>) =
                 switch change {
-                case 0: (location.packed.lowerBound + 1..<location.packed.upperBound + 1, location.open)
-                case 1: (location.packed, location.open.lowerBound..<location.open.upperBound + 1)
-                case 2: (location.packed.lowerBound..<location.packed.lowerBound + 6, location.open)
-                case 3: (compression.inner[0].location.packed, compression.inner[0].location.open)
-                default: (compression.uncompressedLength..<compression.uncompressedLength + 99, location.open)
+                case 0: (location.packed.lowerBound + 1..<location.packed.upperBound + 1, location.expanded)
+                case 1: (location.packed, location.expanded.lowerBound..<location.expanded.upperBound + 1)
+                case 2: (location.packed.lowerBound..<location.packed.lowerBound + 6, location.expanded)
+                case 3: (compression.inner[0].location.packed, compression.inner[0].location.expanded)
+                default:
+                    (compression.uncompressedLength..<compression.uncompressedLength + 99, location.expanded)
                 }
             changed.inner[1] = InnerStream(
-                ExpandedRange(packed: other.0, open: other.1), compression.inner[1].compression)
+                ExpandedRange(packed: other.0, expanded: other.1), compression.inner[1].compression)
             #expect(throws: RecipeError.self, "\(change)") {
                 try Recipe(
                     blob: recipe.blob, size: recipe.size, chunks: recipe.chunks, entries: [],

@@ -95,7 +95,7 @@ struct RecipeCodecTests {
             var compression = CompressionParameters(
                 encoder: .zlib(level: 6), header: [1], trailer: [], uncompressedLength: 1 << 20)
             compression.marks = [CompressedCheckpoint(mark: DeflateCheckpoint(), packed: 1)]
-            compression.inner = [InnerStream(ExpandedRange(packed: 0..<1 << 20, open: 0..<open), inner)]
+            compression.inner = [InnerStream(ExpandedRange(packed: 0..<1 << 20, expanded: 0..<open), inner)]
             let chunks = (0..<size).map {
                 ChunkReference(name: .id(ChunkID(of: [UInt8($0)])), length: 1 << 20)
             }

@@ -26,7 +26,9 @@ struct InnerStreams {
     }
 
     /// The difference between expanded and uncompressed offsets after the last stream found.
-    var shift: Int64 { found.last.map { $0.location.open.upperBound - $0.location.packed.upperBound } ?? 0 }
+    var shift: Int64 {
+        found.last.map { $0.location.expanded.upperBound - $0.location.packed.upperBound } ?? 0
+    }
 
     /// Returns the section compression header format of a file that begins with `bytes`. Returns nil if the
     /// file is not an executable or the search has reached its limits.
@@ -40,9 +42,10 @@ struct InnerStreams {
     /// - Returns: the stream's uncompressed bytes, or nil if the stream stays compressed.
     /// - Throws: `ChunkingError.stopped`, or errors from reading the layer.
     mutating func open(at position: Int64, before end: Int64, shouldStop: () -> Bool) throws -> GzipSource? {
-        let (packed, open) = try read(at: position, before: end, shouldStop)
+        let (packed, expanded) = try read(at: position, before: end, shouldStop)
         wasted += max(packed.count, Self.leastWasted)
-        guard let count = open, Self.openSizes.contains(count), position + shift + count <= mostOpen else {
+        guard let count = expanded, Self.openSizes.contains(count), position + shift + count <= mostOpen
+        else {
             return nil
         }
         let blob = MemoryBlobSource(packed)
@@ -56,11 +59,12 @@ struct InnerStreams {
                 trailer: packed.suffix(Int(ExpandedRange.trailerCount)), uncompressedLength: count)
             compression.marks = try RecompressionVerifier.marks(
                 of: blob, compression, source, pace: { _ in !shouldStop() })
-            let open = position + shift
+            let expanded = position + shift
             found.append(
                 InnerStream(
                     ExpandedRange(
-                        packed: position..<position + Int64(packed.count), open: open..<open + count),
+                        packed: position..<position + Int64(packed.count),
+                        expanded: expanded..<expanded + count),
                     compression))
             wasted -= max(packed.count, Self.leastWasted)
             return source
@@ -73,12 +77,12 @@ struct InnerStreams {
     /// stream is invalid or too long.
     private func read(
         at position: Int64, before end: Int64, _ shouldStop: () -> Bool
-    ) throws -> (packed: [UInt8], open: Int64?) {
+    ) throws -> (packed: [UInt8], expanded: Int64?) {
         var inflater = Inflater()
         var packed = try uncompressed.read(position..<min(position + ExpandedRange.headerCount, end))
-        var open: Int64 = 0
-        while packed.count < Self.longest, open <= GzipSource.mostGrown(Int64(packed.count)),
-            open <= Self.openSizes.upperBound
+        var expanded: Int64 = 0
+        while packed.count < Self.longest, expanded <= GzipSource.mostGrown(Int64(packed.count)),
+            expanded <= Self.openSizes.upperBound
         {
             if shouldStop() { throw ChunkingError.stopped }
             let from = position + Int64(packed.count)
@@ -90,7 +94,7 @@ struct InnerStreams {
                 inflater.feed(raw)
                 while case .continues = status {
                     let (output, next) = inflater.next()
-                    open += Int64(output.count)
+                    expanded += Int64(output.count)
                     status = next
                 }
             }
@@ -100,7 +104,7 @@ struct InnerStreams {
                 let rest = position + Int64(packed.count)..<position + Int64(max(length, packed.count))
                 guard rest.upperBound <= end else { return (packed, nil) }
                 packed += try uncompressed.read(rest)
-                return (Array(packed.prefix(length)), open)
+                return (Array(packed.prefix(length)), expanded)
             case .invalid: return (packed, nil)
             case .continues, .needsInput: break
             }

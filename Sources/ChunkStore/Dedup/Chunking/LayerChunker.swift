@@ -128,8 +128,8 @@ private struct LayerParts {
                 let stream = inner.found.last?.location
             else { continue }
             builder.cut(
-                try ContentChunker().cuts(open, in: 0..<Int64(stream.open.count), shouldStop),
-                shiftedBy: stream.open.lowerBound)
+                try ContentChunker().cuts(open, in: 0..<Int64(stream.expanded.count), shouldStop),
+                shiftedBy: stream.expanded.lowerBound)
             position = stream.packed.upperBound
         }
     }

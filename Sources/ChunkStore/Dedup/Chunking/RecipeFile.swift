@@ -36,7 +36,7 @@ struct RecipeFile {
         var files: [RecipeFile] = []
         var (offset, next): (Int64, Int) = (0, 0)
         var name: Int64?
-        var borders = opened.flatMap { [$0.open.lowerBound, $0.open.upperBound] }[...]
+        var borders = opened.flatMap { [$0.expanded.lowerBound, $0.expanded.upperBound] }[...]
         for segment in segments {
             switch segment {
             case .stored(let bytes):

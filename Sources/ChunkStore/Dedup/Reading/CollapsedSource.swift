@@ -4,25 +4,25 @@ import Deflate
 /// streams on demand.
 final class CollapsedSource: BlobSource {
     let size: Int64
-    private let open: any BlobSource
+    private let expanded: any BlobSource
     private let streams: [InnerStream]
     private let locations: [ExpandedRange]
 
-    init(_ open: any BlobSource, _ compression: CompressionParameters) {
-        (self.open, size, streams) = (open, compression.uncompressedLength, compression.inner)
+    init(_ expanded: any BlobSource, _ compression: CompressionParameters) {
+        (self.expanded, size, streams) = (expanded, compression.uncompressedLength, compression.inner)
         locations = streams.map(\.location)
     }
 
     /// - Throws: `RecipeMismatch`, or errors from reading the expanded bytes.
     func read(_ range: Range<Int64>) throws -> [UInt8] {
-        if streams.isEmpty { return try open.read(range) }
+        if streams.isEmpty { return try expanded.read(range) }
         var bytes: [UInt8] = []
         bytes.reserveCapacity(range.count)
         for part in locations.parts(ofPlain: range) {
             if let stream = part.stream {
                 bytes += try read(part.range, of: streams[stream])
             } else {
-                bytes += try open.read(part.range)
+                bytes += try expanded.read(part.range)
             }
         }
         return bytes
@@ -40,9 +40,9 @@ final class CollapsedSource: BlobSource {
             let first = compression.mark(before: wanted.lowerBound)
             let run = try compression.run(
                 first...compression.mark(before: wanted.upperBound - 1), size: size,
-                of: { [open] in
-                    let shift = stream.location.open.lowerBound
-                    return try open.read(shift + $0.lowerBound..<shift + $0.upperBound)
+                of: { [expanded] in
+                    let shift = stream.location.expanded.lowerBound
+                    return try expanded.read(shift + $0.lowerBound..<shift + $0.upperBound)
                 })
             if first > 0 { (bytes, position) = ([], compression.marks[first].packed) }
             bytes += run

@@ -120,20 +120,21 @@ enum CompressionParametersCodec {
     ) throws(RecipeError) -> [InnerStream] {
         let count = try reader.varint(in: 1...Int64(InnerStream.most), "the count of inner streams")
         var streams: [InnerStream] = []
-        var (packed, open) = (Int64(0), Int64(0))
+        var (packed, expanded) = (Int64(0), Int64(0))
         for _ in 0..<count {
             let distance = try reader.varint(in: 0...Recipe.maximumSize, "the offset of an inner stream")
             let length = try reader.varint(in: 1...Recipe.maximumSize, "the length of an inner stream")
-            (packed, open) = (packed + distance, open + distance)
-            let left = most.map { $0 - open }
+            (packed, expanded) = (packed + distance, expanded + distance)
+            let left = most.map { $0 - expanded }
             let compression = try decode(from: &reader, atMost: left.map { max(0, $0) })
             if let left, compression.uncompressedLength > left {
                 throw .malformed("the compressed streams nested in the layer expand beyond the size limit")
             }
             let position = ExpandedRange(
-                packed: packed..<packed + length, open: open..<open + compression.uncompressedLength)
+                packed: packed..<packed + length,
+                expanded: expanded..<expanded + compression.uncompressedLength)
             streams.append(InnerStream(position, compression))
-            (packed, open) = (position.packed.upperBound, position.open.upperBound)
+            (packed, expanded) = (position.packed.upperBound, position.expanded.upperBound)
         }
         return streams
     }

@@ -86,7 +86,7 @@ package struct Recipe: Hashable, Sendable {
         }
         for stream in inner {
             let compression = stream.compression
-            guard compression.uncompressedLength == stream.location.open.count, compression.inner.isEmpty,
+            guard compression.uncompressedLength == stream.location.expanded.count, compression.inner.isEmpty,
                 compression.members.isEmpty,
                 compression.header.count == ExpandedRange.headerCount,
                 compression.trailer.count == ExpandedRange.trailerCount
