@@ -181,7 +181,7 @@ let package = Package(
         library(
             "Prefetch",
             [
-                "Support", "ChunkStore", "PullThrough", "OCI", "GoModule", "ContentAPI", "Routing",
+                "Support", "ChunkStore", "OCI", "GoModule", "ContentAPI", "Routing",
                 "GoProxyCore", "RegistryCore", "Logging",
             ], compact),
         library(
