@@ -68,7 +68,7 @@ final class Acceptor {
                     receive(arrival, isWatched: true)
                 }
             }
-            if !isIdle { look(at: .now()) }
+            if !isIdle { sweep(at: .now()) }
         }
     }
 
@@ -82,7 +82,7 @@ final class Acceptor {
     }
 
     /// Moves timed-out connections to the event loops and evicts cached responses that may be stale.
-    private func look(at now: NIODeadline) {
+    private func sweep(at now: NIODeadline) {
         if now >= nextSweep {
             answers.sweep()
             nextSweep = now + timeout
@@ -159,7 +159,7 @@ final class Acceptor {
             guard count < 0, errno == EAGAIN || errno == EINTR else { return end(arrival) }
             return wait(arrival, isWatched: isWatched)
         }
-        _ = arrival.reader.take(received)
+        _ = arrival.reader.append(received)
         guard arrival.served == 0, let next = answers.give(&arrival) else {
             return handOver(arrival, isWatched: isWatched)
         }
@@ -201,7 +201,7 @@ final class Acceptor {
 
     private func handOver(_ arrival: AcceptedConnection, isWatched: Bool) {
         if isWatched { _ = linux_unwatch(poll, arrival.descriptor) }
-        loops.take(arrival, serverContext)
+        loops.adopt(arrival, serverContext)
     }
 
     private func end(_ arrival: AcceptedConnection) {

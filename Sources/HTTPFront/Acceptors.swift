@@ -60,7 +60,7 @@ final class EventLoops: Sendable {
     var count: Int { loops.count }
 
     /// Creates a channel for a connection handed over by an acceptor.
-    func take(_ arrival: AcceptedConnection, _ serverContext: HTTPServerContext) {
+    func adopt(_ arrival: AcceptedConnection, _ serverContext: HTTPServerContext) {
         let turn = next.wrappingAdd(1, ordering: .relaxed).newValue
         let loop = loops[Int(UInt(bitPattern: turn) % UInt(loops.count))]
         // If the channel cannot be created, the socket is closed.

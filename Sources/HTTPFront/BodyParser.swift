@@ -43,7 +43,7 @@ struct BodyParser {
             switch state {
             case .counted(let remaining):
                 if remaining == 0 { return .end }
-                guard let part = Self.take(remaining, from: &buffer) else { return nil }
+                guard let part = Self.readPart(remaining, from: &buffer) else { return nil }
                 state = .counted(remaining: remaining - Int64(part.readableBytes))
                 return .body(part)
             case .chunkSize:
@@ -56,7 +56,7 @@ struct BodyParser {
                     state = .chunkEnd
                     continue
                 }
-                guard let part = Self.take(remaining, from: &buffer) else { return nil }
+                guard let part = Self.readPart(remaining, from: &buffer) else { return nil }
                 state = .chunkData(remaining: remaining - Int64(part.readableBytes))
                 return .body(part)
             case .chunkEnd:
@@ -88,7 +88,7 @@ struct BodyParser {
 
     private static let badEnd = RequestRejection.malformed("A chunk exceeds its declared size.")
 
-    private static func take(_ most: Int64, from buffer: inout ByteBuffer) -> ByteBuffer? {
+    private static func readPart(_ most: Int64, from buffer: inout ByteBuffer) -> ByteBuffer? {
         let count = Int(min(most, Int64(buffer.readableBytes)))
         return count == 0 ? nil : buffer.readSlice(length: count)
     }

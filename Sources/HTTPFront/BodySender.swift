@@ -127,7 +127,7 @@ final class BodySender {
     }
 
     /// Resumes sending after the other connections have had their turn.
-    func takeTurn() {
+    func resumeTurn() {
         guard state == .waiting(.turn) else { return }
         client.renewTurn()
         state = .going

@@ -117,7 +117,7 @@ final class ClientChannel {
     func sendAnswers(isFollowed: Bool = false) {
         guard loop.scratch.readableBytes > 0 else { return }
         if let socket = idleSocket, loop.sendScratch(to: socket, isFollowed: isFollowed) { return }
-        let batch = loop.takeScratch()
+        let batch = loop.drainScratch()
         write(batch)
         flush()
         loop.giveBack(batch)

@@ -29,7 +29,7 @@ package struct Deadlines {
     }
 
     /// Clears a request's deadline, because each request is timed from its own first byte.
-    package mutating func requestCame() {
+    package mutating func requestReceived() {
         if awaited == .head || awaited == .body { disarm() }
     }
 

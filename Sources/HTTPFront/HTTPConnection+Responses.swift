@@ -63,7 +63,7 @@ extension HTTPConnection {
         if case .file(let slice)? = parts.first, slice.count > FileCursor.copied, !client.isSecure {
             client.sendAnswers(isFollowed: true)
         } else {
-            client.write(loop.takeScratch())
+            client.write(loop.drainScratch())
         }
     }
 
@@ -83,7 +83,7 @@ extension HTTPConnection {
             return false
         }
         answer.uses += 1
-        deadlines.requestCame()
+        deadlines.requestReceived()
         reader.skip(length, with: answer.key.lines)
         answer.renew(loop.date)
         loop.scratch.writeBytes(answer.bytes)
@@ -103,11 +103,11 @@ extension HTTPConnection {
 
     /// Serves the next request if it is for a public file.
     /// - Returns: False if the request has to be parsed.
-    func givePublicFile() -> Bool {
-        guard let responder = loop.responder, let file = reader.takePublicFile(from: responder) else {
+    func servePublicFile() -> Bool {
+        guard let responder = loop.responder, let file = reader.consumePublicFileRequest(from: responder) else {
             return false
         }
-        deadlines.requestCame()
+        deadlines.requestReceived()
         file.bytes.withUnsafeBytes { write(PreparedResponse(headOf: file), false, body: $0) }
         conclude(ResponseCount(status: 200, servedFrom: .local, bytes: Int64(file.bytes.count)))
         return true

@@ -14,11 +14,11 @@ extension HTTPConnection {
                 client.sendAnswers()
             }
         }
-        giveUpload()
+        deliverUpload()
         regulateReading()
     }
 
-    func giveUpload() {
+    func deliverUpload() {
         guard let state = upload, state.reader != nil else { return }
         if let failure = state.failure {
             upload?.give(.failure(failure))

@@ -108,10 +108,10 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
         case .finishing, .lingering, .closed: return
         case .reading, .answering, .sending: break
         }
-        guard reader.take(Self.unwrapInboundIn(data)) else { return client.cut() }
+        guard reader.append(Self.unwrapInboundIn(data)) else { return client.cut() }
         client.renewTurn()
         if case .reading = state { return proceed() }
-        if upload != nil { giveUpload() }
+        if upload != nil { deliverUpload() }
         regulateReading()
     }
 
@@ -129,7 +129,7 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
         switch state {
         case .reading: proceed()
         case .lingering: cut()
-        case .answering: if upload != nil { giveUpload() }
+        case .answering: if upload != nil { deliverUpload() }
         case .sending, .finishing, .closed: break
         }
     }
@@ -196,7 +196,7 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
     /// Serves the buffered requests until one has to wait or the client stops reading responses fast enough.
     private func answerRequests() {
         // A write may find that the client has disconnected, so check the state on each iteration.
-        while reader.rest != .nothing, takesMore(), case .reading = state {
+        while reader.rest != .nothing, acceptsMoreResponses(), case .reading = state {
             var again: ResponseCache.Key?
             if mayAnswerAgain,
                 let (found, length) = reader.findAgain(
@@ -205,7 +205,7 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
                 switch found {
                 case .answered(let answer): if give(answer, again: length) { continue }
                 case .wanted(let key): again = key
-                case .new: if givePublicFile() { continue }
+                case .new: if servePublicFile() { continue }
                 }
             }
             do throws(RequestRejection) {
@@ -230,7 +230,7 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
 
     /// Returns whether the client can accept more responses. Batched responses are written first if the batch
     /// is large or the channel is not writable.
-    private func takesMore() -> Bool {
+    private func acceptsMoreResponses() -> Bool {
         if loop.scratch.readableBytes >= RequestReader.pipelined || !client.isWritable {
             client.sendAnswers()
         }
@@ -242,7 +242,7 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
     }
 
     private func answer(_ exchange: consuming Exchange, again: ResponseCache.Key?) {
-        deadlines.requestCame()
+        deadlines.requestReceived()
         exchange.request.wantsReuse = again != nil
         exchange.request.remoteAddress = address
         exchange.request.remoteName = addressName
@@ -318,7 +318,7 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
         reader.stop()
         regulateReading()
         expect(.progress)
-        let batch = loop.takeScratch()
+        let batch = loop.drainScratch()
         client.write(.byteBuffer(batch)) { _ in self.finished() }
         loop.giveBack(batch)
     }

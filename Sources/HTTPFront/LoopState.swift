@@ -77,7 +77,7 @@ package final class LoopState {
     private static let keptScratch = 128 << 10
 
     /// Returns the contents of the scratch buffer and leaves it empty.
-    func takeScratch() -> ByteBuffer {
+    func drainScratch() -> ByteBuffer {
         let batch = scratch
         scratch = ByteBuffer()
         return batch
@@ -158,7 +158,7 @@ package final class LoopState {
         let wake = {
             var left = self.paused[...]
             self.paused = []
-            repeat { left.removeFirst().takeTurn() } while !left.isEmpty && !self.isPauseDue
+            repeat { left.removeFirst().resumeTurn() } while !left.isEmpty && !self.isPauseDue
             // Senders that did not get a turn go first next time.
             self.paused.insert(contentsOf: left, at: 0)
             if self.paused.isEmpty { self.isWaking = false } else { self.wakeLater() }

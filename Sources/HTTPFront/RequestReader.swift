@@ -63,7 +63,7 @@ package struct RequestReader {
     var isDry: Bool { inbound.readableBytes == 0 }
 
     /// - Returns: False if the client has sent too much and must be disconnected.
-    package mutating func take(_ bytes: consuming ByteBuffer) -> Bool {
+    package mutating func append(_ bytes: consuming ByteBuffer) -> Bool {
         guard !isDry else {
             inbound = bytes
             return true
@@ -152,7 +152,7 @@ package struct RequestReader {
     }
 
     /// Consumes the next request if it is a simple GET of a public file, with the same header lines as the previous one.
-    mutating func takePublicFile(from responder: any Responder) -> PublicFile? {
+    mutating func consumePublicFileRequest(from responder: any Responder) -> PublicFile? {
         guard parser.previous?.allowsPublicFile == true else { return nil }
         let (method, version): (StaticString, StaticString) = ("GET ", " HTTP/1.1\r\n")
         let found = inbound.withUnsafeReadableBytes { bytes -> (file: PublicFile, length: Int)? in

@@ -25,7 +25,7 @@ package struct RequestTrace: Equatable, Sendable {
             rest = rest.dropFirst(cut - position)
             position = cut
             do throws(RequestRejection) {
-                while let event = try parser.next(&buffer) { take(event) }
+                while let event = try parser.next(&buffer) { record(event) }
             } catch {
                 rejection = error
                 return
@@ -34,7 +34,7 @@ package struct RequestTrace: Equatable, Sendable {
         unread = buffer.readableBytes
     }
 
-    private mutating func take(_ event: RequestParser.Event) {
+    private mutating func record(_ event: RequestParser.Event) {
         switch event {
         case .head(let head):
             heads.append(head)

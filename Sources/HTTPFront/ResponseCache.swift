@@ -124,7 +124,7 @@ final class ResponseCache {
             return .answered(answer)
         }
         // Avoid preparing a response for caching if it would not fit.
-        guard !isFull, freePlace(for: hash) != nil else { return .new }
+        guard !isFull, freeSlot(for: hash) != nil else { return .new }
         let (slot, mark) = (Int(truncatingIfNeeded: hash) & (Self.slots - 1), UInt32(hash >> 32) | 1)
         let isRepeated = seen[slot] == mark
         seen[slot] = mark
@@ -144,7 +144,7 @@ final class ResponseCache {
     /// Caches a response if there is room. Space is freed when sweeps evict unused responses.
     func keep(_ answer: Answer) {
         guard answer.lasts || answer.key.isRepeated, !answers.isEmpty,
-            let slot = freePlace(for: answer.key.hash)
+            let slot = freeSlot(for: answer.key.hash)
         else { return }
         guard size + answer.cost <= room else {
             isFull = true
@@ -156,7 +156,7 @@ final class ResponseCache {
         if !answer.lasts { passing.append(slot) }
     }
 
-    private func freePlace(for hash: UInt64) -> Int? { Self.locations(hash).first { hashes[$0] == 0 } }
+    private func freeSlot(for hash: UInt64) -> Int? { Self.locations(hash).first { hashes[$0] == 0 } }
 
     /// Removes a response that is no longer valid.
     func drop(_ answer: Answer) {

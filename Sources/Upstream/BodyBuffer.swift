@@ -162,7 +162,7 @@ final class BodyBuffer: UpstreamBody {
 
     func next() async throws(UpstreamFailure) -> ByteBuffer? {
         while true {
-            if let step = state.withLock({ take(&$0) }) {
+            if let step = state.withLock({ dequeue(&$0) }) {
                 return try step.get()
             }
             if Task.isCancelled {
@@ -173,7 +173,7 @@ final class BodyBuffer: UpstreamBody {
         }
     }
 
-    private func take(_ state: inout State) -> Result<ByteBuffer?, UpstreamFailure>? {
+    private func dequeue(_ state: inout State) -> Result<ByteBuffer?, UpstreamFailure>? {
         if let bytes = state.parts.popFirst() {
             state.waiting -= bytes.readableBytes
             if state.progress >= limits.minimumProgress { (state.waited, state.progress) = (.zero, 0) }

@@ -18,7 +18,7 @@ enum GzipLabeledBody {
     ///   - expected: The digest that the body must have, if known.
     ///   - limit: The maximum size of the body in bytes.
     /// - Returns: The body, and the length to use instead of the announced one, which may be unknown.
-    static func meant(
+    static func decode(
         _ body: any UpstreamBody, expecting expected: Digest?, limit: Int64, upstream: String
     ) async throws(UpstreamFailure) -> (body: any UpstreamBody, length: Int64??) {
         var (parts, bytes) = ([ByteBuffer](), [UInt8]())
@@ -45,7 +45,7 @@ enum GzipLabeledBody {
     }
 
     /// Decompresses an error body if a gateway has compressed it.
-    static func words(_ bytes: [UInt8]) -> [UInt8] {
+    static func decodeErrorBody(_ bytes: [UInt8]) -> [UInt8] {
         bytes.starts(with: Gzip.magic)
             ? Gzip.unpack(bytes, limit: UpstreamErrorResponse.bodyLimit) ?? [] : bytes
     }

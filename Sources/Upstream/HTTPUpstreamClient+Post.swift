@@ -16,7 +16,7 @@ extension HTTPUpstreamClient {
         let deadline = NIODeadline.now() + TimeAmount(timeout)
         do {
             let response =
-                if let way = proxied.way(to: url.origin) {
+                if let way = proxied.proxyClient(to: url.origin) {
                     try await way.execute(request, to: url, deadline: deadline)
                 } else {
                     try await direct.execute(request, deadline: deadline)

@@ -180,7 +180,7 @@ public final class HTTPUpstreamClient: UpstreamTransport {
     ) async throws(UpstreamFailure) -> (HTTPClientResponse, authenticated: Bool) {
         let (message, authenticated) = HTTPClientRequest.asking(
             request, credentials, to: url, isOwn: isOwn, as: configuration.userAgent, tls: tls)
-        var way = proxied.way(to: url.origin)
+        var way = proxied.proxyClient(to: url.origin)
         // A chunk of an upload is not retried, because it could be appended twice.
         var isRepeated = request.isPart
         while true {
@@ -196,7 +196,7 @@ public final class HTTPUpstreamClient: UpstreamTransport {
                 return (response, authenticated)
             } catch {
                 if let refused = way, error as? HTTPClientError == .proxyAuthenticationRequired,
-                    let other = await proxied.way(to: url.origin, after: refused)
+                    let other = await proxied.proxyClient(to: url.origin, after: refused)
                 {
                     logger.notice(
                         "the proxy rejected the credentials; retrying with reloaded ones")
@@ -272,7 +272,7 @@ public final class HTTPUpstreamClient: UpstreamTransport {
                 (metadata.length, metadata.total) = (nil, nil)
                 return UpstreamResponse(metadata: metadata, body: body)
             }
-            let (meant, length) = try await GzipLabeledBody.meant(
+            let (meant, length) = try await GzipLabeledBody.decode(
                 body, expecting: request.expected, limit: request.limit, upstream: upstream)
             if let length { (metadata.length, metadata.total) = (length, length) }
             return UpstreamResponse(metadata: metadata, body: meant)
@@ -301,7 +301,7 @@ public final class HTTPUpstreamClient: UpstreamTransport {
                 contentsOf: part.readableBytesView.prefix(UpstreamErrorResponse.bodyLimit - bytes.count))
         }
         body.cancel()
-        return GzipLabeledBody.words(bytes)
+        return GzipLabeledBody.decodeErrorBody(bytes)
     }
 
     private func pump(

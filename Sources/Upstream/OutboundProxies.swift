@@ -28,13 +28,13 @@ final class OutboundProxies: Sendable {
     }
 
     /// Returns the client for `origin`, or nil if no proxy applies to it.
-    func way(to origin: UpstreamOrigin) -> ProxiedClient? {
+    func proxyClient(to origin: UpstreamOrigin) -> ProxiedClient? {
         state.withLock { $0.ways.first { $0.proxy.serves(origin) } }
     }
 
     /// Reloads the credentials and returns the client for `origin`. Returns nil if the rejected credentials
     /// are unchanged.
-    func way(to origin: UpstreamOrigin, after refused: ProxiedClient) async -> ProxiedClient? {
+    func proxyClient(to origin: UpstreamOrigin, after refused: ProxiedClient) async -> ProxiedClient? {
         let known = proxies.current
         let now = await proxies.renewed(known) ?? known
         var retired: [ProxiedClient] = []

@@ -102,24 +102,24 @@ public struct UpstreamList: Sendable, Equatable {
             let end = rest.firstIndex { $0 == "," || $0 == "|" } ?? rest.endIndex
             let any = end < rest.endIndex && rest[end] == "|"
             let part = rest[..<end].drop { $0 == " " }
-            let word = part.lastIndex { $0 != " " }.map { String(part[...$0]) } ?? ""
+            let element = part.lastIndex { $0 != " " }.map { String(part[...$0]) } ?? ""
             rest = end < rest.endIndex ? rest[rest.index(after: end)...] : rest[end...]
-            if word.isEmpty { continue }
-            if word == "off" {
+            if element.isEmpty { continue }
+            if element == "off" {
                 isOff = true
                 break
             }
-            if word == "direct" { throw .direct }
+            if element == "direct" { throw .direct }
             do {
-                let url = try UpstreamURL(parsing: word)
-                guard url.query == nil else { throw UpstreamListError.query(word) }
+                let url = try UpstreamURL(parsing: element)
+                guard url.query == nil else { throw UpstreamListError.query(element) }
                 entries.append(Entry(Upstream(base: url), fallsBackOnAnyError: any))
             } catch let error as UpstreamURLError {
                 throw .url(error)
             } catch let error as UpstreamListError {
                 throw error
             } catch {
-                throw .query(word)
+                throw .query(element)
             }
         }
         (self.entries, endsWithOff) = (entries, isOff)

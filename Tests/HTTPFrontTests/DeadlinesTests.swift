@@ -32,7 +32,7 @@ struct DeadlinesTests {
         {
             var deadlines = Deadlines()
             deadlines.expect(awaited, from: Self.at(0), Self.timeout)
-            deadlines.requestCame()
+            deadlines.requestReceived()
             #expect(deadlines.awaited == left)
         }
     }

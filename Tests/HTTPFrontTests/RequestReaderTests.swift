@@ -6,7 +6,7 @@ import Testing
 struct RequestReaderTests {
     /// What the reader makes of the text, until it needs more.
     static func read(_ text: String, _ reader: inout RequestReader) throws -> [String] {
-        guard reader.take(ByteBuffer(string: text)) else { return ["too much"] }
+        guard reader.append(ByteBuffer(string: text)) else { return ["too much"] }
         var found: [String] = []
         while let event = try reader.next() {
             switch event {
@@ -64,7 +64,7 @@ struct RequestReaderTests {
     func pausesReadingWhileBufferIsFull(_ isAsked: Bool) throws {
         var reader = RequestReader(limits: .init())
         let waiting = String(repeating: Self.get, count: RequestReader.pipelined / Self.get.utf8.count + 1)
-        let atFirst = (reader.mayRead(), reader.take(ByteBuffer(string: waiting)), reader.regulate())
+        let atFirst = (reader.mayRead(), reader.append(ByteBuffer(string: waiting)), reader.regulate())
         #expect(atFirst == (true, true, false))
         let whileFull = (isAsked && reader.mayRead(), reader.regulate())
         #expect(whileFull == (false, false))
@@ -77,7 +77,7 @@ struct RequestReaderTests {
     @Test func dropsClientWhenInputArrivesWhilePaused() {
         var reader = RequestReader(limits: .init())
         let block = ByteBuffer(repeating: 0x61, count: 1 << 20)
-        let areTaken = (reader.take(block), reader.take(block))
+        let areTaken = (reader.append(block), reader.append(block))
         #expect(areTaken == (true, false))
     }
 }

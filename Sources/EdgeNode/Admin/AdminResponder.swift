@@ -81,7 +81,7 @@ package struct AdminResponder: Responder {
             .result(AdminProtocol.peers) { _ in cluster?.report },
             .result(AdminProtocol.probePeers) { _ in await cluster?.tryPeers() ?? [] },
             .result(AdminProtocol.applyRevocations) { _ in
-                try cluster?.takeRevocations()
+                try cluster?.reloadRevocations()
                 return cluster != nil
             },
             .result(AdminProtocol.rotateKeys) {
@@ -92,7 +92,7 @@ package struct AdminResponder: Responder {
                     let known: Data = await cluster?.certificate(of: input.node) ?? Data()
                     return AdminHandler.lines(.array(try AdminProtocol.getCertificate.line(known)))
                 }
-                let isNewer = await cluster?.take(certificate: certificate) == true
+                let isNewer = await cluster?.apply(certificate: certificate) == true
                 return AdminHandler.lines(.array(try AdminProtocol.applyCertificate.line(isNewer)))
             },
         ]

@@ -295,7 +295,7 @@ final class NodeComponents: Sendable {
         await removeShadowedModules(last, next)
         serve(by: next)
         if configuration.cluster.members != last.configuration.cluster.members {
-            persistent.cluster?.gossip.take(configuration.cluster.members)
+            persistent.cluster?.gossip.setStaticMembers(configuration.cluster.members)
         }
         persistent.bandwidth.setSchedule(configuration.effectiveRates)
         persistent.deltas.configure(configuration.deltaSettings)

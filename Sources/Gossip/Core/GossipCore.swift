@@ -53,7 +53,7 @@ public struct GossipCore: Sendable {
         for position in cluster.members.indices.reversed() where cluster.members[position].status != .left {
             cluster.set(.dead, of: position)
         }
-        _ = cluster.takeChanges()
+        _ = cluster.drainChanges()
     }
 
     private var isLeaving: Bool { cluster.own.record.isLeaving }
@@ -108,7 +108,7 @@ public struct GossipCore: Sendable {
         case .certificate(let certificate):
             // Send the certificate to its node first; that node's next record carries it to all other
             // members.
-            if cluster.take(certificate), let position = cluster.position(of: certificate.node) {
+            if cluster.applyCertificate(certificate), let position = cluster.position(of: certificate.node) {
                 cluster.send([.certifiedRecord(cluster[position].certifiedRecord)], to: position)
             }
         case .addresses(let endpoints, let seeds): move(to: endpoints, seeds: seeds)
@@ -156,7 +156,7 @@ public struct GossipCore: Sendable {
 
     /// Notifies the components of members that became reachable or unreachable.
     private mutating func followChanges() {
-        for change in cluster.takeChanges() {
+        for change in cluster.drainChanges() {
             let position = change.position
             if change.isReached {
                 prober.add(position, cluster)
@@ -172,7 +172,7 @@ public struct GossipCore: Sendable {
     /// Announces that this node is alive if it was accused or was shown a newer record of its own.
     private mutating func refute() {
         let pause = cluster.configuration.gossipInterval
-        guard !isLeaving, let next = cluster.own.takeRefutation(now: cluster.now, pause: pause) else {
+        guard !isLeaving, let next = cluster.own.popDueRefutation(now: cluster.now, pause: pause) else {
             return
         }
         cluster.renewOwnRecord(next)
@@ -189,7 +189,7 @@ public struct GossipCore: Sendable {
         cluster.configuration.seeds = seeds
         guard !endpoints.isEmpty, endpoints != cluster.configuration.endpoints, !isLeaving else { return }
         cluster.configuration.endpoints = endpoints
-        for position in cluster.members.indices { cluster[position].look(from: endpoints) }
+        for position in cluster.members.indices { cluster[position].selectEndpoint(from: endpoints) }
         cluster.renewOwnRecord(cluster.own.record.incarnation.next)
         membershipSync.retryAll(now: cluster.now)
     }
@@ -239,7 +239,7 @@ public struct GossipCore: Sendable {
         switch cluster.exchanges.end(token) {
         case .membershipSync(let endpoint): membershipSync.finish(at: endpoint, result, &cluster)
         case .page(let position):
-            inventories.takePage(try? result.get().1, of: position, &cluster)
+            inventories.handlePage(try? result.get().1, of: position, &cluster)
         case nil: break
         }
     }
@@ -290,16 +290,16 @@ public struct GossipCore: Sendable {
                 answers.append(cluster.accusation(of: sender, by: cluster.own.tag))
             }
         case .ack(let number):
-            guard !connectivityProbes.takeAck(number, from: sender, &cluster),
-                prober.takeAck(number, from: sender, &cluster), cluster[sender].status == .suspect
+            guard !connectivityProbes.handleAck(number, from: sender, &cluster),
+                prober.handleAck(number, from: sender, &cluster), cluster[sender].status == .suspect
             else { return }
             // This node has seen the member alive. The other members must wait for its refutation.
             cluster.set(.alive, of: sender)
-        case .nack(let number): prober.takeNack(number)
+        case .nack(let number): prober.handleNack(number)
         case .pingRequest(let number, let target):
             prober.relay(number, to: target, for: sender, &cluster)
         case .accusation(let accused, let incarnation, let accuser):
-            suspicions.takeAccusation(
+            suspicions.handleAccusation(
                 of: accused, incarnation, by: accuser, isDirect: accuser == tag, &cluster)
         case .certifiedRecord(let certifiedRecord): handleCertifiedRecord(certifiedRecord, from: sender)
         case .recordRequest(let wanted):
@@ -308,25 +308,25 @@ public struct GossipCore: Sendable {
             } else if let position = cluster.position(of: wanted) {
                 answers.append(.certifiedRecord(cluster[position].certifiedRecord))
             }
-        case .headHint(let writer, let low): inventories.takeHint(writer, low, from: sender, &cluster)
+        case .headHint(let writer, let low): inventories.handleHint(writer, low, from: sender, &cluster)
         case .head(let epoch, let sequence, let hash, _):
-            inventories.takeHead(of: sender, epoch: epoch, sequence: sequence, hash: hash, &cluster)
+            inventories.handleHead(of: sender, epoch: epoch, sequence: sequence, hash: hash, &cluster)
         case .pull(let writer, let epoch, let after):
             if let answer = inventories.changes(of: writer, epoch: epoch, after: after, cluster) {
                 answers.append(answer)
             }
         case .operations(let writer, let epoch, let after, let changes):
-            inventories.takeChanges(
+            inventories.handleChanges(
                 changes, of: writer, epoch: epoch, after: after, isOwn: writer == tag, &cluster)
         case .tooOld(let writer, let epoch, let sequence):
-            inventories.takeTooOld(writer, epoch: epoch, sequence, from: sender, &cluster)
+            inventories.handleTooOld(writer, epoch: epoch, sequence, from: sender, &cluster)
         case .ask(let number, let id, let wantsLease, let suspecting):
             let answer = owners.answer(id, wantsLease: wantsLease, suspecting: suspecting, by: tag, &cluster)
             answers.append(
                 .owner(number, lease: answer.lease, holders: answer.holders, fetchers: answer.fetchers))
         case .owner(let number, let lease, let holders, let fetchers):
             let answer = OwnerQueries.Answer(lease: lease, holders: holders, fetchers: fetchers)
-            owners.takeAnswer(answer, to: number, from: sender, &cluster)
+            owners.handleAnswer(answer, to: number, from: sender, &cluster)
         case .release(let id): owners.leases.end(id, by: tag, now: cluster.now)
         case .granted(let id, let holder):
             owners.noteLease(id, of: holder, by: tag, cluster)
@@ -350,7 +350,7 @@ public struct GossipCore: Sendable {
         // A known record needs no signature check. Checks of other records are rate-limited per sender.
         guard
             isKnown && !isRenewed
-                || cluster[sender].recordBudget.take(rate: cluster.configuration.recordRate, now: cluster.now)
+                || cluster[sender].recordBudget.consume(rate: cluster.configuration.recordRate, now: cluster.now)
         else { return intake.noteFlooding() }
         if isOwn {
             membershipSync.recall(certifiedRecord, &cluster)

@@ -48,19 +48,19 @@ package struct InventorySync: Sendable {
 
     /// Handles a hint from any member that a log has advanced. The hint is rebroadcast only after the log's
     /// writer has confirmed it, so forged hints do not spread.
-    package mutating func takeHint(
+    package mutating func handleHint(
         _ tag: NodeTag, _ low: UInt32, from sender: Int? = nil, _ cluster: inout ClusterView
     ) {
         guard let position = cluster.position(of: tag) else { return }
         if cluster[position].inventory.noteHint(low) {
             follow(position, cluster[position].inventory)
         } else if let sender, cluster.isNear(sender), !cluster.isNear(position) {
-            cluster[position].inventory.askAgain()
+            cluster[position].inventory.resetBackoff()
         }
     }
 
     /// Handles a member's report of the head of its own log.
-    package mutating func takeHead(
+    package mutating func handleHead(
         of position: Int, epoch: UInt64, sequence: UInt64, hash: UInt64, _ cluster: inout ClusterView
     ) {
         if epoch != cluster[position].inventory.log.epoch {
@@ -73,7 +73,7 @@ package struct InventorySync: Sendable {
     }
 
     /// Applies changes to a member's log, received from that member or from another one.
-    package mutating func takeChanges(
+    package mutating func handleChanges(
         _ changes: [InventoryChange], of tag: NodeTag, epoch: UInt64, after: UInt64, isOwn: Bool,
         _ cluster: inout ClusterView
     ) {
@@ -131,7 +131,7 @@ package struct InventorySync: Sendable {
     // MARK: snapshots
 
     /// Handles a response that says the sender no longer has the requested changes.
-    package mutating func takeTooOld(
+    package mutating func handleTooOld(
         _ tag: NodeTag, epoch: UInt64, _ sequence: UInt64, from sender: Int, _ cluster: inout ClusterView
     ) {
         guard let position = cluster.position(of: tag) else { return }
@@ -162,7 +162,7 @@ package struct InventorySync: Sendable {
     }
 
     /// - Parameter answer: the response to the page request, or nil if none arrived.
-    package mutating func takePage(_ answer: [UInt8]?, of position: Int, _ cluster: inout ClusterView) {
+    package mutating func handlePage(_ answer: [UInt8]?, of position: Int, _ cluster: inout ClusterView) {
         guard cluster[position].inventory.isReading else { return }
         let isCopy = cluster[position].inventory.copyRead != nil
         do throws(WireError) {

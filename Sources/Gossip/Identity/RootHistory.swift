@@ -23,7 +23,7 @@ public struct RootHistory: Hashable, Sendable {
     }
 
     /// - Returns: false unless these are the missing members of the last rotation.
-    mutating func take(_ members: CarriedMembers) -> Bool {
+    mutating func setCarriedMembers(_ members: CarriedMembers) -> Bool {
         guard lacksMembers, members.hash == rotations.last?.membersHash else { return false }
         carried = members
         return true

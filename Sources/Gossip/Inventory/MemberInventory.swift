@@ -71,7 +71,7 @@ package struct MemberInventory: Sendable {
         let isNews = sequence > max(hinted, log.sequence)
         confirmed = (sequence, hash)
         hinted = sequence
-        return Outcome(news: isNews ? sequence : nil, wasWrong: !fitsHash(now: now))
+        return Outcome(news: isNews ? sequence : nil, wasWrong: !verifyHash(now: now))
     }
 
     /// Applies the changes that follow sequence number `after`.
@@ -90,12 +90,12 @@ package struct MemberInventory: Sendable {
         let isNews = isOwn && log.sequence > before
         // An empty response from the writer overrides the hints of other members.
         if isOwn { hinted = changes.isEmpty ? log.sequence : max(hinted, log.sequence) }
-        return Outcome(news: isNews ? log.sequence : nil, wasWrong: !fitsHash(now: now))
+        return Outcome(news: isNews ? log.sequence : nil, wasWrong: !verifyHash(now: now))
     }
 
     /// Compares the replica with the writer's hash if both are at the same sequence number.
     /// - Returns: false on a mismatch, in which case the replica is discarded.
-    private mutating func fitsHash(now: GossipTime) -> Bool {
+    private mutating func verifyHash(now: GossipTime) -> Bool {
         guard let confirmed else { return true }
         let isAhead = log.sequence > confirmed.sequence && hinted == confirmed.sequence
         guard isAhead || log.sequence == confirmed.sequence else { return true }
@@ -122,7 +122,7 @@ package struct MemberInventory: Sendable {
     mutating func rest(until time: GossipTime) { if !isBehind { pausedUntil = max(pausedUntil, time) } }
 
     /// Resets the backoff, because a member of this zone may have received the missing changes by now.
-    mutating func askAgain() { if isBehind { (askedAt, attempts) = (nil, 0) } }
+    mutating func resetBackoff() { if isBehind { (askedAt, attempts) = (nil, 0) } }
 
     /// Returns the source from which to pull the missing changes, or nil if no pull is due. Because the
     /// writer may be unresponsive, some pulls go to replicas, unless a replica has failed the writer's hash.

@@ -132,11 +132,11 @@ extension ClusterView {
 
     /// Applies a certificate that the root has just signed for any node of the cluster, including this one.
     /// - Returns: false if it is not newer than the known one, or does not belong to a member.
-    mutating func take(_ certificate: NodeCertificate) -> Bool {
+    mutating func applyCertificate(_ certificate: NodeCertificate) -> Bool {
         guard certificate.node == own.id else {
             return position(of: certificate.node).map { renew(certificate, of: $0) } ?? false
         }
-        guard own.take(certificate) else { return false }
+        guard own.applyCertificate(certificate) else { return false }
         report(.certified(certificate))
         renewOwnRecord(own.record.incarnation.next)
         return true

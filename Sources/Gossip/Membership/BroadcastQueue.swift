@@ -42,7 +42,7 @@ struct BroadcastQueue: Sendable {
         }
 
         /// Removes and returns the items that fit in `space`, the least sent first.
-        mutating func take(space: Int) -> [(item: Item, times: Int)] {
+        mutating func dequeue(space: Int) -> [(item: Item, times: Int)] {
             var (taken, left, missed): ([(item: Item, times: Int)], Int, Int) = ([], space, 0)
             for times in levels.indices.reversed() where !levels[times].isEmpty {
                 var (seen, kept): (Int, [Item]) = (0, [])
@@ -110,12 +110,12 @@ struct BroadcastQueue: Sendable {
 
     /// Returns up to `space` bytes of messages and removes the items sent for the last time. Accusations
     /// leave room for member records, which may refute them.
-    mutating func take(space: Int) -> [UInt8] {
+    mutating func dequeue(space: Int) -> [UInt8] {
         guard !left.isEmpty else { return [] }
         var bytes: [UInt8] = []
         for topic in Topic.allCases {
             let isShared = topic == .accusation && lanes[Topic.certifiedRecord.rawValue].count > 0
-            for (item, times) in lanes[topic.rawValue].take(space: isShared ? space / 2 : space - bytes.count)
+            for (item, times) in lanes[topic.rawValue].dequeue(space: isShared ? space / 2 : space - bytes.count)
             {
                 bytes += item.bytes
                 if times > 1 { put(item, times: times - 1) } else { left[item.key] = nil }

@@ -95,7 +95,7 @@ package struct ClusterView: Sendable {
         set(member.status, of: members.count - 1)
     }
 
-    /// Changes a member's status. Components with per-member state learn of the change through `takeChanges`.
+    /// Changes a member's status. Components with per-member state learn of the change through `handleChanges`.
     mutating func set(_ status: MemberView.State, of position: Int) {
         members[position].status = status
         if status != .suspect {
@@ -116,7 +116,7 @@ package struct ClusterView: Sendable {
     }
 
     /// Returns the reachability changes since the last call.
-    mutating func takeChanges() -> [Change] {
+    mutating func drainChanges() -> [Change] {
         defer { changes = [] }
         return changes
     }
@@ -228,7 +228,7 @@ package struct ClusterView: Sendable {
             }
         }
         let space = DatagramHeader.messageLimit - bytes.count
-        bytes += isNear(position) ? news.take(space: space) : remoteUpdates.take(space: space)
+        bytes += isNear(position) ? news.dequeue(space: space) : remoteUpdates.dequeue(space: space)
         guard !bytes.isEmpty else { return }
         if hasRoom(configuration.trailer) { bytes += configuration.trailer }
         seal(bytes, to: position, at: endpoint)

@@ -31,7 +31,7 @@ package struct DatagramLink: Sendable {
 
     /// Records an authenticated datagram.
     mutating func accept(_ head: DatagramHeader, rate: Int, now: GossipTime) {
-        _ = budget.take(rate: rate, now: now)
+        _ = budget.consume(rate: rate, now: now)
         if head.boot > boot { begin(boot: head.boot) }
         replay.note(head.counter)
     }

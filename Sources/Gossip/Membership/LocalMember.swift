@@ -55,7 +55,7 @@ package struct LocalMember: Sendable {
 
     /// Applies a newer certificate for this node.
     /// - Returns: false for any other certificate.
-    mutating func take(_ later: NodeCertificate) -> Bool {
+    mutating func applyCertificate(_ later: NodeCertificate) -> Bool {
         guard let root = credentials.keyring.value.roots?.current, later.node == id,
             later.replaces(certificate),
             (try? later.verify(root: root, cluster: credentials.cluster)) != nil
@@ -78,7 +78,7 @@ package struct LocalMember: Sendable {
 
     /// Returns the incarnation to sign now, if a refutation is due. It supersedes all accusations and records
     /// seen. At most one is returned per `pause`, whatever the cause.
-    mutating func takeRefutation(now: GossipTime, pause: Duration) -> Incarnation? {
+    mutating func popDueRefutation(now: GossipTime, pause: Duration) -> Incarnation? {
         guard let next = pending, now >= nextRefutation else { return nil }
         pending = nil
         guard next > record.incarnation else { return nil }

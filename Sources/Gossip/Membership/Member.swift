@@ -59,7 +59,7 @@ package struct Member: Sendable {
     ) {
         let record = certifiedRecord.record
         (self.certifiedRecord, self.admission) = (certifiedRecord, admission)
-        look(from: locations)
+        selectEndpoint(from: locations)
         incarnation = max(incarnation, record.incarnation)
         if record.incarnation.boot > link.boot { link.begin(boot: record.incarnation.boot) }
         if record.inventoryEpoch != inventory.log.epoch {
@@ -69,7 +69,7 @@ package struct Member: Sendable {
     }
 
     /// Reselects the member's endpoint from its addresses.
-    mutating func look(from locations: [Endpoint]) {
+    mutating func selectEndpoint(from locations: [Endpoint]) {
         endpoint = certifiedRecord.record.endpoint(from: locations)
     }
 

@@ -219,7 +219,7 @@ struct MembershipSync: Sendable {
     ) {
         do throws(ExchangeFailure) {
             let (node, bytes) = try result.get()
-            try take(bytes, from: node, &cluster)
+            try mergeResponse(bytes, from: node, &cluster)
             for index in seeds.indices where seeds[index].seed.endpoint == endpoint {
                 seeds[index].isMet = true
             }
@@ -235,7 +235,7 @@ struct MembershipSync: Sendable {
         }
     }
 
-    private mutating func take(
+    private mutating func mergeResponse(
         _ bytes: [UInt8], from node: NodeID, _ cluster: inout ClusterView
     ) throws(ExchangeFailure) {
         let reply: MembershipSyncReply
@@ -287,7 +287,7 @@ struct MembershipSync: Sendable {
     /// Handles a record of this node received from a peer. If another machine may have signed it, starts a
     /// sync with that machine.
     func recall(_ certifiedRecord: CertifiedMemberRecord, _ cluster: inout ClusterView) {
-        if let certificate = certifiedRecord.certificate { _ = cluster.take(certificate) }
+        if let certificate = certifiedRecord.certificate { _ = cluster.applyCertificate(certificate) }
         let record = certifiedRecord.record
         guard
             let other = cluster.own.recall(record, cluster.configuration, now: cluster.now, &cluster.effects)

@@ -182,14 +182,14 @@ package struct Prober: Sendable {
     package mutating func follow(_ cluster: inout ClusterView) -> Failure? {
         followRelays(&cluster)
         for index in probes.indices where !probes[index].isIndirect && cluster.now >= probes[index].timeout {
-            Self.askOthers(&probes[index], &cluster)
+            Self.probeIndirectly(&probes[index], &cluster)
         }
         guard let index = probes.firstIndex(where: { cluster.now >= $0.deadline }) else { return nil }
         let probe = probes.remove(at: index)
         let target = cluster[probe.target]
         // The target has restarted since, so it could not have responded.
         guard probe.boot == target.link.boot else { return nil }
-        if probe.isRemote { lookAround(probe.target, cluster) }
+        if probe.isRemote { probeNeighbors(probe.target, cluster) }
         if target.isReached, probe.isFirstContact, !target.isIntroduced {
             cluster[probe.target].isIntroduced = true
             return .unmet(probe.target)
@@ -205,14 +205,14 @@ package struct Prober: Sendable {
 
     /// Probes the other members of a remote zone after one of them failed to respond, since the whole zone
     /// may be down.
-    private mutating func lookAround(_ position: Int, _ cluster: ClusterView) {
+    private mutating func probeNeighbors(_ position: Int, _ cluster: ClusterView) {
         urgent += cluster.far.filter {
             $0 != position && cluster.areNeighbours($0, position) && !urgent.contains($0)
         }
         nextFar = cluster.now
     }
 
-    private static func askOthers(_ probe: inout Probe, _ cluster: inout ClusterView) {
+    private static func probeIndirectly(_ probe: inout Probe, _ cluster: inout ClusterView) {
         let count = cluster.configuration.indirectProbes
         let helpers = cluster.pick(count, besides: probe.target, isAlive: true)
         probe.isIndirect = true
@@ -224,13 +224,13 @@ package struct Prober: Sendable {
 
     /// Lowers the local health after an accusation, since this node may be slow.
     mutating func noteAccusation(_ cluster: ClusterView) {
-        guard accusations.take(rate: 1, now: cluster.now) else { return }
+        guard accusations.consume(rate: 1, now: cluster.now) else { return }
         health = min(cluster.configuration.healthLimit, health + 1)
     }
 
     /// Handles an ack.
     /// - Returns: whether it came directly from the target of one of this node's probes.
-    package mutating func takeAck(
+    package mutating func handleAck(
         _ number: UInt32, from position: Int, _ cluster: inout ClusterView
     ) -> Bool {
         if let index = relays.firstIndex(where: { $0.number == number }) {
@@ -247,7 +247,7 @@ package struct Prober: Sendable {
     }
 
     /// Handles a nack: a helper got no response either.
-    package mutating func takeNack(_ number: UInt32) {
+    package mutating func handleNack(_ number: UInt32) {
         if let index = probes.firstIndex(where: { $0.number == number }), probes[index].silentHelpers > 0 {
             probes[index].silentHelpers -= 1
         }

@@ -10,7 +10,7 @@ package struct Suspicions: Sendable {
 
     /// Handles an accusation that a node at the given incarnation is unresponsive.
     /// - Parameter isDirect: the accuser itself sent the accusation.
-    package func takeAccusation(
+    package func handleAccusation(
         of accused: NodeTag, _ incarnation: Incarnation, by accuser: NodeTag, isDirect: Bool,
         _ cluster: inout ClusterView
     ) {

@@ -112,7 +112,7 @@ package struct OwnerQueries: Sendable {
         }
     }
 
-    mutating func takeAnswer(
+    mutating func handleAnswer(
         _ answer: Answer, to number: UInt32, from position: Int, _ cluster: inout ClusterView
     ) {
         let owner = cluster[position].tag

@@ -45,7 +45,7 @@ struct ConnectivityProbes: Sendable {
     }
 
     /// - Returns: whether the ack belonged to a connectivity probe.
-    mutating func takeAck(_ number: UInt32, from position: Int, _ cluster: inout ClusterView) -> Bool {
+    mutating func handleAck(_ number: UInt32, from position: Int, _ cluster: inout ClusterView) -> Bool {
         guard let index = running.firstIndex(where: { $0.number == number && $0.target == position }) else {
             return false
         }

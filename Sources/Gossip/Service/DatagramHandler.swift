@@ -6,9 +6,9 @@ package final class Inbox: Sendable {
     /// Wraps the closure in a struct: a bare closure in a mutex gains another thunk on every access, which
     /// makes each datagram more expensive than the previous one.
     package struct Receiver: Sendable {
-        let take: @Sendable ([UInt8], Endpoint) -> Void
+        let receive: @Sendable ([UInt8], Endpoint) -> Void
 
-        package init(_ take: @escaping @Sendable ([UInt8], Endpoint) -> Void) { self.take = take }
+        package init(_ receive: @escaping @Sendable ([UInt8], Endpoint) -> Void) { self.receive = receive }
     }
 
     package let receiver = Mutex<Receiver?>(nil)
@@ -27,7 +27,7 @@ final class DatagramHandler: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let envelope = unwrapInboundIn(data)
         guard let endpoint = Endpoint(envelope.remoteAddress) else { return }
-        inbox.receiver.withLock { $0 }?.take(Array(envelope.data.readableBytesView), endpoint)
+        inbox.receiver.withLock { $0 }?.receive(Array(envelope.data.readableBytesView), endpoint)
     }
 
     /// A bounced datagram (port unreachable) is not a failure of the socket.

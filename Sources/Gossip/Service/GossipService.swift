@@ -169,8 +169,8 @@ public final class GossipService: Sendable {
     /// Queries the owners of an object. Returns within two owner timeouts.
     /// - Parameter suspecting: the fetcher named in the last response, if it delivered nothing.
     public func ask(_ id: InventoryID, wantsLease: Bool, suspecting: NodeID? = nil) async -> OwnerResponse {
-        let alone = OwnerResponse(lease: wantsLease ? .unreachable : .notAsked, holders: [], fetchers: [])
-        return await answer(in: \.answers, orIfStopped: alone) {
+        let fallback = OwnerResponse(lease: wantsLease ? .unreachable : .notAsked, holders: [], fetchers: [])
+        return await answer(in: \.answers, orIfStopped: fallback) {
             .ask(id, wantsLease: wantsLease, suspecting: suspecting, token: $0)
         }
     }
@@ -186,7 +186,7 @@ public final class GossipService: Sendable {
         loop.execute { self.input(.observed(node, observation)) }
     }
 
-    public func take(_ list: RevocationList) { loop.execute { self.input(.revocations(list)) } }
+    public func applyRevocations(_ list: RevocationList) { loop.execute { self.input(.revocations(list)) } }
 
     /// Changes the keyring, and makes the next admission use its roots.
     /// - Parameter change: returns whether it has changed anything.
@@ -203,11 +203,11 @@ public final class GossipService: Sendable {
     package func membersToCarry() async -> CarriedMembers { await onLoop { $0.core.cluster.carried } }
 
     /// Replaces the static member list, in a cluster that uses one.
-    public func take(_ members: [StaticMember]) { loop.execute { self.input(.members(members)) } }
+    public func setStaticMembers(_ members: [StaticMember]) { loop.execute { self.input(.members(members)) } }
 
     /// Applies and broadcasts a certificate that the root has signed for a member or for this node.
     /// - Returns: false if it is not newer than the known one, or does not belong to a member.
-    public func take(_ certificate: NodeCertificate) async -> Bool {
+    public func applyCertificate(_ certificate: NodeCertificate) async -> Bool {
         await onLoop { running in
             guard running.isRunning else { return false }
             self.input(.certificate(certificate))
@@ -227,7 +227,7 @@ public final class GossipService: Sendable {
     public var roles: Roles { certifiedRecord.certificate?.roles ?? credentials.roles }
 
     /// Replaces this node's advertised addresses and its configured seeds.
-    public func take(_ endpoints: [Endpoint], seeds: [GossipConfiguration.Seed]) {
+    public func setAddresses(_ endpoints: [Endpoint], seeds: [GossipConfiguration.Seed]) {
         loop.execute { self.input(.addresses(endpoints, seeds: seeds)) }
     }
 

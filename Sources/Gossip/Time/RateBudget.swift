@@ -16,7 +16,7 @@ package struct RateBudget: Sendable {
     }
 
     /// Consumes a token if one is available.
-    package mutating func take(rate: Int, now: GossipTime) -> Bool {
+    package mutating func consume(rate: Int, now: GossipTime) -> Bool {
         guard hasRoom(rate: rate, now: now) else { return false }
         tokens = tokens.map { $0 - 1 }
         return true

@@ -76,7 +76,7 @@ package struct ClusterAddresses: Sendable {
                     "advertising this node at \(now.own.map(\.description).joined(separator: " and "))")
             }
             told = now
-            gossip.take(now.own, seeds: now.seeds)
+            gossip.setAddresses(now.own, seeds: now.seeds)
         }
         if own().isEmpty {
             let isNarrow = settings.listen.host == "0.0.0.0"
@@ -109,14 +109,14 @@ package struct ClusterAddresses: Sendable {
         guard let address = try? ListenAddress(parsing: name) else { return }
         let found = try? await thread.runIfActive { SystemHostResolver.lookUp(address.host) }
         if let found, !found.isEmpty {
-            take(found, of: name, port: address.port)
+            record(found, of: name, port: address.port)
         } else if missing.insert(name).inserted {
             logger.warning("failed to resolve seed \(name); retrying")
         }
     }
 
     /// Records the resolved addresses of a seed's host name. All of them are tried.
-    package mutating func take(_ addresses: [NetworkAddress], of name: String, port: Int) {
+    package mutating func record(_ addresses: [NetworkAddress], of name: String, port: Int) {
         names[name] = addresses.compactMap { Endpoint(address: $0.bytes, port: UInt16(clamping: port)) }
     }
 

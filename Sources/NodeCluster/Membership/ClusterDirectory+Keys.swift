@@ -20,7 +20,7 @@ extension ClusterDirectory {
             guard bytes.starts(with: Self.magic) else { throw .malformed("unknown format") }
             var reader = WireReader(bytes.dropFirst(Self.magic.count))
             try keyring.append(steps: try reader.readBlock(limit: 1 << 20))
-            keyring.take(try CarriedMembers(parsing: reader.rest))
+            keyring.setCarriedMembers(try CarriedMembers(parsing: reader.rest))
         } catch { throw CommandFailure(.badData, "\(rotations) is corrupt: \(error)") }
         return keyring
     }

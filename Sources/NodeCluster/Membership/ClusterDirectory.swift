@@ -27,7 +27,7 @@ package struct ClusterDirectory: Sendable {
 
     /// Moves unreadable files aside, so that the node can join again.
     /// - Returns: false if the files are intact and the node is still a member.
-    func makeWay() -> Bool {
+    func setAsideDamagedFiles() -> Bool {
         let files = [
             (membership, (try? ClusterMembership.read(membership)) == nil),
             (secret, (try? readSecret()) == nil),

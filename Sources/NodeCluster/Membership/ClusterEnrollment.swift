@@ -89,7 +89,7 @@ package struct ClusterEnrollment {
 
     /// Makes this node a member without contacting any other node.
     package func join(_ token: ClusterToken) throws(CommandFailure) {
-        guard !folder.isJoined || folder.makeWay() else {
+        guard !folder.isJoined || folder.setAsideDamagedFiles() else {
             throw CommandFailure(
                 .cannotCreate,
                 "this node is already in a cluster; restart it if it was running when it joined. "

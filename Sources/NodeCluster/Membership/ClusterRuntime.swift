@@ -124,7 +124,7 @@ package final class ClusterRuntime: Sendable {
                 .unavailable,
                 "cluster.listen: cannot listen on UDP \(settings.listen): \(HTTPServerError.cause(error))")
         }
-        if let revocations { gossip.take(revocations) }
+        if let revocations { gossip.applyRevocations(revocations) }
         var limits = SessionLimits()
         limits.uploadRate = settings.uploadRate
         limits.streamsAtOnce = settings.uploadStreams

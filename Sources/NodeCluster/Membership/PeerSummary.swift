@@ -44,14 +44,14 @@ package struct PeerSummary: Codable, Sendable {
 package protocol ClusterAdministration: Sendable {
     var report: ClusterSummary { get }
     /// Applies the revocation list in the data directory and passes it on to peers.
-    func takeRevocations() throws
+    func reloadRevocations() throws
     /// Rotates the root key and the secret, and returns the lines to show.
     func rotateKeys(force: Bool) async throws -> [String]
     /// Returns the latest certificate of a peer or of this node.
     func certificate(of node: String) async -> Data?
     /// Applies a root-signed certificate for a peer or for this node.
     /// - Returns: whether the certificate is newer than the known one.
-    func take(certificate: Data) async -> Bool
+    func apply(certificate: Data) async -> Bool
     /// Probes connectivity to and from every peer. Takes up to 30 seconds.
     func tryPeers() async -> [ConnectivityReport]
 }
@@ -173,16 +173,16 @@ extension ClusterRuntime: ClusterAdministration {
         return await gossip.certifiedRecord(of: node)?.certificate.map { Data($0.encoded) }
     }
 
-    package func take(certificate: Data) async -> Bool {
+    package func apply(certificate: Data) async -> Bool {
         var reader = WireReader(Array(certificate))
         guard let certificate = try? NodeCertificate(from: &reader) else { return false }
-        return await gossip.take(certificate)
+        return await gossip.applyCertificate(certificate)
     }
 
     package func rotateKeys(force: Bool) async throws -> [String] { try await rotation.rotate(force: force) }
 
-    package func takeRevocations() throws {
-        if let list = try files.readRevocations() { gossip.take(list) }
+    package func reloadRevocations() throws {
+        if let list = try files.readRevocations() { gossip.applyRevocations(list) }
     }
 }
 

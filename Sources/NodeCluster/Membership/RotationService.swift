@@ -85,7 +85,7 @@ package final class RotationService: Responder {
             bytes += reply.body
             if reply.body.isEmpty || bytes.count >= reply.total ?? 0 { break }
         }
-        if let members = try? CarriedMembers(parsing: bytes) { gossip.changeKeyring { $0.take(members) } }
+        if let members = try? CarriedMembers(parsing: bytes) { gossip.changeKeyring { $0.setCarriedMembers(members) } }
     }
 
     /// Announces this node's generation, and returns the members that do not confirm it.
@@ -142,7 +142,7 @@ package final class RotationService: Responder {
                 number: roots.rotations.count + 1, root: root.id, secret: secret, members: members,
                 revocations: gossip.revocationNumber, signer: signer)
             var next = keyring
-            guard next.append(rotation, secret: secret), next.take(members) else {
+            guard next.append(rotation, secret: secret), next.setCarriedMembers(members) else {
                 throw CommandFailure(.unavailable, "another rotation is in progress")
             }
             try await NIOThreadPool.singleton.runIfActive { [next, files] in

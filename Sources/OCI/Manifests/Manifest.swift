@@ -177,11 +177,11 @@ extension Platform {
         var (os, architecture, variant, version): (String?, String?, String?, String?)
         value.object { key, value in
             let text = value.string()
-            let word = text?.isEmpty == false ? text : nil
+            let nonEmpty = text?.isEmpty == false ? text : nil
             switch key {
-            case "os": os = word
-            case "architecture": architecture = word
-            case "variant": variant = word
+            case "os": os = nonEmpty
+            case "architecture": architecture = nonEmpty
+            case "variant": variant = nonEmpty
             case "os.version": version = text
             default: break
             }

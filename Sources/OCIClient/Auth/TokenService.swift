@@ -117,14 +117,14 @@ final class TokenService: Sendable {
             }
             return .success(answer.token)
         } catch let failure as UpstreamFailure {
-            return .failure(Self.meaning(of: failure, login))
+            return .failure(Self.translation(of: failure, login))
         } catch {
             return .failure(.cancelled)
         }
     }
 
     /// Translates a token service's failure. Its 404 or 400 says nothing about images, only that it refused.
-    private static func meaning(of failure: UpstreamFailure, _ login: ResolvedCredential?) -> UpstreamFailure
+    private static func translation(of failure: UpstreamFailure, _ login: ResolvedCredential?) -> UpstreamFailure
     {
         guard case .refused(let refusal) = failure, (400..<500).contains(refusal.status) else {
             return failure

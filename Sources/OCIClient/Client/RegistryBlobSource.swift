@@ -45,7 +45,7 @@ package struct RegistryBlobSource: BodySource {
             login: connection.key(await connection.login(of: identity, for: repository)))
         if let target = connection.targets.target(key) {
             do throws(UpstreamFailure) {
-                return try await directly(target, span)
+                return try await getDirectly(target, span)
             } catch {
                 guard error != .cancelled else { throw error }
                 // After any failure, ask the registry for the blob's current location.
@@ -65,7 +65,7 @@ package struct RegistryBlobSource: BodySource {
         return Self.marked(reply.answer, isPrivate: reply.access == .private)
     }
 
-    private func directly(
+    private func getDirectly(
         _ target: RedirectTargets.Target, _ span: UpstreamRequest.Span?
     ) async throws(UpstreamFailure) -> UpstreamResponse {
         var request = UpstreamRequest(target.url, limit: Self.limit, span: span, authorization: .none)

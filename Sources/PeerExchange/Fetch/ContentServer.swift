@@ -50,12 +50,12 @@ package final class ContentServer: Sendable {
             case .tunnel(let request):
                 return await desk.reply(to: request, for: peer.id) { [content, pace] in
                     guard let reply = await content.tunnel(request, for: peer) else { return .unsupported }
-                    await pace.take(reply.body.count)
+                    await pace.waitToSend(reply.body.count)
                     return .ok(reply.encoded)
                 }
             case .layerDelta(let bytes):
                 let reply = await content.layerDelta(bytes, for: peer)
-                if case .ok(let bytes) = reply { await pace.take(bytes.count) }
+                if case .ok(let bytes) = reply { await pace.waitToSend(bytes.count) }
                 return reply
             case .hosting(let bytes):
                 guard peer.mayHavePrivate else {
@@ -125,7 +125,7 @@ package final class ContentServer: Sendable {
         else { return .notCached }
         let encoded = recipe.encoded()
         guard encoded.count < PeerReply.byteLimit else { return .notCached }
-        await pace.take(encoded.count)
+        await pace.waitToSend(encoded.count)
         return .ok(encoded)
     }
 
@@ -133,7 +133,7 @@ package final class ContentServer: Sendable {
         _ request: ContentRequest, _ digest: Digest, _ ids: [ChunkID], for peer: PeerIdentity
     ) async -> PeerReply {
         let encoded = ChunkList.encode(await content.chunks(ids, of: digest, ask: request, for: peer))
-        await pace.take(encoded.count)
+        await pace.waitToSend(encoded.count)
         return .ok(encoded)
     }
 
@@ -153,7 +153,7 @@ package final class ContentServer: Sendable {
             guard let bytes = isThere ? try await body.read(range) : body.begun(range) else {
                 return .notCached
             }
-            await pace.take(bytes.count)
+            await pace.waitToSend(bytes.count)
             return .ok(bytes)
         }
     }
@@ -168,7 +168,7 @@ final class UploadRateLimiter: Sendable {
     init(rate: Int64) { self.rate = rate }
 
     /// Waits until `count` bytes may be sent.
-    func take(_ count: Int) async {
+    func waitToSend(_ count: Int) async {
         guard rate > 0 else { return }
         let turn = next.withLock { next in
             let start = max(next, .now)

@@ -10,7 +10,7 @@ extension PeerNetwork {
         let parents = gossip.members.filter(\.isParent)
         let unreachable = parents.filter { $0.state == .dead }.map(\.node)
         var failure = PeerFailure.unknown
-        for node in Self.order(
+        for node in Self.candidates(
             of: parents.map(\.node), unreachable: unreachable, nearest: await gossip.nearest())
         {
             do throws(PeerFailure) {
@@ -24,7 +24,7 @@ extension PeerNetwork {
 
     /// Returns the parents to try, in order: the reachable ones, nearest first. If none is reachable, returns
     /// one unreachable parent, because a request detects a restored WAN link sooner than gossip does.
-    package static func order(of parents: [NodeID], unreachable: [NodeID], nearest: [NodeID]) -> [NodeID] {
+    package static func candidates(of parents: [NodeID], unreachable: [NodeID], nearest: [NodeID]) -> [NodeID] {
         let reached = nearest.filter(parents.contains)
         return reached.isEmpty ? unreachable.randomElement().map { [$0] } ?? [] : reached
     }

@@ -17,8 +17,8 @@ extension PeerNetwork {
     ) async -> (StatementRules.Verdict?, suspected: [String]) {
         guard revocations?.isRecent ?? true, cached?.isFromPeers ?? true else { return (nil, []) }
         let members = gossip.members
-        let statements = await words(about: name, of: asked(about: name, atMost: 8)).values.compactMap(\.self)
-        let believed = believedAlone(members)
+        let statements = await statements(about: name, of: asked(about: name, atMost: 8)).values.compactMap(\.self)
+        let believed = trustedResolvers(members)
         let wall = Date()
         let verdict = StatementRules.verdict(
             statements, resolvers: believed, over: cached, now: wall < TrustedClock.build ? nil : wall)
@@ -29,16 +29,16 @@ extension PeerNetwork {
         return (verdict, verdict == nil ? names.sorted() : [])
     }
 
-    private func believedAlone(_ members: [MemberView]) -> Set<NodeID> {
+    private func trustedResolvers(_ members: [MemberView]) -> Set<NodeID> {
         // A member of the zone that was shut down has left, but still counts.
-        StatementRules.believedAlone(
+        StatementRules.trustedResolvers(
             members.map { ($0.node, $0.zone, $0.roles) }, by: gossip.credentials.zone)
     }
 
     /// Returns the names whose content could be fetched from reachable members.
     /// - Parameter isVerifiable: the content can be verified, so its holder need not be trusted.
     package func cached(_ names: [ReferenceName], isVerifiable: Bool) async -> Set<ReferenceName> {
-        let believed = believedAlone(gossip.members)
+        let believed = trustedResolvers(gossip.members)
         var found: Set<ReferenceName> = []
         var rest = names[...]
         while !rest.isEmpty {
@@ -61,7 +61,7 @@ extension PeerNetwork {
 
     /// Returns each member's own statement about a name, with nil for a member that has none. Members that do
     /// not respond are omitted.
-    package func words(about name: ReferenceName, of nodes: [NodeID]) async -> [NodeID: SignedStatement?] {
+    package func statements(about name: ReferenceName, of nodes: [NodeID]) async -> [NodeID: SignedStatement?] {
         let cluster = gossip.credentials.cluster
         return await withTaskGroup(of: (NodeID, SignedStatement?)?.self) { group in
             for node in nodes {

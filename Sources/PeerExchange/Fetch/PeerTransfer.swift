@@ -151,11 +151,11 @@ package final class PeerTransfer: Sendable {
                     inbox.yield(.tick)
                 }
             }
-            try await conduct(events, inbox, ingest, reading, &group)
+            try await processEvents(events, inbox, ingest, reading, &group)
         }
     }
 
-    private func conduct(
+    private func processEvents(
         _ events: AsyncStream<Event>, _ inbox: AsyncStream<Event>.Continuation, _ ingest: Ingest,
         _ reading: @Sendable () -> Int64, _ group: inout ThrowingTaskGroup<Void, any Error>
     ) async throws {
@@ -181,15 +181,15 @@ package final class PeerTransfer: Sendable {
                     }
                 }
             case .copied(let bytes, let start, let node):
-                copy.took(bytes, at: start, from: node, now: now)
+                copy.record(bytes, at: start, from: node, now: now)
             case .gone(let node, let reason): course.lose(node, reason)
-            case .busy: course.isPutOff()
+            case .busy: course.recordBusyPeer()
             case .piece(let question, let outcome): course.end(question, outcome, now: now)
             case .refused(let error): throw error
             case .tick: break
             }
             list.withLock { $0 = course.list }
-            for effect in course.takeEffects() { perform(effect) }
+            for effect in course.drainEffects() { perform(effect) }
             if course.isDone { return }
             if let failure = course.failure(now: now) { throw failure }
             while let question = course.next(reader: reading(), now: now, rng: &rng) {

@@ -29,7 +29,7 @@ package struct PeerTransferState: Sendable {
     /// The time since which piece requests have received only busy responses.
     private var busySince: GossipTime?
     /// Whether a peer was too busy to report its ranges and no peer has reported since.
-    private var waitsForWord = false
+    private var awaitsRanges = false
     /// The peers that are fetching the body from upstream.
     private var fed: [NodeID]
     private var lastReason = "no peer responded"
@@ -62,7 +62,7 @@ package struct PeerTransferState: Sendable {
     package var list: (supplier: NodeID?, known: Int) { (judge.supplier, judge.readCount) }
 
     /// Returns the effects produced since the last call.
-    package mutating func takeEffects() -> [Effect] {
+    package mutating func drainEffects() -> [Effect] {
         defer { effects = [] }
         return effects
     }
@@ -92,14 +92,14 @@ package struct PeerTransferState: Sendable {
                 throw .nobodyLeft("the peers report different checksums for the same content")
             }
         }
-        waitsForWord = false
+        awaitsRanges = false
         if plan.note(present, at: node) { progress = now }
         fed.removeAll { $0 == node }
         if isFed, plan.nodes.contains(node) { fed.append(node) }
     }
 
     /// Records that a peer is too busy to report its ranges.
-    package mutating func isPutOff() { waitsForWord = true }
+    package mutating func recordBusyPeer() { awaitsRanges = true }
 
     /// Drops a peer that does not have the body or is unreachable.
     package mutating func lose(_ node: NodeID, _ reason: String) {
@@ -164,9 +164,9 @@ package struct PeerTransferState: Sendable {
         if plan.nodes.isEmpty { return .nobodyLeft(lastReason) }
         // Requests in flight have their own timeout, because a piece may take long on a slow link.
         if plan.isWaiting { progress = now }
-        let isOrphan = !waitsForWord && fed.isEmpty && !plan.isWaiting && !plan.hasOpen
+        let isOrphan = !awaitsRanges && fed.isEmpty && !plan.isWaiting && !plan.hasOpen
         let limit = isOrphan ? timeout.orphaned : fed.isEmpty ? timeout.growth : timeout.feeding
         guard now - progress > limit else { return nil }
-        return isOrphan ? .orphaned : waitsForWord ? .busy : .stalled
+        return isOrphan ? .orphaned : awaitsRanges ? .busy : .stalled
     }
 }

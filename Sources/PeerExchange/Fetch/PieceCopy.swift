@@ -37,7 +37,7 @@ package struct PieceCopy: Sendable {
     /// - Parameters:
     ///   - bytes: nil if the member did not serve them, which pauses further requests for a while.
     ///   - member: the member that received the request.
-    package mutating func took(
+    package mutating func record(
         _ bytes: [UInt8]?, at start: Int64, from member: NodeID? = nil, now: GossipTime
     ) {
         isAsking = false

@@ -29,7 +29,7 @@ package struct ThrottledPeerCaller: PeerCaller {
         }
         if case .bytes(let contentRequest, let transfer, let range) = request {
             var piece =
-                begun.take(transfer, at: range.lowerBound, from: peer).flatMap {
+                begun.remove(transfer, at: range.lowerBound, from: peer).flatMap {
                     $0.range == range ? $0 : nil
                 }
                 ?? PartialPiece(range)
@@ -52,7 +52,7 @@ package struct ThrottledPeerCaller: PeerCaller {
     ) async throws(PeerFailure) -> PeerReply {
         guard !isNeighbour(peer) else { return try await call(wanted.request, of: peer, within: timeout) }
         let empty = PartialPiece(wanted.range, digest: wanted.digest)
-        var piece = begun.take(wanted.transfer, at: wanted.range.lowerBound) ?? empty
+        var piece = begun.remove(wanted.transfer, at: wanted.range.lowerBound) ?? empty
         piece.digest = piece.digest ?? wanted.digest
         if piece.range != wanted.range || piece.digest != wanted.digest { piece = empty }
         for run in await wanted.cached() { piece.add(run.bytes, at: run.start) }
@@ -119,14 +119,14 @@ package struct ThrottledPeerCaller: PeerCaller {
                     group.addTask {
                         let result = await answer(
                             to: .bytes(request, transfer, part), of: peer, within: timeout, over: stream)
-                        if result.brings(part), case .success(.ok(let bytes)) = result {
+                        if result.covers(part), case .success(.ok(let bytes)) = result {
                             arriving?.hold(bytes, at: part.lowerBound, of: whole)
                             arriving?.add(Int64(part.count))
                         } else {
                             // Set the flag before the next part is admitted.
                             broken.isSet.store(true, ordering: .relaxed)
                         }
-                        links.end(question, at: peer, isAnswered: result.brings(part))
+                        links.end(question, at: peer, isAnswered: result.covers(part))
                         return (part, result)
                     }
                 }
@@ -134,7 +134,7 @@ package struct ThrottledPeerCaller: PeerCaller {
             links.asked(windowPiece, at: peer)
             var failure: Result<PeerReply, PeerFailure>?
             for await (part, result) in group {
-                if result.brings(part), case .success(.ok(let bytes)) = result {
+                if result.covers(part), case .success(.ok(let bytes)) = result {
                     piece.add(bytes, at: part.lowerBound, from: peer)
                 } else {
                     failure = failure ?? result
@@ -177,7 +177,7 @@ package struct ThrottledPeerCaller: PeerCaller {
 
 extension Result<PeerReply, PeerFailure> {
     /// Returns whether the reply contains exactly the requested number of bytes.
-    fileprivate func brings(_ range: Range<Int64>) -> Bool {
+    fileprivate func covers(_ range: Range<Int64>) -> Bool {
         if case .success(.ok(let bytes)) = self { bytes.count == range.count } else { false }
     }
 }

@@ -20,7 +20,7 @@ final class TunneledRequestQueue: Sendable {
         to request: TunneledRequest, for peer: NodeID, _ answer: @escaping @Sendable () async -> PeerReply
     ) async -> PeerReply {
         let key = Key(peer: peer, request: request)
-        if let reply = take(key) { return reply }
+        if let reply = removeReply(key) { return reply }
         let soon = OneShot<PeerReply>()
         Task { [self] in
             let reply = try? await running.run(key) { [self] in
@@ -35,7 +35,7 @@ final class TunneledRequestQueue: Sendable {
         return reply
     }
 
-    private func take(_ key: Key) -> PeerReply? {
+    private func removeReply(_ key: Key) -> PeerReply? {
         done.withLock { done in
             defer { done.remove(key) }
             return done.value(for: key, now: .now)

@@ -36,7 +36,7 @@ package final class ArrivingBytes: Sendable {
     }
 
     /// Removes and returns the suspect parts, for a caller that knows the correct bytes.
-    package func takeSuspected() -> [PartialPiece.Given] {
+    package func drainSuspected() -> [PartialPiece.Given] {
         suspected.withLock { suspected in
             defer { suspected = [] }
             return suspected

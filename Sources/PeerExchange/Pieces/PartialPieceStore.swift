@@ -33,7 +33,7 @@ package final class PartialPieceStore: Sendable {
     }
 
     /// Removes and returns the partial piece that begins at `start`.
-    package func take(_ transfer: TransferKey, at start: Int64, from peer: NodeID? = nil) -> PartialPiece? {
+    package func remove(_ transfer: TransferKey, at start: Int64, from peer: NodeID? = nil) -> PartialPiece? {
         let key = Key(transfer: transfer, start: start, peer: peer)
         return pieces.withLock { pieces in
             defer { pieces.remove(key) }

@@ -23,7 +23,7 @@ package final class PeerProber: Sendable {
         async let datagram = gossip.tryDatagram(to: node, .usual)
         async let largest = gossip.tryDatagram(to: node, .largest)
         var trial = PeerProbeResult(clock: Date())
-        do throws(PeerFailure) { trial.stream = try await connections.tryDialling(node) } catch {
+        do throws(PeerFailure) { trial.stream = try await connections.probeConnection(node) } catch {
             trial.streamFailure = "\(error)"
         }
         (trial.datagram, trial.largestDatagram) = await (datagram, largest)

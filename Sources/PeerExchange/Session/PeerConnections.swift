@@ -93,7 +93,7 @@ package final class PeerConnections: PeerCaller, ExchangeTransport {
 
     /// Opens a new connection to a member, even if one exists, and pings the member.
     /// - Returns: the elapsed time.
-    package func tryDialling(_ peer: NodeID) async throws(PeerFailure) -> Duration {
+    package func probeConnection(_ peer: NodeID) async throws(PeerFailure) -> Duration {
         guard let endpoint = endpoint(peer) else { throw .unknown }
         let start = ContinuousClock.now
         let session = try await dial(endpoint, expecting: peer)

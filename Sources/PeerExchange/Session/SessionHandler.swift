@@ -345,10 +345,10 @@ final class SessionHandler: ChannelInboundHandler {
     private func expect(_ call: UInt32, in time: Duration) {
         guard let context else { return }
         let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
-        calls[call]?.timer = context.eventLoop.scheduleTask(in: TimeAmount(time)) { bound.value.look(call) }
+        calls[call]?.timer = context.eventLoop.scheduleTask(in: TimeAmount(time)) { bound.value.checkTimeout(call) }
     }
 
-    private func look(_ call: UInt32) {
+    private func checkTimeout(_ call: UInt32) {
         guard let waiting = calls[call] else { return }
         let now = NIODeadline.now()
         let rest = waiting.rest(at: now, lastReply: lastReply)

@@ -54,7 +54,7 @@ extension Download {
     /// Penalizes the peers whose earlier parts differ from the complete, verified body.
     func judgeSuspected(by ingest: Ingest) async {
         let suspected =
-            arriving.takeSuspected() + (request.expected.map { coordinator.suspectParts.take($0) } ?? [])
+            arriving.drainSuspected() + (request.expected.map { coordinator.suspectParts.take($0) } ?? [])
         var named: Set<PeerName> = []
         for part in suspected {
             let peer = PeerName(part.node)

@@ -203,7 +203,7 @@ package final class Download: Sendable {
     private func fail(_ failure: FetchFailure) async {
         // The download that completes the body will check these parts.
         if let expected = request.expected {
-            coordinator.suspectParts.note(contributors.parts + arriving.takeSuspected(), of: expected)
+            coordinator.suspectParts.note(contributors.parts + arriving.drainSuspected(), of: expected)
         }
         let (ingest, relay, progress) = state.withLock { state in
             state.isClosed = true

@@ -35,7 +35,7 @@ final class PieceRemainder: UpstreamBody {
             attempt.from == ingest?.contiguousEnd ?? 0, download.state.withLock({ $0.relay == nil }),
             let pieces = download.coordinator.peers?.begunPieces,
             case let start = attempt.from / PeerExchange.pieceLength * PeerExchange.pieceLength,
-            var piece = pieces.take(.digest(expected), at: start)
+            var piece = pieces.remove(.digest(expected), at: start)
         else { return nil }
         if start < attempt.from {
             guard let head = try? await ingest?.read(start..<attempt.from) else { return nil }

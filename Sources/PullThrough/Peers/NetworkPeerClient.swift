@@ -96,7 +96,7 @@ package final class NetworkPeerClient: PeerClient {
         }.map { RemoteStatementCache.Member($0.node, sequence: $0.inventorySequence) }
         let known = remoteStatements.withLock { $0.known(of: name, by: far, now: .now) }
         let asked = await network.asked(about: name, atMost: 64).filter { known[$0] == nil }
-        let said = await network.words(about: name, of: asked)
+        let said = await network.statements(about: name, of: asked)
         remoteStatements.withLock { $0.note(said, of: name, by: far, now: .now) }
         return (Array(known.values) + Array(said.values)).compactMap { statement in
             statement.map { PeerStatement($0.reference, signers: [PeerName($0.signer)]) }

@@ -66,7 +66,7 @@ struct ClusterAddressesTests {
         func known() -> [String] { addresses.known.map(\.endpoint.description) }
         #expect(known() == ["192.0.2.9:4891"])
         let found = ["2001:db8::1", "192.0.2.1"].compactMap { NetworkAddress($0) }
-        addresses.take(found, of: "edge1.site.test:5000", port: 5000)
+        addresses.record(found, of: "edge1.site.test:5000", port: 5000)
         #expect(known() == ["[2001:db8::1]:5000", "192.0.2.1:5000", "192.0.2.9:4891"])
         addresses.forget(besides: [])
         #expect(known().count == 3)

@@ -118,10 +118,10 @@ struct DatagramReceiverTests {
     @Test func rateLimitsFloodingMember() {
         var budget = RateBudget()
         var now = GossipTime(nanoseconds: 1)
-        let taken = (0..<5000).count { _ in budget.take(rate: 2000, now: now) }
+        let taken = (0..<5000).count { _ in budget.consume(rate: 2000, now: now) }
         #expect(taken == 2000)
         now = now + .milliseconds(100)
-        #expect((0..<5000).count { _ in budget.take(rate: 2000, now: now) } == 200)
+        #expect((0..<5000).count { _ in budget.consume(rate: 2000, now: now) } == 200)
     }
 
     @Test func dropsDatagramsFromRevokedMember() throws {

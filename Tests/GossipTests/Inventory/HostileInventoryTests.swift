@@ -47,7 +47,7 @@ struct HostileInventoryTests {
         for after: UInt64 in [.max, .max - 1, 1 << 63, before.sequence + 1, before.sequence, 0] as [UInt64] {
             for isOwn in [false, after > before.sequence] {
                 _ = tell(&bench) { inventories, cluster in
-                    inventories.takeChanges(
+                    inventories.handleChanges(
                         (100..<220).map { InventoryChange(id: $0, isAdd: true) }, of: tag,
                         epoch: before.epoch, after: after, isOwn: isOwn, &cluster)
                 }
@@ -64,11 +64,11 @@ struct HostileInventoryTests {
             bench.run(for: .seconds(31))
             _ = tell(&bench) { inventories, cluster in
                 inventories.readWhole(of: position, epoch: before.epoch, &cluster)
-                inventories.takePage(
+                inventories.handlePage(
                     page(of: tag, epoch: before.epoch, sequence: sequence), of: position, &cluster)
-                inventories.takeHead(
+                inventories.handleHead(
                     of: position, epoch: before.epoch, sequence: sequence, hash: 1, &cluster)
-                inventories.takeHint(tag, UInt32(truncatingIfNeeded: sequence) &+ 7, &cluster)
+                inventories.handleHint(tag, UInt32(truncatingIfNeeded: sequence) &+ 7, &cluster)
             }
             #expect(try log(in: bench).sequence == before.sequence)
         }
@@ -88,7 +88,7 @@ struct HostileInventoryTests {
                 inventories.readWhole(of: position, epoch: epoch, &cluster)
                 #expect(cluster.effects.count == 1, "the first page is asked for")
                 cluster.effects = []
-                inventories.takePage(bytes, of: position, &cluster)
+                inventories.handlePage(bytes, of: position, &cluster)
             }
             #expect(effects.isEmpty)
         }
@@ -103,7 +103,7 @@ struct HostileInventoryTests {
             _ = tell(&bench) { inventories, cluster in
                 inventories.readWhole(of: position, epoch: before.epoch, &cluster)
                 let hash = IDSet(sorted: ids).hash
-                inventories.takePage(
+                inventories.handlePage(
                     page(of: tag, epoch: before.epoch, sequence: 50, hash: hash, ids: ids), of: position,
                     &cluster)
             }
@@ -120,7 +120,7 @@ struct HostileInventoryTests {
         for _ in 0..<100 {
             let effects = tell(&bench) { inventories, cluster in
                 inventories.readWhole(of: position, epoch: epoch, &cluster)
-                inventories.takePage(nil, of: position, &cluster)
+                inventories.handlePage(nil, of: position, &cluster)
             }
             readings += effects.count { if case .exchange = $0 { true } else { false } }
             bench.run(for: .milliseconds(100))
@@ -135,17 +135,17 @@ struct HostileInventoryTests {
         let low = UInt32(truncatingIfNeeded: before.sequence)
         let wrong = [InventoryChange(id: 99, isAdd: true)]
         _ = tell(&bench) { inventories, cluster in
-            inventories.takeHint(tag, low + 1, &cluster)
-            inventories.takeChanges(
+            inventories.handleHint(tag, low + 1, &cluster)
+            inventories.handleChanges(
                 wrong, of: tag, epoch: before.epoch, after: before.sequence, isOwn: false, &cluster)
         }
         #expect(try log(in: bench).ids.contains(99), "another's word is taken until the writer speaks")
         bench.give(.inventory(add: [InventoryID(rawValue: 11)], remove: []), to: 1)
         let effects = tell(&bench) { inventories, cluster in
-            inventories.takeHead(
+            inventories.handleHead(
                 of: position, epoch: before.epoch, sequence: before.sequence + 1, hash: 1, &cluster)
-            inventories.takeHint(tag, low + 2, &cluster)
-            inventories.takeChanges(
+            inventories.handleHint(tag, low + 2, &cluster)
+            inventories.handleChanges(
                 wrong, of: tag, epoch: before.epoch, after: 0, isOwn: false, &cluster)
         }
         #expect(try log(in: bench).sequence == 0, "all of it is to be read again")

@@ -19,7 +19,7 @@ struct SnapshotTests {
             }
             bench.give(.exchangeRequest(request, from: bench.credentials[0].id, token: 1), to: 1)
             let answer = try #require(bench.replies[1])
-            effects = bench.change(0) { $0.inventories.takePage(answer, of: position, &$0.cluster) }
+            effects = bench.change(0) { $0.inventories.handlePage(answer, of: position, &$0.cluster) }
             if page == 1 {
                 bench.give(
                     .inventory(add: [InventoryID(rawValue: 0)], remove: [ids[5], ids[240_000]]), to: 1)

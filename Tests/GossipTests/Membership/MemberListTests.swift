@@ -10,7 +10,7 @@ struct MemberListTests {
         var rng: GossipRandom
 
         /// - Returns: what it asks others over TCP.
-        mutating func take(_ input: GossipInput, at seconds: Double) -> [[UInt8]] {
+        mutating func handle(_ input: GossipInput, at seconds: Double) -> [[UInt8]] {
             var effects: [GossipEffect] = []
             core.receive(
                 input, now: MemberListTests.time(seconds), wall: TrustedClock.build, rng: &rng, into: &effects
@@ -47,14 +47,14 @@ struct MemberListTests {
         var new = try node(2, lists: [0, 2], seeds: [0])
         var one = try node(0, lists: [0, 1, 2], seeds: [1])
         var other = try node(1, lists: [0, 1], seeds: [])
-        let hello = try #require(new.take(.wake, at: 0).first)
+        let hello = try #require(new.handle(.wake, at: 0).first)
         // It knows the new member by now, and tells its seed so.
         let meeting = try #require(
-            one.take(.exchangeRequest(hello, from: new.id, token: 1), at: 0).first)
+            one.handle(.exchangeRequest(hello, from: new.id, token: 1), at: 0).first)
         for (seconds, questions) in [(0.5, 1), (1, 0), (1.4, 0), (11, 1), (12, 0)] {
             // Whatever else is due.
-            _ = other.take(.wake, at: seconds)
-            let asked = other.take(.exchangeRequest(meeting, from: one.id, token: 2), at: seconds)
+            _ = other.handle(.wake, at: seconds)
+            let asked = other.handle(.exchangeRequest(meeting, from: one.id, token: 2), at: seconds)
             #expect(asked.count == questions, "after \(seconds) s")
         }
     }

@@ -75,7 +75,7 @@ struct MembershipTests {
         let before = bench.cores[3].ownRecord.incarnation
         let accuser = bench.credentials[1].tag
         bench.change(0) {
-            $0.suspicions.takeAccusation(
+            $0.suspicions.handleAccusation(
                 of: accused.tag, before, by: accuser, isDirect: false, &$0.cluster)
         }
         #expect(bench.state(of: 3, seenBy: 0) == .suspect)
@@ -95,7 +95,7 @@ struct MembershipTests {
         for _ in 0..<1000 {
             let current = bench.cores[0].ownRecord.incarnation
             bench.change(0) {
-                $0.suspicions.takeAccusation(
+                $0.suspicions.handleAccusation(
                     of: accused, current, by: accuser, isDirect: true, &$0.cluster)
             }
             bench.run(for: .milliseconds(10))

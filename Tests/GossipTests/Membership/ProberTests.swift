@@ -58,8 +58,8 @@ import Testing
                 let (member, number) = try scene.probe(after: time)
                 targets.insert(member)
                 _ = try scene.after(time) { prober, cluster in
-                    let isTarget = prober.takeAck(number, from: member, &cluster)
-                    let isAgain = prober.takeAck(number, from: member, &cluster)
+                    let isTarget = prober.handleAck(number, from: member, &cluster)
+                    let isAgain = prober.handleAck(number, from: member, &cluster)
                     #expect(isTarget && !isAgain)
                 }
                 let early = try scene.after(time + .milliseconds(900)) { $0.begin(&$1) }
@@ -80,7 +80,7 @@ import Testing
         #expect(asked.count == 3 && !asked.map(\.member).contains(member))
         let request = GossipMessage.pingRequest(number, target: scene.cluster[member].tag)
         #expect(asked.allSatisfy { $0.messages.first == request })
-        for _ in 0..<nacks { scene.prober.takeNack(number) }
+        for _ in 0..<nacks { scene.prober.handleNack(number) }
         _ = try scene.after(.seconds(1)) { prober, cluster in
             let failure = prober.follow(&cluster)
             #expect(failure == .unanswered(member))
@@ -123,7 +123,7 @@ import Testing
         let (member, number) = try scene.probe(after: .seconds(1))
         let helper = try #require(scene.cluster.members.indices.first { $0 != member })
         _ = try scene.after(.seconds(2)) { prober, cluster in
-            let isTarget = prober.takeAck(number, from: helper, &cluster)
+            let isTarget = prober.handleAck(number, from: helper, &cluster)
             #expect(!isTarget)
         }
         #expect(scene.prober.health == before - 1)

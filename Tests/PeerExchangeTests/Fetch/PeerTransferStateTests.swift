@@ -60,7 +60,7 @@ import Testing
 
     @Test func distinguishesBusyHoldersFromExhaustedHolders() throws {
         var (mute, full) = (course(), course())
-        mute.isPutOff()
+        mute.recordBusyPeer()
         let early = mute.failure(now: time(3000))
         let late = mute.failure(now: time(3001))
         #expect(early == nil && late == .busy)
@@ -76,12 +76,12 @@ import Testing
         var course = course()
         var rng = GossipRandom()
         try course.note(nodes[0], has: nil, list(by: 0), isFed: false, now: time(0))
-        let shared = course.takeEffects()
+        let shared = course.drainEffects()
         #expect(shared == [.share(list(by: 0))])
         #expect(course.list.supplier == nodes[0] && course.list.known == 3)
         let next = course.next(reader: 0, now: time(0), rng: &rng)
         course.end(try #require(next), .differs([9]), now: time(1))
-        let effects = course.takeEffects()
+        let effects = course.drainEffects()
         #expect(effects == [.wrongPiece(nodes[0], 0), .forgetList])
         #expect(course.list.supplier == nodes[1] && course.list.known == 0)
     }

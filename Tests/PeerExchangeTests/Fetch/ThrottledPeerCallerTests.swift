@@ -137,7 +137,7 @@ private struct Halting: PeerCaller {
         }
         #expect(reply == .ok(holder.body))
         #expect(bandwidth.received.value(.otherZone) == (isWrong ? 2 : 1) * size)
-        let wrong = arriving.takeSuspected().filter {
+        let wrong = arriving.drainSuspected().filter {
             !$0.isOf(Array(holder.body[Int($0.range.lowerBound)..<Int($0.range.upperBound)]))
         }
         #expect(Set(wrong.map(\.node)) == (isWrong ? [node] : []))

@@ -59,7 +59,7 @@ import Testing
         #expect(await one.sees([two.id]))
         #expect(await two.sees([one.id]))
         #expect(try await two.connections.call(.ping, of: one.id, within: .small(.seconds(5))) == .notCached)
-        one.gossip.take(
+        one.gossip.applyRevocations(
             RevocationList(
                 cluster: one.credentials.cluster, number: 1, issued: TrustedClock.build, serials: [],
                 keys: [two.id], root: root.root))

@@ -12,16 +12,16 @@ import Testing
         for position in [0, 1, 16, 19, 60, 110, good.count - 1] {
             var changed = good
             changed[position] ^= 0x40
-            try await member.take(changed)
+            try await member.receiveRaw(changed)
         }
         #expect(member.counters.refused == (0, 7))
         // One whom the list of the revoked names.
         let revoked = try root.credentials()
-        member.gossip.take(
+        member.gossip.applyRevocations(
             RevocationList(
                 cluster: member.credentials.cluster, number: 1, issued: TrustedClock.build, serials: [],
                 keys: [revoked.id], root: root.root))
-        try await member.take(try member.first(of: revoked))
+        try await member.receiveRaw(try member.first(of: revoked))
         #expect(member.counters.refused == (1, 7))
         let friend = try await TestMember(
             try root.credentials(), seeds: [.init(endpoint: member.endpoint, node: member.id)])

@@ -96,7 +96,7 @@ struct SilentConnectionTests {
         limits.greetingTimeout = .milliseconds(100)
         limits.handshakeTimeout = .seconds(3600)
         let member = try await TestMember(try TestRoot().credentials(), limits: limits)
-        try await member.take([])
+        try await member.receiveRaw([])
         await member.stop()
     }
 
@@ -106,7 +106,7 @@ struct SilentConnectionTests {
         limits.idleTimeout = .seconds(3600)
         let root = try TestRoot()
         let member = try await TestMember(try root.credentials(), limits: limits)
-        try await member.take(try member.first(of: try root.credentials()))
+        try await member.receiveRaw(try member.first(of: try root.credentials()))
         await member.stop()
     }
 }

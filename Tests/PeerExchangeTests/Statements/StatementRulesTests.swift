@@ -101,7 +101,7 @@ import enum ChunkStore.Visibility
     @Test func trustsSinglePeerOnlyInTwoNodeZone() throws {
         let (here, there) = (try Zone("here"), try Zone("there"))
         func believed(_ members: [(Int, Zone, Roles)]) -> Set<NodeID> {
-            StatementRules.believedAlone(
+            StatementRules.trustedResolvers(
                 members.map { (self.members[$0.0].id, $0.1, $0.2) }, by: here)
         }
         #expect(believed([(1, here, []), (2, there, []), (3, there, [])]) == Set(signers(1)))

@@ -5,7 +5,7 @@ import PeerExchange
 
 extension TestMember {
     /// Takes bytes on a connection of their own; returns when it has ended that.
-    func take(_ bytes: [UInt8]) async throws {
+    func receiveRaw(_ bytes: [UInt8]) async throws {
         let channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .connect(host: endpoint.host, port: Int(endpoint.port)).get()
         if !bytes.isEmpty { try await channel.writeAndFlush(ByteBuffer(bytes: bytes)) }

@@ -36,11 +36,11 @@ struct ParentPartTests {
     @Test func prefersNearestReachableParent() throws {
         let nodes = try (0..<4).map { _ in try NodeKey.generate().id }
         let parents = Array(nodes[0...2])
-        let order = PeerNetwork.order(
+        let order = PeerNetwork.candidates(
             of: parents, unreachable: [nodes[2]], nearest: [nodes[3], nodes[1], nodes[0]])
         #expect(order == [nodes[1], nodes[0]])
-        #expect(PeerNetwork.order(of: parents, unreachable: [nodes[2]], nearest: [nodes[3]]) == [nodes[2]])
-        #expect(PeerNetwork.order(of: [], unreachable: [], nearest: nodes).isEmpty)
+        #expect(PeerNetwork.candidates(of: parents, unreachable: [nodes[2]], nearest: [nodes[3]]) == [nodes[2]])
+        #expect(PeerNetwork.candidates(of: [], unreachable: [], nearest: nodes).isEmpty)
     }
 
     @Test func denialSuggestsRoleOrLogin() {

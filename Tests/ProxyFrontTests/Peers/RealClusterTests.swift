@@ -217,7 +217,7 @@ import Upstream
                 #expect(site.registry.sent == sent)
                 let list = site.root.revocations(number, issued: Date().addingTimeInterval(-age))
                 for member in site.members {
-                    member.gossip.take(list)
+                    member.gossip.applyRevocations(list)
                     try await waitUntil { member.gossip.revocationNumber == number }
                 }
             }
