@@ -83,15 +83,14 @@ let package = Package(
             sources: [
                 "ByteClass", "BodyParser", "ByteSearch", "ClientCertificate", "Conditions", "Exchange",
                 "FieldSection",
-                "HTTPFuzzDriver", "HTTPServerMetrics", "HTTPMethod", "HeadWriter", "HeaderLines", "Headers",
+                "HTTPServerMetrics", "HTTPMethod", "HeadWriter", "HeaderLines", "Headers",
                 "KnownFields", "Multipart", "PreparedResponse",
-                "RangeRequest", "Request", "RequestHead", "RequestLine", "RequestParser", "RequestTrace",
-                "RequestUpload",
+                "RangeRequest", "Request", "RequestHead", "RequestLine", "RequestParser", "RequestUpload",
                 "Responder", "Response", "ResponseReuse", "Status",
             ].map { "\($0).swift" },
-            swiftSettings: settings
+            swiftSettings: settings + [.unsafeFlags(["-enable-testing"])]
         ),
-        .executableTarget(name: "FuzzHTTP", dependencies: ["HTTPFront"], swiftSettings: settings),
+        .executableTarget(name: "FuzzHTTP", dependencies: ["HTTPFront", .product(name: "NIOCore", package: "swift-nio")], swiftSettings: settings),
         // Layer deltas, and the layers from which they are computed.
         .systemLibrary(name: "CZstd", pkgConfig: "libzstd", providers: [.apt(["libzstd-dev"])]),
         .target(name: "LayerDelta", dependencies: ["Support", "Deflate", "CZstd"], swiftSettings: settings),

@@ -40,17 +40,11 @@ public struct Status: Sendable, Hashable {
     public static let gone = Status(410)
     public static let preconditionFailed = Status(412)
     public static let contentTooLarge = Status(413)
-    public static let uriTooLong = Status(414)
     public static let rangeNotSatisfiable = Status(416)
-    public static let expectationFailed = Status(417)
     public static let tooManyRequests = Status(429)
-    public static let headersTooLarge = Status(431)
     public static let internalServerError = Status(500)
-    public static let notImplemented = Status(501)
     public static let badGateway = Status(502)
     public static let serviceUnavailable = Status(503)
-    public static let gatewayTimeout = Status(504)
-    public static let versionNotSupported = Status(505)
 
     private static func phrase(_ code: Int) -> String {
         switch code {

@@ -42,10 +42,6 @@ public struct HostedRegistry: Sendable, Equatable {
             pushers: push, deleters: deleters)
     }
 
-    package mutating func setImmutableTags(_ patterns: [String]) {
-        immutableTags = patterns.map { TextPattern($0) }
-    }
-
     package func isImmutable(_ tag: Tag) -> Bool {
         immutableTags.contains { $0.matches(tag.text) } && !tag.listsAttachments
     }

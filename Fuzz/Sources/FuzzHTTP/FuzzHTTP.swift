@@ -1,5 +1,3 @@
-import HTTPFront
-
 /// One execution, as libFuzzer calls it.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzz(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {

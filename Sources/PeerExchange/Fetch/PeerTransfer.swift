@@ -110,26 +110,6 @@ package final class PeerTransfer: Sendable {
         return list.digests
     }
 
-    /// Like `wholeList`, but also for larger bodies: requests the rest of the list.
-    package func completeList() async -> [[UInt8]]? {
-        guard begun.isComplete, let part = begun.pieces else { return nil }
-        var list = PieceList(transfer: transfer, size: size, signer: signer)
-        var next: PieceList.Part? = part
-        while let part = next, list.extend(with: part, in: cluster) {
-            let known = list.digests.count
-            if known == list.pieceCount { return list.digests }
-            let request = PeerRequest.find(
-                ask, knownBytes: 0, knownPieces: known, timeout: 0, wantsBytes: false)
-            let reply = try? await caller.call(
-                request, of: first, within: .init(silence: timeout.answer, inAll: timeout.behind))
-            guard case .ok(let encoded)? = reply, let found = try? FindResponse(parsing: encoded),
-                found.transfer == transfer, let more = found.pieces, more.first == known
-            else { return nil }
-            next = more
-        }
-        return nil
-    }
-
     /// Writes the missing bytes into `ingest`, and returns when the body is complete.
     /// - Parameter reading: the lowest offset at which a reader is waiting.
     /// - Throws: `PeerTransferFailure`, or any error from the ingest.

@@ -15,7 +15,6 @@ package enum NoiseError: Error, Equatable, Sendable {
 /// key.
 package struct NoiseHandshake: Sendable {
     package static let name = "Noise_IKpsk2_25519_ChaChaPoly_BLAKE2b"
-    package static let keyByteCount = 32
     package static let tagByteCount = 16
     /// The size of the first message without its payload: the ephemeral key, the encrypted static key and the
     /// payload's tag.

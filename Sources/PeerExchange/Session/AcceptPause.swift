@@ -9,7 +9,6 @@ internal import NIOCore
 ///
 /// swift-nio's `AcceptBackoffHandler` does not stop the spinning: it delays reads, but the channel requests
 /// none after a failed accept.
-/// swift-nio's `AcceptBackoffHandler` delays reads, and after a failed accept the channel asks for none: it never stopped.
 final class AcceptPause: ChannelInboundHandler {
     typealias InboundIn = any Channel
 

@@ -148,7 +148,7 @@ struct ReplicatedRegistryTests {
 
     @Test func concurrentImmutableTagPushesHaveOneWinner() async throws {
         let images = [TestImage("left"), TestImage("right")]
-        func immutable(_ registry: inout HostedRegistry) { registry.setImmutableTags(["v*"]) }
+        func immutable(_ registry: inout HostedRegistry) { registry.immutableTags = [TextPattern("v*")] }
         try await nodes(3, immutable) { _, fronts in
             for (front, image) in zip(fronts, images) {
                 try await front.push(image, to: "app", "\(image.digest)")
@@ -222,7 +222,7 @@ struct ReplicatedRegistryTests {
     @Test(arguments: [false, true])
     func conflictingTagsConvergeAfterPartitionKeepingBothManifests(isFixed: Bool) async throws {
         let images = [TestImage("left"), TestImage("right")]
-        func fixed(_ registry: inout HostedRegistry) { registry.setImmutableTags(isFixed ? ["*"] : []) }
+        func fixed(_ registry: inout HostedRegistry) { registry.immutableTags = isFixed ? [TextPattern("*")] : [] }
         try await nodes(2, fixed) { mesh, fronts in
             mesh.change(2) { $0.isStopped = true }
             try await fronts[0].push(images[0], to: "app", "1")

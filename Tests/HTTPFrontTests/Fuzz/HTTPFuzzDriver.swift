@@ -1,10 +1,12 @@
 import NIOCore
 
+@testable import HTTPFront
+
 /// The fuzzing entry point. It runs everything from a client's bytes to the response head, without sockets.
-public enum HTTPFuzzDriver {
+enum HTTPFuzzDriver {
     /// Traps if the parse result depends on how the input is split, or if no valid response can be written
     /// for an accepted request.
-    public static func run(_ bytes: UnsafeRawBufferPointer) {
+    static func run(_ bytes: UnsafeRawBufferPointer) {
         let input = [UInt8](bytes)
         let whole = RequestTrace(input)
         let step = input.reduce(0) { $0 + Int($1) } % 61 + 1

@@ -1,18 +1,19 @@
+import HTTPFront
 import NIOCore
 
 /// The parser's output for all bytes of a connection, used to compare different splits of the same input.
-package struct RequestTrace: Equatable, Sendable {
-    package var heads: [RequestHead] = []
+struct RequestTrace: Equatable, Sendable {
+    var heads: [RequestHead] = []
     /// The received part of each request body.
-    package var bodies: [[UInt8]] = []
+    var bodies: [[UInt8]] = []
     /// How many bodies were complete.
-    package var ends = 0
-    package var rejection: RequestRejection?
+    var ends = 0
+    var rejection: RequestRejection?
     /// The number of bytes left unparsed, waiting for more input.
-    package var unread = 0
+    var unread = 0
 
     /// Parses `bytes` in pieces that end at `cuts`. Cuts that are out of range or out of order are ignored.
-    package init(
+    init(
         _ bytes: some Collection<UInt8>, cuts: some Sequence<Int> = [],
         limits: RequestParser.Limits = RequestParser.Limits()
     ) {
