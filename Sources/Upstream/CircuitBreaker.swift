@@ -1,3 +1,5 @@
+import Support
+
 /// A circuit breaker that keeps requests from each waiting for a timeout while an upstream is down. During an
 /// outage, only an occasional probe is sent. It is a pure value: callers pass in the time.
 ///
@@ -80,7 +82,7 @@ public struct CircuitBreaker: Sendable, Equatable {
         let rest: Duration
         switch state {
         case .suspected: rest = configuration.initialBackoff
-        case .probing(let last): rest = min(last * 2, configuration.maximumBackoff)
+        case .probing(let last): rest = Backoff(initial: last, maximum: configuration.maximumBackoff).delay(doublings: 1)
         case .closed, .open: return
         }
         backoffStart = backoffStart ?? now

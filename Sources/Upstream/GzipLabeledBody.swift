@@ -1,4 +1,3 @@
-import CDeflate
 import NIOCore
 import Support
 import Synchronization
@@ -90,28 +89,14 @@ private enum Gzip {
     }
 
     private static func inflate(_ bytes: [UInt8], limit: Int, isWhole: Bool) -> [UInt8]? {
-        let state = UnsafeMutablePointer<inflate_state>.allocate(capacity: 1)
-        defer { state.deallocate() }
-        isal_inflate_init(state)
-        state.pointee.crc_flag = UInt32(ISAL_GZIP)
+        let inflater = InflatedBody.Inflater()
+        inflater.input = ByteBuffer(bytes: bytes)
         var output: [UInt8] = []
-        var block = [UInt8](repeating: 0, count: min(limit + 1, 64 << 10))
-        let isWell = bytes.withUnsafeBufferPointer { input in
-            state.pointee.next_in = UnsafeMutablePointer(mutating: input.baseAddress)
-            state.pointee.avail_in = UInt32(input.count)
-            while true {
-                let (result, count) = block.withUnsafeMutableBufferPointer { room in
-                    state.pointee.next_out = room.baseAddress
-                    state.pointee.avail_out = UInt32(room.count)
-                    let result = isal_inflate(state)
-                    return (result, room.count - Int(state.pointee.avail_out))
-                }
-                guard result == ISAL_DECOMP_OK else { return false }
-                output += block[..<count]
-                if state.pointee.block_state == ISAL_BLOCK_FINISH { return true }
-                if output.count > limit || count == 0 { return !isWhole }
-            }
+        while let block = inflater.step(limit: min(limit + 1, 64 << 10)) {
+            output += block.readableBytesView
+            if inflater.isFinished, output.count <= limit { return output }
+            if output.count > limit || block.readableBytes == 0 { return isWhole ? nil : output }
         }
-        return isWell && (!isWhole || output.count <= limit) ? output : nil
+        return nil
     }
 }

@@ -4,7 +4,7 @@ import Synchronization
 
 /// Decompresses a gzip-encoded body while it arrives.
 final class InflatedBody: UpstreamBody {
-    private final class Inflater {
+    final class Inflater {
         let state = UnsafeMutablePointer<inflate_state>.allocate(capacity: 1)
         var input = ByteBuffer()
         var total: Int64 = 0
@@ -19,19 +19,19 @@ final class InflatedBody: UpstreamBody {
         var isFinished: Bool { state.pointee.block_state == ISAL_BLOCK_FINISH }
 
         /// Returns nil if the input is corrupt, and an empty buffer if more is needed.
-        func step() -> ByteBuffer? {
+        func step(limit: Int = 256 << 10) -> ByteBuffer? {
             var (output, result) = (ByteBuffer(), ISAL_DECOMP_OK)
             let state = state
             input.readWithUnsafeReadableBytes { source in
-                output.writeWithUnsafeMutableBytes(minimumWritableBytes: 256 << 10) { room in
+                output.writeWithUnsafeMutableBytes(minimumWritableBytes: limit) { room in
                     state.pointee.next_in = UnsafeMutablePointer(
                         mutating: source.baseAddress?.assumingMemoryBound(to: UInt8.self))
                     state.pointee.next_out = room.baseAddress?.assumingMemoryBound(to: UInt8.self)
                     (state.pointee.avail_in, state.pointee.avail_out) = (
-                        UInt32(source.count), UInt32(room.count)
+                        UInt32(source.count), UInt32(limit)
                     )
                     result = isal_inflate(state)
-                    return room.count - Int(state.pointee.avail_out)
+                    return limit - Int(state.pointee.avail_out)
                 }
                 return source.count - Int(state.pointee.avail_in)
             }

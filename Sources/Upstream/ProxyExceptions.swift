@@ -1,3 +1,5 @@
+import Support
+
 /// The hosts that bypass the proxy, in NO_PROXY syntax (https://pkg.go.dev/golang.org/x/net/http/httpproxy).
 /// An entry is `*`, a domain with its subdomains, `.name` or `*.name` for subdomains only, an address, or a
 /// network (`10.0.0.0/8`). Domains and addresses may include a port.
@@ -77,13 +79,7 @@ extension ProxyExceptions.Entry {
         if name.hasSuffix(".") { name = name.dropLast() }
         let orItself = !name.hasPrefix(".")
         let suffix = orItself ? "." + name : String(name)
-        guard suffix.count > 1,
-            suffix.utf8.allSatisfy({ byte in
-                switch byte {
-                case 0x30...0x39, 0x61...0x7a, 0x2d, 0x2e, 0x5f: true
-                default: false
-                }
-            })
+        guard suffix.count > 1, suffix.utf8.allSatisfy({ ASCII.isNameByte($0) && !ASCII.isUpper($0) })
         else { return nil }
         self.init(host: .below(suffix: suffix, orItself: orItself), port: port)
     }

@@ -1,3 +1,5 @@
+import Support
+
 /// The scheme, host and port of a request (RFC 6454). Credentials, connection state and redirect rules are
 /// keyed by origin, never by host name alone.
 public struct UpstreamOrigin: Hashable, Sendable, CustomStringConvertible {
@@ -123,13 +125,7 @@ public struct UpstreamURL: Hashable, Sendable, CustomStringConvertible {
                 host = authority[..<colon]
                 port = authority[authority.index(after: colon)...]
             }
-            let permitted = host.utf8.allSatisfy { byte in
-                switch byte {
-                case 0x30...0x39, 0x41...0x5a, 0x61...0x7a, 0x2d, 0x2e, 0x5f: true
-                default: false
-                }
-            }
-            guard !host.isEmpty, permitted else { throw .host(shown) }
+            guard !host.isEmpty, host.utf8.allSatisfy(ASCII.isNameByte) else { throw .host(shown) }
         }
         guard let port else { return (String(host), nil) }
         guard port.utf8.allSatisfy({ (0x30...0x39).contains($0) }), port.utf8.count <= 5,
@@ -175,15 +171,7 @@ public struct UpstreamURL: Hashable, Sendable, CustomStringConvertible {
     }
 
     private static func escaping(_ location: String) -> String {
-        guard location.utf8.contains(where: { $0 == 0x20 || $0 >= 0x80 }) else { return location }
-        let digits = Array("0123456789ABCDEF".utf8)
-        var escaped: [UInt8] = []
-        for byte in location.utf8 {
-            escaped +=
-                byte == 0x20 || byte >= 0x80
-                ? [0x25, digits[Int(byte >> 4)], digits[Int(byte & 15)]] : [byte]
-        }
-        return String(decoding: escaped, as: UTF8.self)
+        PercentEncoding.encode(location) { $0 == 0x20 || $0 >= 0x80 }
     }
 
     /// Removes `.` and `..` segments without going above the root (RFC 3986, section 5.2.4).

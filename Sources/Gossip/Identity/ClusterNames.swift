@@ -31,7 +31,7 @@ public struct ClusterID: Hashable, Sendable, CustomStringConvertible {
         bytes = Array(try reader.readBytes(Self.byteCount))
     }
 
-    public var description: String { Hexadecimal.text(bytes) }
+    public var description: String { Hex.encode(bytes) }
 }
 
 /// The random identifier of an invitation.
@@ -46,7 +46,7 @@ public struct InvitationSerial: Hashable, Comparable, Sendable, CustomStringConv
 
     /// - Returns: nil for anything but 32 lower-case hexadecimal digits.
     public init?(parsing text: String) {
-        guard let bytes = Hexadecimal.bytes(text) else { return nil }
+        guard let bytes = Hex.decode(text) else { return nil }
         self.init(bytes: bytes)
     }
 
@@ -80,7 +80,7 @@ public struct InvitationSerial: Hashable, Comparable, Sendable, CustomStringConv
         left.bytes.lexicographicallyPrecedes(right.bytes)
     }
 
-    public var description: String { Hexadecimal.text(bytes) }
+    public var description: String { Hex.encode(bytes) }
 }
 
 /// Identifies a node in datagrams by a hash of its ID keyed with the cluster secret, so that outsiders cannot

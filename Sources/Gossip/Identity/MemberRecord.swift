@@ -171,13 +171,7 @@ public struct MemberRecord: Hashable, Sendable {
 
     /// Returns whether `text` is a valid node name: 1 to 63 letters, digits, dots, hyphens and underscores.
     public static func isName(_ text: String) -> Bool {
-        (1...63).contains(text.utf8.count)
-            && text.utf8.allSatisfy { byte in
-                switch byte {
-                case 0x30...0x39, 0x41...0x5a, 0x61...0x7a, 0x2d, 0x2e, 0x5f: true
-                default: false
-                }
-            }
+        (1...63).contains(text.utf8.count) && text.utf8.allSatisfy(ASCII.isNameByte)
     }
 
     package var isSigned: Bool { SignedEnvelope(encoded).isSigned(by: node) }

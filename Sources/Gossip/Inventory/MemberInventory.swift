@@ -21,6 +21,7 @@ package struct MemberInventory: Sendable {
 
     /// The initial delay before a pull is retried.
     private static let timeout = Duration.milliseconds(500)
+    private static let backoff = Backoff(initial: timeout, maximum: timeout * 16)
 
     package internal(set) var log: InventoryLog
     /// The highest sequence number that any member has reported.
@@ -113,7 +114,7 @@ package struct MemberInventory: Sendable {
     /// it can be read, is not read endlessly.
     private mutating func readAgain(now: GossipTime) {
         if now - readAt > .seconds(30) { readings = 0 }
-        pausedUntil = readings == 0 ? GossipTime() : now + Self.timeout * (1 << min(4, readings))
+        pausedUntil = readings == 0 ? GossipTime() : now + Self.backoff.delay(doublings: readings)
         (readings, readAt) = (readings + 1, now)
         (askedAt, attempts) = (nil, 0)
     }
@@ -128,7 +129,7 @@ package struct MemberInventory: Sendable {
     /// writer may be unresponsive, some pulls go to replicas, unless a replica has failed the writer's hash.
     /// - Parameter copies: how many of every four pulls go to a replica.
     package mutating func nextSource(now: GossipTime, copies: Int = 2) -> Source? {
-        let pause = Self.timeout * (1 << min(4, attempts))
+        let pause = Self.backoff.delay(doublings: attempts)
         guard snapshot == nil, now >= pausedUntil, askedAt.map({ now >= $0 + pause }) ?? true else {
             return nil
         }

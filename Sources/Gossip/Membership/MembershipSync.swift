@@ -99,7 +99,7 @@ struct MembershipSync: Sendable {
             // Sync less often in a larger cluster, so that the cost per member stays constant.
             let whole = cluster.configuration.exchangeInterval * max(1, Double(cluster.reached.count) / 1000)
             count += 1
-            let interval = min(whole, .seconds(2) * (1 << min(count, 20)))
+            let interval = Backoff(initial: .seconds(2), maximum: whole).delay(doublings: count)
             nextSync = cluster.now + interval * Double.random(in: 0.5..<1.5, using: &cluster.random)
             for position in cluster.pick(width, among: group(&cluster)) { startSync(position, &cluster) }
             (width, wasBehind) = (1, false)
@@ -226,7 +226,8 @@ struct MembershipSync: Sendable {
         } catch {
             for index in seeds.indices where seeds[index].seed.endpoint == endpoint && !seeds[index].isMet {
                 seeds[index].failures += 1
-                let pause = Duration.seconds(min(60, 1 << min(6, seeds[index].failures - 1)))
+                let pause = Backoff(initial: .seconds(1), maximum: .seconds(60))
+.delay(doublings: seeds[index].failures - 1)
                 seeds[index].next =
                     cluster.now + pause * Double.random(in: 0.75..<1.25, using: &cluster.random)
                 // Log only the first failure; retries continue.

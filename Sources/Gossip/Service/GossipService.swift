@@ -14,7 +14,7 @@ public final class GossipService: Sendable {
     private let events: GossipEventReporter
     /// The endpoints that reject this node as a member, with their reasons.
     private let objections = Mutex<[Endpoint: String]>([:])
-    private let file: StateFile
+    private let file: GossipStateFile
     public let credentials: ClusterCredentials
 
     /// The state published to other threads.
@@ -56,7 +56,7 @@ public final class GossipService: Sendable {
     }
 
     private init(
-        core: GossipCore, rng: GossipRandom, socket: DatagramSocket, file: StateFile,
+        core: GossipCore, rng: GossipRandom, socket: DatagramSocket, file: GossipStateFile,
         credentials: ClusterCredentials, logger: Logger
     ) {
         loop = socket.channel.eventLoop
@@ -77,7 +77,7 @@ public final class GossipService: Sendable {
         _ configuration: GossipConfiguration, credentials: ClusterCredentials, trust: Trust,
         host: String, port: Int, stateFile: String, group: any EventLoopGroup, logger: Logger
     ) async throws -> GossipService {
-        let file = StateFile(path: stateFile, logger: logger)
+        let file = GossipStateFile(path: stateFile, logger: logger)
         let kept = await file.read()
         if let kept, !PersistedState.isWhole(kept, for: trust) {
             let location = file.setAside()

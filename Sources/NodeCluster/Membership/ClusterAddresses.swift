@@ -1,3 +1,4 @@
+import Support
 import Gossip
 import Logging
 import NIOCore
@@ -90,7 +91,7 @@ package struct ClusterAddresses: Sendable {
         let thread = NIOThreadPool(numberOfThreads: 1)
         if !named.isEmpty { thread.start() }
         defer { thread.shutdownGracefully { _ in } }
-        while !Task.isCancelled {
+        await PeriodicTask.run {
             // One live peer is enough to learn about all the others.
             let met = gossip.members.filter { $0.state == .alive }.map(\.endpoint)
             forget(besides: met)
@@ -101,7 +102,7 @@ package struct ClusterAddresses: Sendable {
                     tell(self)
                 }
             }
-            try? await Task.sleep(for: own().isEmpty ? Self.shortPause : Self.pause)
+            return own().isEmpty ? Self.shortPause : Self.pause
         }
     }
 

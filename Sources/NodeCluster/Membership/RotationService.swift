@@ -46,7 +46,8 @@ package final class RotationService: Responder {
     /// Fetches the members of each rotation and saves the keyring, until the task is cancelled.
     package func run() async {
         var saved = keyring.roots
-        repeat {
+        let interval = Duration.seconds(1)
+        await PeriodicTask.run {
             if let node = announcer.update({ $0.take() }) {
                 // Only a new handshake brings the secret.
                 connections.drop(node)
@@ -57,7 +58,7 @@ package final class RotationService: Responder {
             {
                 await fetchMembers(from: node)
             }
-            guard keyring.roots != saved else { continue }
+            guard keyring.roots != saved else { return interval }
             do {
                 saved = try await lock.locked { @Sendable [self] in
                     let current = keyring
@@ -70,9 +71,10 @@ package final class RotationService: Responder {
                 }
             } catch {
                 logger.error("failed to save the cluster's new keys: \(error)")
-                try? await Task.sleep(for: .seconds(60))
+                return interval + .seconds(60)
             }
-        } while (try? await Task.sleep(for: .seconds(1))) != nil
+            return interval
+        }
     }
 
     private func fetchMembers(from node: NodeID) async {
@@ -163,7 +165,7 @@ package final class RotationService: Responder {
         let confirmed = count - waiting.count
         return [
             "rotated the root key and the cluster secret; the new root key is \(files.rootKey)",
-            "\(confirmed) other member\(confirmed == 1 ? "" : "s") confirmed, and \(later) will catch up on the next connection"
+            "\(pluralize(confirmed, "other member")) confirmed, and \(later) will catch up on the next connection"
                 + (waiting.isEmpty ? "" : "; up but not confirmed: \(names(waiting))"),
             "earlier join tokens and copies of the root key no longer work",
             "back up the new root key now: earlier backups do not have it",

@@ -122,7 +122,7 @@ package final class NameLearner: NameChecker {
     /// Polls until the task is cancelled.
     package func run() async {
         var members = state.withLock { $0.known.members }
-        while !Task.isCancelled {
+        await PeriodicTask.run(every: .seconds(1)) {
             await update()
             let (pollers, known) = state.withLock { ($0.pollers, $0.known) }
             let isBusy = isActive.exchange(false, ordering: .relaxed)
@@ -131,7 +131,6 @@ package final class NameLearner: NameChecker {
             // The member whose names have changed may be a parent.
             if known.members != members { (members, interval) = (known.members, .zero) }
             for poller in pollers { poller.poll(every: interval) }
-            do { try await Task.sleep(for: .seconds(1)) } catch { return }
         }
     }
 

@@ -10,7 +10,7 @@ public struct Tag: Hashable, Sendable, CustomStringConvertible {
     /// - Throws: `RegistryNameError.tag`.
     public init(_ text: some StringProtocol) throws(RegistryNameError) {
         let bytes = text.utf8
-        guard (1...128).contains(bytes.count), bytes.allSatisfy(Self.isTagByte),
+        guard (1...128).contains(bytes.count), bytes.allSatisfy(ASCII.isNameByte),
             bytes.first != UInt8(ascii: "."), bytes.first != UInt8(ascii: "-")
         else { throw .tag(String(text.prefix(200))) }
         self.text = String(text)
@@ -26,14 +26,6 @@ public struct Tag: Hashable, Sendable, CustomStringConvertible {
         let parts = text.split(separator: "-", maxSplits: 1)
         guard parts.count == 2, DigestAlgorithm(rawValue: String(parts[0])) != nil else { return false }
         return parts[1].utf8.count >= 64 && parts[1].utf8.prefix(64).allSatisfy { ASCII.hexValue($0) != nil }
-    }
-
-    private static func isTagByte(_ byte: UInt8) -> Bool {
-        switch byte {
-        case 0x30...0x39, 0x41...0x5A, 0x61...0x7A, UInt8(ascii: "_"), UInt8(ascii: "."), UInt8(ascii: "-"):
-            true
-        default: false
-        }
     }
 }
 

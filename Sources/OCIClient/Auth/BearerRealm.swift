@@ -65,18 +65,4 @@ struct BearerRealm: Sendable, Hashable {
 
 /// Encodes query and form values, escaping everything except letters, digits and `-._~` (RFC 3986, section
 /// 2.3).
-enum FormEncoding {
-    static func encode(_ text: String) -> String {
-        var encoded: [UInt8] = []
-        for byte in text.utf8 {
-            if ASCII.isDigit(byte) || (0x41...0x5A).contains(byte) || (0x61...0x7A).contains(byte)
-                || "-._~".utf8.contains(byte)
-            {
-                encoded.append(byte)
-            } else {
-                encoded += [UInt8(ascii: "%")] + Hex.encode([byte]).uppercased().utf8
-            }
-        }
-        return String(decoding: encoded, as: UTF8.self)
-    }
-}
+enum FormEncoding {}

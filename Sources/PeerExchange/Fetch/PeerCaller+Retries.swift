@@ -1,3 +1,4 @@
+internal import Support
 package import Gossip
 
 extension PeerCaller {
@@ -6,12 +7,12 @@ extension PeerCaller {
         _ request: PeerRequest, of node: NodeID, within timeout: CallTimeout
     ) async throws(PeerFailure) -> PeerReply {
         let deadline = ContinuousClock.now + .seconds(2)
-        var pause = Duration.milliseconds(20)
+        var backoff = Backoff(initial: .milliseconds(20), maximum: .seconds(2))
         while true {
             let reply = try await call(request, of: node, within: timeout)
+            let pause = backoff.next()
             guard case .busy = reply, .now + pause < deadline, !Task.isCancelled else { return reply }
             try? await Task.sleep(for: pause)
-            pause *= 2
         }
     }
 }

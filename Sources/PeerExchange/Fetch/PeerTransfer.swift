@@ -126,10 +126,7 @@ package final class PeerTransfer: Sendable {
                 group.addTask { await self.follow(node, known: node == self.first ? self.begun : nil, inbox) }
             }
             group.addTask {
-                while !Task.isCancelled {
-                    try? await Task.sleep(for: .milliseconds(50))
-                    inbox.yield(.tick)
-                }
+                await PeriodicTask.run(every: .milliseconds(50), starting: .afterInterval) { inbox.yield(.tick) }
             }
             try await processEvents(events, inbox, ingest, reading, &group)
         }

@@ -1,3 +1,4 @@
+internal import Support
 package import Gossip
 internal import Synchronization
 
@@ -22,14 +23,12 @@ package final class UpstreamLease: Sendable {
         self.gossip = gossip
         self.lost = lost
         renewal = Task.detached {
-            while !Task.isCancelled {
-                try? await Task.sleep(for: pause)
-                guard !Task.isCancelled else { return }
+            await PeriodicTask.run(after: pause) {
                 let answer = await gossip.ask(id, wantsLease: true)
                 // The second owner may not know about leases that the first has granted.
-                if case .leased = answer.lease, answer.isFirstOwner {
-                    return lost.isSet.store(true, ordering: .relaxed)
-                }
+                guard case .leased = answer.lease, answer.isFirstOwner else { return pause }
+                lost.isSet.store(true, ordering: .relaxed)
+                return nil
             }
         }
     }

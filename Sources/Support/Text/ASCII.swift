@@ -15,6 +15,12 @@ public enum ASCII {
     @inlinable @inline(__always)
     public static func isAlphanumeric(_ byte: UInt8) -> Bool { isDigit(byte) || isLower(byte | 0x20) }
 
+    /// A letter, a digit, or one of `.-_`: the characters of host names, node names and tags.
+    @inlinable @inline(__always)
+    public static func isNameByte(_ byte: UInt8) -> Bool {
+        isAlphanumeric(byte) || byte == 0x2d || byte == 0x2e || byte == 0x5f
+    }
+
     /// Space or tab.
     @inlinable @inline(__always)
     public static func isWhitespace(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 }

@@ -28,30 +28,24 @@ package enum PercentEncoding {
     /// Escapes `path` as the go command escapes a request path: everything except letters, digits,
     /// `-._~$&+=:@` and the slash.
     package static func encodePath(_ path: String) -> String {
-        guard path.utf8.contains(where: mustEscape) else { return path }
-        var encoded: [UInt8] = []
-        encoded.reserveCapacity(path.utf8.count + 16)
-        for byte in path.utf8 {
-            if mustEscape(byte) {
-                encoded.append(UInt8(ascii: "%"))
-                encoded.append(digits[Int(byte >> 4)])
-                encoded.append(digits[Int(byte & 15)])
-            } else {
-                encoded.append(byte)
-            }
-        }
-        return String(decoding: encoded, as: UTF8.self)
+        encode(path, where: mustEscape)
     }
 
     /// Escapes `text` as a query value: everything except letters, digits and `-._~`.
     package static func encodeQuery(_ text: String) -> String {
+        encode(text) { !ASCII.isNameByte($0) && $0 != UInt8(ascii: "~") }
+    }
+
+    /// Escapes the bytes for which `mustEscape` is true. It must be true for all bytes outside ASCII.
+    package static func encode(_ text: String, where mustEscape: (UInt8) -> Bool) -> String {
+        guard text.utf8.contains(where: mustEscape) else { return text }
         var encoded: [UInt8] = []
+        encoded.reserveCapacity(text.utf8.count + 16)
         for byte in text.utf8 {
-            switch byte {
-            case UInt8(ascii: "-"), UInt8(ascii: "."), UInt8(ascii: "_"), UInt8(ascii: "~"):
+            if mustEscape(byte) {
+                encoded += [UInt8(ascii: "%"), digits[Int(byte >> 4)], digits[Int(byte & 15)]]
+            } else {
                 encoded.append(byte)
-            case _ where ASCII.isAlphanumeric(byte): encoded.append(byte)
-            default: encoded += [UInt8(ascii: "%"), digits[Int(byte >> 4)], digits[Int(byte & 15)]]
             }
         }
         return String(decoding: encoded, as: UTF8.self)
