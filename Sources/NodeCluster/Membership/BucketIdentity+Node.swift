@@ -1,5 +1,5 @@
 import BucketStore
-import Foundation
+import FoundationEssentials
 import Gossip
 import NodeConfig
 import NodeEnvironment

@@ -1,6 +1,6 @@
 import Bandwidth
 import ChunkStore
-import Foundation
+import Glibc
 import Gossip
 import HTTPFront
 import Logging

@@ -1,5 +1,6 @@
 import FleetSync
-import Foundation
+import FoundationEssentials
+import Glibc
 import NodeEnvironment
 import Support
 

@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 import Gossip
 import PeerExchange
 import StatusReport
