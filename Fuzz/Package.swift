@@ -90,7 +90,9 @@ let package = Package(
             ].map { "\($0).swift" },
             swiftSettings: settings + [.unsafeFlags(["-enable-testing"])]
         ),
-        .executableTarget(name: "FuzzHTTP", dependencies: ["HTTPFront", .product(name: "NIOCore", package: "swift-nio")], swiftSettings: settings),
+        .executableTarget(
+            name: "FuzzHTTP", dependencies: ["HTTPFront", .product(name: "NIOCore", package: "swift-nio")],
+            swiftSettings: settings),
         // Layer deltas, and the layers from which they are computed.
         .systemLibrary(name: "CZstd", pkgConfig: "libzstd", providers: [.apt(["libzstd-dev"])]),
         .target(name: "LayerDelta", dependencies: ["Support", "Deflate", "CZstd"], swiftSettings: settings),

@@ -104,7 +104,8 @@ extension HTTPConnection {
     /// Serves the next request if it is for a public file.
     /// - Returns: False if the request has to be parsed.
     func servePublicFile() -> Bool {
-        guard let responder = loop.responder, let file = reader.consumePublicFileRequest(from: responder) else {
+        guard let responder = loop.responder, let file = reader.consumePublicFileRequest(from: responder)
+        else {
             return false
         }
         deadlines.requestReceived()

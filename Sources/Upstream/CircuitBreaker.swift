@@ -82,7 +82,8 @@ public struct CircuitBreaker: Sendable, Equatable {
         let rest: Duration
         switch state {
         case .suspected: rest = configuration.initialBackoff
-        case .probing(let last): rest = Backoff(initial: last, maximum: configuration.maximumBackoff).delay(doublings: 1)
+        case .probing(let last):
+            rest = Backoff(initial: last, maximum: configuration.maximumBackoff).delay(doublings: 1)
         case .closed, .open: return
         }
         backoffStart = backoffStart ?? now

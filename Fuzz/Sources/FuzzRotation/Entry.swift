@@ -25,7 +25,9 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     let step = rotation.encoded + secretBytes
     var rotated = keyring(after: step + step)
     precondition(rotated.generation == 1, "a valid rotation must be accepted exactly once")
-    let (takesNone, takesMembers) = (rotated.setCarriedMembers(CarriedMembers([:])), rotated.setCarriedMembers(members))
+    let (takesNone, takesMembers) = (
+        rotated.setCarriedMembers(CarriedMembers([:])), rotated.setCarriedMembers(members)
+    )
     precondition(
         takesNone == members.serials.isEmpty && takesMembers != takesNone, "other members are accepted")
 

@@ -350,7 +350,8 @@ public struct GossipCore: Sendable {
         // A known record needs no signature check. Checks of other records are rate-limited per sender.
         guard
             isKnown && !isRenewed
-                || cluster[sender].recordBudget.consume(rate: cluster.configuration.recordRate, now: cluster.now)
+                || cluster[sender].recordBudget.consume(
+                    rate: cluster.configuration.recordRate, now: cluster.now)
         else { return intake.noteFlooding() }
         if isOwn {
             membershipSync.recall(certifiedRecord, &cluster)

@@ -23,7 +23,9 @@ package struct ClusterKeyring: Sendable {
     }
 
     @discardableResult
-    package mutating func setCarriedMembers(_ members: CarriedMembers) -> Bool { roots?.setCarriedMembers(members) == true }
+    package mutating func setCarriedMembers(_ members: CarriedMembers) -> Bool {
+        roots?.setCarriedMembers(members) == true
+    }
 
     /// Encodes the rotation that leads to a generation, with its secret.
     package func step(to generation: Int) -> [UInt8] {

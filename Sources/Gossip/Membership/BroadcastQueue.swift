@@ -115,7 +115,8 @@ struct BroadcastQueue: Sendable {
         var bytes: [UInt8] = []
         for topic in Topic.allCases {
             let isShared = topic == .accusation && lanes[Topic.certifiedRecord.rawValue].count > 0
-            for (item, times) in lanes[topic.rawValue].dequeue(space: isShared ? space / 2 : space - bytes.count)
+            for (item, times) in lanes[topic.rawValue].dequeue(
+                space: isShared ? space / 2 : space - bytes.count)
             {
                 bytes += item.bytes
                 if times > 1 { put(item, times: times - 1) } else { left[item.key] = nil }

@@ -227,7 +227,7 @@ struct MembershipSync: Sendable {
             for index in seeds.indices where seeds[index].seed.endpoint == endpoint && !seeds[index].isMet {
                 seeds[index].failures += 1
                 let pause = Backoff(initial: .seconds(1), maximum: .seconds(60))
-.delay(doublings: seeds[index].failures - 1)
+                    .delay(doublings: seeds[index].failures - 1)
                 seeds[index].next =
                     cluster.now + pause * Double.random(in: 0.75..<1.25, using: &cluster.random)
                 // Log only the first failure; retries continue.

@@ -1,9 +1,9 @@
-import Support
 import Gossip
 import Logging
 import NIOCore
 import NIOPosix
 import NodeConfig
+import Support
 import Upstream
 
 /// The currently known addresses of this node and its seeds. They change over time: interfaces get addresses

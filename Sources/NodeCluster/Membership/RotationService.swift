@@ -86,7 +86,9 @@ package final class RotationService: Responder {
             bytes += reply.body
             if reply.body.isEmpty || bytes.count >= reply.total ?? 0 { break }
         }
-        if let members = try? CarriedMembers(parsing: bytes) { gossip.changeKeyring { $0.setCarriedMembers(members) } }
+        if let members = try? CarriedMembers(parsing: bytes) {
+            gossip.changeKeyring { $0.setCarriedMembers(members) }
+        }
     }
 
     /// Announces this node's generation, and returns the members that do not confirm it.

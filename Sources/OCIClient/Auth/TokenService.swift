@@ -124,7 +124,8 @@ final class TokenService: Sendable {
     }
 
     /// Translates a token service's failure. Its 404 or 400 says nothing about images, only that it refused.
-    private static func translation(of failure: UpstreamFailure, _ login: ResolvedCredential?) -> UpstreamFailure
+    private static func translation(of failure: UpstreamFailure, _ login: ResolvedCredential?)
+        -> UpstreamFailure
     {
         guard case .refused(let refusal) = failure, (400..<500).contains(refusal.status) else {
             return failure

@@ -1,5 +1,5 @@
-internal import Support
 package import Gossip
+internal import Support
 
 extension PeerCaller {
     /// Sends a small request, and retries it for up to 2 s while the member is busy.

@@ -24,7 +24,8 @@ extension PeerNetwork {
 
     /// Returns the parents to try, in order: the reachable ones, nearest first. If none is reachable, returns
     /// one unreachable parent, because a request detects a restored WAN link sooner than gossip does.
-    package static func candidates(of parents: [NodeID], unreachable: [NodeID], nearest: [NodeID]) -> [NodeID] {
+    package static func candidates(of parents: [NodeID], unreachable: [NodeID], nearest: [NodeID]) -> [NodeID]
+    {
         let reached = nearest.filter(parents.contains)
         return reached.isEmpty ? unreachable.randomElement().map { [$0] } ?? [] : reached
     }

@@ -17,7 +17,8 @@ extension PeerNetwork {
     ) async -> (StatementRules.Verdict?, suspected: [String]) {
         guard revocations?.isRecent ?? true, cached?.isFromPeers ?? true else { return (nil, []) }
         let members = gossip.members
-        let statements = await statements(about: name, of: asked(about: name, atMost: 8)).values.compactMap(\.self)
+        let statements = await statements(about: name, of: asked(about: name, atMost: 8)).values.compactMap(
+            \.self)
         let believed = trustedResolvers(members)
         let wall = Date()
         let verdict = StatementRules.verdict(
@@ -61,7 +62,8 @@ extension PeerNetwork {
 
     /// Returns each member's own statement about a name, with nil for a member that has none. Members that do
     /// not respond are omitted.
-    package func statements(about name: ReferenceName, of nodes: [NodeID]) async -> [NodeID: SignedStatement?] {
+    package func statements(about name: ReferenceName, of nodes: [NodeID]) async -> [NodeID: SignedStatement?]
+    {
         let cluster = gossip.credentials.cluster
         return await withTaskGroup(of: (NodeID, SignedStatement?)?.self) { group in
             for node in nodes {

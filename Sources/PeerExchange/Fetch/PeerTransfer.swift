@@ -126,7 +126,9 @@ package final class PeerTransfer: Sendable {
                 group.addTask { await self.follow(node, known: node == self.first ? self.begun : nil, inbox) }
             }
             group.addTask {
-                await PeriodicTask.run(every: .milliseconds(50), starting: .afterInterval) { inbox.yield(.tick) }
+                await PeriodicTask.run(every: .milliseconds(50), starting: .afterInterval) {
+                    inbox.yield(.tick)
+                }
             }
             try await processEvents(events, inbox, ingest, reading, &group)
         }

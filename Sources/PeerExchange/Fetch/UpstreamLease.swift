@@ -1,5 +1,5 @@
-internal import Support
 package import Gossip
+internal import Support
 internal import Synchronization
 
 /// This node's lease to fetch an object from upstream on behalf of its peers. It is renewed while the

@@ -345,7 +345,9 @@ final class SessionHandler: ChannelInboundHandler {
     private func expect(_ call: UInt32, in time: Duration) {
         guard let context else { return }
         let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
-        calls[call]?.timer = context.eventLoop.scheduleTask(in: TimeAmount(time)) { bound.value.checkTimeout(call) }
+        calls[call]?.timer = context.eventLoop.scheduleTask(in: TimeAmount(time)) {
+            bound.value.checkTimeout(call)
+        }
     }
 
     private func checkTimeout(_ call: UInt32) {

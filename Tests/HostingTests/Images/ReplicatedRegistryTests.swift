@@ -222,7 +222,9 @@ struct ReplicatedRegistryTests {
     @Test(arguments: [false, true])
     func conflictingTagsConvergeAfterPartitionKeepingBothManifests(isFixed: Bool) async throws {
         let images = [TestImage("left"), TestImage("right")]
-        func fixed(_ registry: inout HostedRegistry) { registry.immutableTags = isFixed ? [TextPattern("*")] : [] }
+        func fixed(_ registry: inout HostedRegistry) {
+            registry.immutableTags = isFixed ? [TextPattern("*")] : []
+        }
         try await nodes(2, fixed) { mesh, fronts in
             mesh.change(2) { $0.isStopped = true }
             try await fronts[0].push(images[0], to: "app", "1")

@@ -39,7 +39,8 @@ struct ParentPartTests {
         let order = PeerNetwork.candidates(
             of: parents, unreachable: [nodes[2]], nearest: [nodes[3], nodes[1], nodes[0]])
         #expect(order == [nodes[1], nodes[0]])
-        #expect(PeerNetwork.candidates(of: parents, unreachable: [nodes[2]], nearest: [nodes[3]]) == [nodes[2]])
+        #expect(
+            PeerNetwork.candidates(of: parents, unreachable: [nodes[2]], nearest: [nodes[3]]) == [nodes[2]])
         #expect(PeerNetwork.candidates(of: [], unreachable: [], nearest: nodes).isEmpty)
     }
 
