@@ -49,7 +49,7 @@ struct BearerRealm: Sendable, Hashable {
     /// The URL for a GET token request.
     var question: UpstreamURL {
         let fields = (service.map { [("service", $0)] } ?? []) + scopes.map { ("scope", $0) }
-        let query = [url.query].compactMap { $0 } + fields.map { "\($0)=\(FormEncoding.encode($1))" }
+        let query = [url.query].compactMap { $0 } + fields.map { "\($0)=\(PercentEncoding.encodeQuery($1))" }
         return UpstreamURL(origin: url.origin, path: url.path, query: query.joined(separator: "&"))
     }
 
@@ -59,10 +59,6 @@ struct BearerRealm: Sendable, Hashable {
             ("grant_type", "refresh_token"), ("refresh_token", token), ("client_id", "edgenode"),
             ("service", service ?? ""), ("scope", scopes.joined(separator: " ")),
         ]
-        return fields.map { "\($0)=\(FormEncoding.encode($1))" }.joined(separator: "&")
+        return fields.map { "\($0)=\(PercentEncoding.encodeQuery($1))" }.joined(separator: "&")
     }
 }
-
-/// Encodes query and form values, escaping everything except letters, digits and `-._~` (RFC 3986, section
-/// 2.3).
-enum FormEncoding {}
