@@ -504,7 +504,7 @@ let package = Package(
                 "ArgumentParser",
                 "Logging", "NIOCore",
             ]),
-        tests("ClientTests", ["Support", "ServerTesting"]),
+        tests("ClientTests", ["Support", "NodeTestSupport", "ServerTesting"]),
         tests("ClusterTests", ["LyingNode"]),
     ],
     // The standard of the precompiled header in scripts/swift-build.sh.

@@ -55,7 +55,7 @@ struct DownloadTests {
                 }
             }
             let counts = try await site.upstream.counts()
-            #expect(counts["/modules" + Self.zip]?.requests == 1, "\(site.node.process.text.suffix(2000))")
+            #expect(counts["/modules" + Self.zip]?.requests == 1, "\(site.node.log.suffix(2000))")
         }
     }
 

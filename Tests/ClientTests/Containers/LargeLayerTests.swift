@@ -39,7 +39,7 @@ extension ContainerTests {
             try await withRegistrySite(.init(synthetic: ["large": size])) { site in
                 let path = try await Self.layer(site)
                 let digest = try #require(path.split(separator: ":").last)
-                let pid = try site.node.process.processID()
+                let pid = site.node.processID
                 for round in ["cold", "held"] {
                     let script = "curl --silent --fail '\(site.node.url + path)' | sha256sum"
                     let end = try await site.lab.network.run("/bin/sh", ["-c", script], seconds: 600)

@@ -1,10 +1,8 @@
 import Foundation
 
-#if canImport(Glibc)
-    import Glibc
-#endif
+@testable import NodeTestSupport
 
-/// A node under test: the real binary, with a data folder that outlives its restarts.
+/// The configuration and data directory of a node that real clients use. `NodeProcess` starts it.
 final class Node: Sendable {
     /// What the node is told.
     struct Plan: Sendable {
@@ -39,11 +37,13 @@ final class Node: Sendable {
     /// The network that the node lives in; nil = that of the tests themselves.
     let network: LoopbackNamespace?
     let port: UInt16
-    let process: ChildProcess
+    private let process: TestProcess
+    var log: String { process.log }
+    var processID: pid_t { process.identifier }
     var url: String { "http://127.0.0.1:\(port)" }
 
     private init(
-        _ plan: Plan, _ folder: String, _ network: LoopbackNamespace?, _ port: UInt16, _ process: ChildProcess
+        _ plan: Plan, _ folder: String, _ network: LoopbackNamespace?, _ port: UInt16, _ process: TestProcess
     ) {
         (self.plan, self.folder, self.network, self.port, self.process) = (
             plan, folder, network, port, process
@@ -54,43 +54,30 @@ final class Node: Sendable {
     static func start(
         _ plan: Plan, in folder: String, network: LoopbackNamespace? = nil, port wanted: UInt16? = nil
     ) async throws -> Node {
-        try await blocking(in: network) {
-            let port = try wanted ?? freePort()
-            let file = folder + "/cluster.toml"
-            try plan.document(dataFolder: folder + "/data", port: port)
-                .write(toFile: file, atomically: true, encoding: .utf8)
-            let words = [Project.node, "run", "--config", file]
-            let inside = network?.entering(words) ?? words
-            let process = try ChildProcess(
-                inside[0], Array(inside.dropFirst()),
-                environment: ["HOME": folder, "PATH": "/usr/bin:/bin", "SWIFT_BACKTRACE": "enable=no"])
-            let node = Node(plan, folder, network, port, process)
-            try node.waitUntilAnswering()
-            return node
-        }
+        let port = try await blocking(in: network) { try wanted ?? freePort() }
+        let file = folder + "/cluster.toml"
+        try plan.document(dataFolder: folder + "/data", port: port)
+            .write(toFile: file, atomically: true, encoding: .utf8)
+        let (process, _) = try await NodeProcess.start(
+            ["--config", file], environment: environment(home: folder), wrapper: network?.entering([]) ?? [])
+        return Node(plan, folder, network, port, process)
     }
 
-    private func waitUntilAnswering() throws {
-        let deadline = Date(timeIntervalSinceNow: 30)
-        while true {
-            if (try? HTTPAnswer.get(url + "/healthz", seconds: 5))?.status == 200 { return }
-            guard process.isRunning, Date() < deadline else {
-                throw TestFailure("the node does not answer (\(process.ending)): \(process.text)")
-            }
-            usleep(20_000)  // the only sign of readiness is an answer
-        }
+    private static func environment(home: String) -> [String: String] {
+        ["HOME": home, "PATH": "/usr/bin:/bin", "SWIFT_BACKTRACE": "enable=no"]
     }
 
     /// Ends the node as a service manager does.
     @discardableResult
-    func stop() async throws -> Int32 { try await blocking { try self.process.terminate() } }
+    func stop() async throws -> Int32 {
+        process.signal(SIGTERM)
+        return try await process.wait(seconds: 20).status
+    }
 
     /// Ends the node as a power cut does to its process.
     func killAtOnce() async throws {
-        try await blocking {
-            try self.process.signal(SIGKILL)
-            _ = try self.process.wait(seconds: 20)
-        }
+        process.signal(SIGKILL)
+        _ = try await process.wait(seconds: 20)
     }
 
     /// A new process on the same data.
@@ -103,7 +90,7 @@ final class Node: Sendable {
         try await blocking { [folder] in
             let process = try ChildProcess(
                 Project.node, words + ["--config", folder + "/cluster.toml"],
-                environment: ["HOME": folder, "PATH": "/usr/bin:/bin", "SWIFT_BACKTRACE": "enable=no"])
+                environment: Self.environment(home: folder))
             return (try process.wait(seconds: seconds), process.text)
         }
     }

@@ -1,5 +1,7 @@
 import Foundation
 
+@testable import NodeTestSupport
+
 /// Where the tests find what they run; scripts/setup-tests.sh makes all of it but the node.
 enum Project {
     /// The checkout that this file was compiled from.
@@ -10,9 +12,7 @@ enum Project {
     static let cache = root + "/.cache"
     /// Are the long runs wanted too?
     static let isSoak = ProcessInfo.processInfo.environment["EDGENODE_SOAK"] == "1"
-    /// `edgenode` as built together with these tests; EDGENODE_BINARY names another one.
-    static let node =
-        ProcessInfo.processInfo.environment["EDGENODE_BINARY"] ?? buildDirectory + "/edgenode"
+    static let node = NodeProcess.program
 
     /// This machine's CPU architecture, as Go and as Debian's library directories name it.
     #if arch(arm64)
@@ -33,9 +33,4 @@ enum Project {
     static let checksumData = root + "/Tests/Data/sumdb"
     /// A program of 53 modules.
     static let example = root + "/examples/modules"
-
-    /// The folder of the running test binary, which is where the build put the node too.
-    private static var buildDirectory: String {
-        URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath().deletingLastPathComponent().path
-    }
 }

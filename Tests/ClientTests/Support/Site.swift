@@ -69,7 +69,7 @@ func withSite(_ plan: SitePlan, _ body: (inout Site) async throws -> Void) async
     do {
         try await body(&site)
     } catch {
-        throw TestFailure("\(error)\nthe node says: \(site.node.process.text.suffix(4000))")
+        throw TestFailure("\(error)\nthe node says: \(site.node.log.suffix(4000))")
     }
 }
 

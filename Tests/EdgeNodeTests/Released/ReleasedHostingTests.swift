@@ -1,6 +1,7 @@
 import Foundation
 import Testing
 
+@testable import NodeTestSupport
 @testable import Replication
 @testable import StatusReport
 @testable import StatusUI

@@ -4,6 +4,8 @@ import HTTPFront
 import NIOCore
 import Synchronization
 
+@testable import NodeTestSupport
+
 /// Something that answers the commands as a running node does, with what a test makes up. Its run file stands in the data
 /// folder of a `NodeProcess`, whose commands find it there.
 struct ScriptedNode {

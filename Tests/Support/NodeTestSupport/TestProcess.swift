@@ -1,5 +1,5 @@
 import Foundation
-import Support
+import Synchronization
 
 /// A program run to its end, or until it is told to stop.
 final class TestProcess: @unchecked Sendable {
@@ -13,7 +13,7 @@ final class TestProcess: @unchecked Sendable {
     private let process = Process()
     private let output = Collector()
     private let errors = Collector()
-    private let ended = DispatchSemaphore(value: 0)
+    private let ended = DispatchGroup()
 
     init(_ program: String, _ arguments: [String], environment: [String: String], input: String? = nil) throws
     {
@@ -24,14 +24,34 @@ final class TestProcess: @unchecked Sendable {
         process.standardError = errors.pipe
         let stdin = Pipe()
         process.standardInput = stdin
-        process.terminationHandler = { [ended] _ in ended.signal() }
-        try process.run()
+        try spawn()
         if let input { stdin.fileHandleForWriting.write(Data(input.utf8)) }
         try stdin.fileHandleForWriting.close()
     }
 
+    /// Starts the program from a thread that outlives it, because Linux sends the parent-death signal as soon as the
+    /// parent thread exits.
+    private func spawn() throws {
+        let failure = Mutex<(any Error)?>(nil)
+        let spawned = DispatchSemaphore(value: 0)
+        ended.enter()
+        process.terminationHandler = { [ended] _ in ended.leave() }
+        Thread { [process, ended] in
+            do {
+                try process.run()
+            } catch {
+                failure.withLock { $0 = error }
+                ended.leave()
+            }
+            spawned.signal()
+            ended.wait()
+        }.start()
+        spawned.wait()
+        if let error = failure.withLock({ $0 }) { throw error }
+    }
+
     /// Kills a program that its test left running.
-    deinit { if process.isRunning { kill(process.processIdentifier, SIGKILL) } }
+    deinit { signal(SIGKILL) }
 
     static func run(
         _ program: String, _ arguments: [String], environment: [String: String] = ["PATH": "/usr/bin:/bin"],
@@ -40,9 +60,12 @@ final class TestProcess: @unchecked Sendable {
         try await TestProcess(program, arguments, environment: environment, input: input).wait()
     }
 
-    func signal(_ number: Int32) { kill(process.processIdentifier, number) }
+    func signal(_ number: Int32) { if process.isRunning { kill(process.processIdentifier, number) } }
 
     var identifier: Int32 { process.processIdentifier }
+
+    /// The standard error output so far.
+    var log: String { errors.text }
 
     /// Waits for the end, at most so long.
     func wait(seconds: Double = 180) async throws -> Result {

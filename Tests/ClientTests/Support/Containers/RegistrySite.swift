@@ -31,13 +31,13 @@ struct RegistrySite: Sendable {
         let isWhole = try await client.holds(image, architecture)
         let what = "\(kind) pulls \(name ?? image.name) for \(architecture)"
         #expect(
-            pull.succeeded && isWhole, "\(what): \(pull.text)\n\(node.process.text.suffix(4000))",
+            pull.succeeded && isWhole, "\(what): \(pull.text)\n\(node.log.suffix(4000))",
             sourceLocation: sourceLocation)
         let elsewhere = try await lab.fallbacks().map { "\($0.method) \($0.path)" }
         // The client's end of the story is in its daemon's log, the node's in its own.
         let story =
             elsewhere == []
-            ? "" : "\(lab.daemonLog(of: kind).suffix(4000))\n\(node.process.text.suffix(4000))"
+            ? "" : "\(lab.daemonLog(of: kind).suffix(4000))\n\(node.log.suffix(4000))"
         #expect(elsewhere == [], "\(what): \(pull.text)\n\(story)", sourceLocation: sourceLocation)
         try await lab.forgetFallbacks()
     }
@@ -115,7 +115,7 @@ func withRegistrySite(
     var site = RegistrySite(lab: lab, upstream: upstream, node: node, front: front)
     var failure: (any Error)?
     do { try await body(&site) } catch {
-        failure = TestFailure("\(error)\nthe node says: \(site.node.process.text.suffix(4000))")
+        failure = TestFailure("\(error)\nthe node says: \(site.node.log.suffix(4000))")
     }
     try await front?.stop()
     try await site.node.stop()

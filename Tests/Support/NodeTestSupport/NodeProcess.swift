@@ -1,7 +1,5 @@
 import Foundation
 
-@testable import NodeTestSupport
-
 /// The built program, run as its users run it.
 struct NodeProcess {
     let folder: TemporaryDirectory
@@ -15,8 +13,9 @@ struct NodeProcess {
         ]
     }
 
-    /// The program stands beside the tests' own executable.
+    /// The `edgenode` next to the test bundle, unless `EDGENODE_BINARY` names another one.
     static let program: String = {
+        if let path = ProcessInfo.processInfo.environment["EDGENODE_BINARY"] { return path }
         let tests = (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? ""
         return URL(fileURLWithPath: tests).deletingLastPathComponent().appendingPathComponent("edgenode").path
     }()
@@ -29,7 +28,18 @@ struct NodeProcess {
 
     /// Starts `edgenode run` and waits until it serves.
     func start(_ arguments: String...) async throws -> (process: TestProcess, url: String) {
-        let process = try TestProcess(Self.program, ["run"] + arguments, environment: environment)
+        try await Self.start(arguments, environment: environment)
+    }
+
+    /// Starts `edgenode run` and waits until it serves. The kernel kills the node if the tests crash.
+    ///
+    /// - Parameter wrapper: A command such as `nsenter`, which executes the node without forking.
+    static func start(
+        _ arguments: [String], environment: [String: String], wrapper: [String] = []
+    ) async throws -> (process: TestProcess, url: String) {
+        let process = try TestProcess(
+            "/usr/bin/setpriv", ["--pdeathsig", "KILL"] + wrapper + [program, "run"] + arguments,
+            environment: environment)
         let log = try await process.waitForErrors(containing: "serving url=")
         let url = log.split(separator: "serving url=").last?.prefix { !$0.isWhitespace } ?? ""
         return (process, String(url))
