@@ -131,11 +131,15 @@ let package = Package(
                 "Support", "HTTPFront", "Upstream", "Gossip", "OCI", "GoModule", "CSodium",
                 "AsyncHTTPClient", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL",
             ]),
+        library("Sigstore", ["Support", "Certificates", "GoModule"], compact),
+        library(
+            "FeatureSettings",
+            ["Support", "Certificates", "Upstream", "Gossip", "GoModule", "Access", "Sigstore"], compact),
         library(
             "Identity",
             [
                 "Support", "Certificates", "HTTPFront", "Upstream", "Gossip", "PeerExchange", "PullThrough",
-                "Access", "Logging", "NIOPosix",
+                "Access", "Logging", "NIOPosix", "FeatureSettings",
             ], compact),
         library(
             "Routing", ["Support", "ObjectStorage", "HTTPFront", "Upstream", "OCI", "GoModule", "Access"]),
@@ -151,20 +155,20 @@ let package = Package(
             "GoProxyCore",
             [
                 "Support", "HTTPFront", "Upstream", "ChunkStore", "PeerExchange", "PullThrough", "GoModule",
-                "Access", "Logging", "NIOCore",
+                "Access", "Logging", "NIOCore", "FeatureSettings",
             ]),
         library(
             "GoGit",
             [
                 "Support", "Bandwidth", "Upstream", "ChunkStore", "PullThrough", "GoModule", "GoProxyCore",
-                "Certificates", "Logging", "NIOCore", "NIOPosix",
+                "Certificates", "Logging", "NIOCore", "NIOPosix", "FeatureSettings",
             ], compact),
         library(
             "OCIClient",
             [
                 "Support", "ObjectStorage", "HTTPFront", "Upstream", "ChunkStore", "PullThrough", "OCI",
                 "Access", "Routing",
-                "StatusReport", "Logging",
+                "StatusReport", "Logging", "FeatureSettings",
             ]),
         library(
             "RegistryCore",
@@ -190,7 +194,7 @@ let package = Package(
                 "Support", "Upstream", "ChunkStore", "ContentAPI", "OCI", "Prefetch", "AsyncHTTPClient",
                 "Logging",
                 "NIOCore", "NIOSSL",
-                "CLibYAML",
+                "CLibYAML", "FeatureSettings",
             ], compact
         ),
         library(
@@ -201,13 +205,13 @@ let package = Package(
                 "PullThrough", "OCI", "GoModule", "Access", "Fleet", "StatusReport", "Prefetch", "Workloads",
                 "Logging", "NIOCore",
             ], compact),
-        library("Sigstore", ["Support", "Certificates", "GoModule"], compact),
         library("Vulnerabilities", ["Support", "Deflate", "GoModule"], compact),
         library(
             "VulnerabilityMirror",
             [
                 "Support", "Bandwidth", "HTTPFront", "Upstream", "ChunkStore", "PullThrough", "GoModule",
                 "StatusReport", "Prefetch", "Vulnerabilities", "Logging", "NIOCore", "NIOPosix",
+                "FeatureSettings",
             ], compact),
         library(
             "ContentPolicy",
@@ -215,7 +219,7 @@ let package = Package(
                 "Support", "ContentAPI", "Certificates", "PullThrough", "OCI", "GoModule", "Access",
                 "StatusReport",
                 "RegistryCore",
-                "Prefetch", "Sigstore", "VulnerabilityMirror", "Logging", "NIOPosix",
+                "Prefetch", "Sigstore", "VulnerabilityMirror", "Logging", "NIOPosix", "FeatureSettings",
             ], compact),
         library("HostedLog", ["Support", "OrderedCollections"], optimized),
         library(
@@ -224,7 +228,11 @@ let package = Package(
             compact),
         library("Retention", ["Support", "OCI", "Routing", "HostedLog"]),
         library(
-            "Webhooks", ["Support", "Upstream", "StatusReport", "HostedLog", "DequeModule", "Logging"],
+            "Webhooks",
+            [
+                "Support", "Upstream", "StatusReport", "HostedLog", "DequeModule", "Logging",
+                "FeatureSettings",
+            ],
             compact),
         library(
             "Replication",
@@ -251,6 +259,7 @@ let package = Package(
                 "OCI",
                 "GoModule", "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit", "OCIClient",
                 "RegistryCore", "DeltaTransfer", "HostedLog", "Replication", "Hosting", "Logging",
+                "FeatureSettings",
             ]),
         library(
             "StatusUI",
@@ -274,9 +283,8 @@ let package = Package(
             "NodeConfig",
             [
                 "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "OCI", "GoModule", "Access",
-                "Routing", "GoProxyCore", "GoGit", "OCIClient", "NIOCore", "NIOPosix", "CTOMLParser",
-                "Webhooks", "Fleet", "Workloads", "Certificates", "Identity", "Sigstore", "ContentPolicy",
-                "VulnerabilityMirror", "ObjectStorage",
+                "Routing", "NIOCore", "NIOPosix", "CTOMLParser", "Fleet", "Certificates", "Sigstore",
+                "ObjectStorage", "FeatureSettings",
             ], compact),
         library(
             "Selectors",
@@ -290,7 +298,7 @@ let package = Package(
                 "Support", "Bandwidth", "Certificates", "HTTPFront", "Upstream", "ObjectStorage", "Gossip",
                 "ChunkStore", "AutoTLS", "OCI", "GoModule", "Access", "Identity", "Routing", "GoProxyCore",
                 "GoGit", "OCIClient", "DeltaTransfer", "Sigstore", "BucketStore", "Webhooks", "Replication",
-                "ProxyFront", "NodeConfig", "Selectors", "Logging", "NIOCore", "NIOPosix",
+                "ProxyFront", "NodeConfig", "Selectors", "Logging", "NIOCore", "NIOPosix", "FeatureSettings",
             ], compact),
         library("NodeLogging", ["Support", "PullThrough", "NodeConfig", "NodeEnvironment", "Logging"]),
         library(
@@ -328,7 +336,7 @@ let package = Package(
             "Warming",
             [
                 "Support", "Bandwidth", "Gossip", "OCI", "GoModule", "StatusReport", "ContentAPI", "Prefetch",
-                "Workloads", "Selectors", "NodeConfig", "Logging",
+                "Workloads", "Selectors", "NodeConfig", "Logging", "FeatureSettings",
             ], compact),
         program(
             "EdgeNode",
@@ -344,7 +352,7 @@ let package = Package(
                 "Bundles", "NodeConfig", "Webhooks", "Backup", "Fleet", "FleetSync", "Prefetch", "Workloads",
                 "RegistryCore", "Certificates", "AutoTLS", "Identity", "Sigstore", "ContentPolicy",
                 "VulnerabilityMirror", "ObjectStorage", "BucketStore", "CCryptoSetup", "CHeap", "CVersion",
-                "ArgumentParser", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix",
+                "ArgumentParser", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix", "FeatureSettings",
             ], compact),
 
         // Helpers that use `@testable import` are test targets, so that release builds leave them out.
@@ -363,7 +371,7 @@ let package = Package(
                 "Support", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange", "PullThrough",
                 "OCI", "GoModule", "Access", "Routing", "StatusReport", "GoProxyCore", "OCIClient",
                 "HostedLog", "Replication", "Hosting", "ProxyFront", "ModuleTestSupport", "ServerTesting",
-                "Logging", "NIOCore", "NIOPosix",
+                "Logging", "NIOCore", "NIOPosix", "FeatureSettings",
             ]
         ).inTestSupport,
         library("ServerTesting", ["Support", "HTTPFront", "NIOCore", "NIOPosix"]).inTestSupport,
@@ -425,14 +433,16 @@ let package = Package(
             "GoProxyCoreTests",
             [
                 "Support", "Upstream", "ChunkStore", "GoModule", "GoProxyCore", "ModuleTestSupport",
-                "ProxyTestSupport", "ServerTesting",
+                "ProxyTestSupport", "ServerTesting", "FeatureSettings",
             ]),
-        tests("GoGitTests", ["Support", "GoModule", "GoGit", "ProxyTestSupport", "ServerTesting"]),
+        tests(
+            "GoGitTests",
+            ["Support", "GoModule", "GoGit", "ProxyTestSupport", "ServerTesting", "FeatureSettings"]),
         tests(
             "OCIClientTests",
             [
                 "Support", "HTTPFront", "Upstream", "ChunkStore", "OCI", "Routing", "OCIClient",
-                "ProxyTestSupport", "ServerTesting", "NIOCore", "NIOPosix", "NIOSSL",
+                "ProxyTestSupport", "ServerTesting", "NIOCore", "NIOPosix", "NIOSSL", "FeatureSettings",
             ]),
         tests(
             "RegistryCoreTests",
@@ -440,7 +450,7 @@ let package = Package(
         tests(
             "DeltaTransferTests",
             ["Support", "HTTPFront", "PullThrough", "OCI", "DeltaTransfer", "ServerTesting"]),
-        tests("IdentityTests", ["Identity", "Gossip", "Access"]),
+        tests("IdentityTests", ["Identity", "Gossip", "Access", "FeatureSettings"]),
         tests("SigstoreTests", ["Sigstore", "Support", "Certificates", "NodeTestSupport"]),
         tests("FleetSyncTests", ["FleetSync", "Gossip", "Fleet", "NodeTestSupport", "Logging"]),
         tests("BackupTests", ["Backup", "Support", "NodeTestSupport"]),
@@ -471,6 +481,7 @@ let package = Package(
                 "Support", "Deflate", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange",
                 "PullThrough", "OCI", "GoModule", "Access", "Routing", "GoProxyCore", "ProxyFront",
                 "ModuleTestSupport", "ProxyTestSupport", "ServerTesting", "Logging", "NIOCore", "NIOPosix",
+                "FeatureSettings",
             ]),
         tests(
             "StatusUITests",

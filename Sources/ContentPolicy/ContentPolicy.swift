@@ -1,4 +1,5 @@
 import Access
+import FeatureSettings
 import Logging
 import Prefetch
 import PullThrough

@@ -1,3 +1,4 @@
+import FeatureSettings
 import Logging
 import Support
 import Synchronization

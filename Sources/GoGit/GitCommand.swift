@@ -1,3 +1,5 @@
+import FeatureSettings
+
 /// A git command line. All git commands are built here, so that git never interprets a name as syntax:
 ///
 /// - revisions are object IDs, never branch, tag or version names;

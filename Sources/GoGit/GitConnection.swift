@@ -1,4 +1,5 @@
 import Certificates
+import FeatureSettings
 import Glibc
 import Support
 import Upstream

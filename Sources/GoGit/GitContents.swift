@@ -1,4 +1,5 @@
 import ChunkStore
+import FeatureSettings
 import Support
 import Synchronization
 

@@ -1,3 +1,5 @@
+import FeatureSettings
+
 /// The environment variables that git runs with.
 ///
 /// A module's checksum must not depend on the machine, so commands that read content see no system or user

@@ -1,3 +1,4 @@
+import FeatureSettings
 import Support
 
 /// The reason why git or a repository could not provide the requested data.

@@ -1,3 +1,4 @@
+import FeatureSettings
 import GoModule
 import Logging
 import NIOCore

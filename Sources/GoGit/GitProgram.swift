@@ -1,3 +1,4 @@
+import FeatureSettings
 import NIOPosix
 import Support
 import Synchronization

@@ -1,5 +1,5 @@
 import Access
-import Identity
+import FeatureSettings
 import OCI
 import Support
 import Upstream

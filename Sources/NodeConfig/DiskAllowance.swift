@@ -1,4 +1,4 @@
-import Foundation
+import Glibc
 import NIOPosix
 
 /// An amount of disk space: a number of bytes, or a fraction of the disk.

@@ -1,4 +1,4 @@
-import GoGit
+import FeatureSettings
 import GoModule
 import Routing
 import Upstream

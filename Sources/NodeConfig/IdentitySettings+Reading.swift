@@ -1,6 +1,6 @@
 import Access
+import FeatureSettings
 import Gossip
-import Identity
 import Support
 
 extension IdentitySettings {
@@ -75,12 +75,12 @@ extension IdentitySettings {
             table.refuse("keys_file", "cannot be combined with keys_url")
         }
         if !keys.isEmpty, !provider.getsKeysFromParent {
-            do { provider.keysURL = try ProviderClient.url(keys) } catch {
+            do { provider.keysURL = try Provider.secureURL(keys) } catch {
                 table.refuse("keys_url", "\(error)")
             }
         }
         if let url = provider.discoveryURL {
-            do { _ = try ProviderClient.url(url) } catch { table.refuse("discovery_url", "\(error)") }
+            do { _ = try Provider.secureURL(url) } catch { table.refuse("discovery_url", "\(error)") }
             if provider.clientID == nil, !keys.isEmpty || provider.keysFile != nil {
                 table.warn(
                     "discovery_url",
@@ -90,7 +90,7 @@ extension IdentitySettings {
         if provider.issuer.isEmpty {
             table.refuse("issuer", "is missing; set it to the iss claim of the tokens")
         } else if keys.isEmpty, provider.keysFile == nil, provider.discoveryURL == nil {
-            do { _ = try ProviderClient.url(provider.issuer) } catch { table.refuse("issuer", "\(error)") }
+            do { _ = try Provider.secureURL(provider.issuer) } catch { table.refuse("issuer", "\(error)") }
         }
         if provider.isDisabled {
             table.warn(

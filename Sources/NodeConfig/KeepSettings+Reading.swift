@@ -1,4 +1,4 @@
-import Workloads
+import FeatureSettings
 
 extension KeepSettings: KeyedSection {
     static let tableName = "keep"

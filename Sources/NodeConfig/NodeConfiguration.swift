@@ -1,9 +1,7 @@
+import FeatureSettings
 import HTTPFront
 import ObjectStorage
 import Routing
-import VulnerabilityMirror
-import Webhooks
-import Workloads
 
 /// The parsed and validated configuration of a node.
 ///

@@ -1,5 +1,5 @@
 import Access
-import ContentPolicy
+import FeatureSettings
 import Upstream
 
 /// One `[[policy]]` table.

@@ -1,4 +1,4 @@
-import ContentPolicy
+import FeatureSettings
 import Sigstore
 
 import struct FoundationEssentials.Date

@@ -1,5 +1,5 @@
+import FeatureSettings
 import OCI
-import OCIClient
 import Routing
 import Upstream
 
@@ -8,7 +8,7 @@ extension SettingKind where Value == String? {
     static var helperName: SettingKind {
         SettingKind<String>.string.map { (text: String) throws(InvalidSetting) -> String? in
             if text.isEmpty { return nil }
-            guard CredentialHelper.isName(text) else {
+            guard CredentialHelperName.isValid(text) else {
                 throw InvalidSetting(
                     "\"\(text)\" is not a valid credential helper; use the part of the program name after \"docker-credential-\""
                 )

@@ -1,5 +1,5 @@
+import FeatureSettings
 import GoModule
-import GoProxyCore
 import Upstream
 
 /// One `[[sumdb]]` table: a Go checksum database.

@@ -1,4 +1,4 @@
-import Foundation
+import Support
 import Upstream
 
 /// The proxies from the standard variables HTTPS_PROXY, HTTP_PROXY and NO_PROXY, in upper or lower case
@@ -33,11 +33,13 @@ package struct SystemProxies {
 
     /// Separates `user:password@` from a URL.
     private static func split(_ text: String) -> (url: String, credential: UpstreamCredential?) {
-        let start = text.range(of: "://")?.upperBound ?? text.startIndex
+        let start = text.firstRange(of: "://")?.upperBound ?? text.startIndex
         let end = text[start...].firstIndex(of: "/") ?? text.endIndex
         guard let at = text[start..<end].lastIndex(of: "@") else { return (text, nil) }
         let login = text[start..<at].split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
-            .map { $0.removingPercentEncoding ?? String($0) }
+            .map { part in
+                PercentEncoding.decode(part).flatMap { String(validating: $0, as: UTF8.self) } ?? String(part)
+            }
         return (
             String(text[..<start] + text[text.index(after: at)...]),
             .basic(user: login[0], password: login.count > 1 ? login[1] : "")

@@ -2,8 +2,8 @@ import CTOMLParser
 import Support
 
 /// A TOML value and its line number.
-struct TOMLNode {
-    enum Value {
+struct TOMLNode: Sendable {
+    enum Value: Sendable {
         case string(String)
         case integer(Int)
         case number(Double)

@@ -1,4 +1,4 @@
-import VulnerabilityMirror
+import FeatureSettings
 
 extension VulnDBSettings: KeyedSection {
     static let tableName = "vulndb"

@@ -1,7 +1,7 @@
+import FeatureSettings
 import Gossip
 import Support
 import Upstream
-import Webhooks
 
 /// The `[[webhook]]` tables.
 extension WebhookEndpoint: RebuiltSection {
@@ -41,7 +41,7 @@ extension WebhookEndpoint: RebuiltSection {
     private mutating func readFilters(_ section: SectionReader, registry: RegistrySettings) {
         let emptyList = "must not be empty; remove the key instead"
         events = section.read(
-            "events", SettingKind<WebhookEvent.Kind>.choice.list(orNone: emptyList), or: events)
+            "events", SettingKind<WebhookEndpoint.EventKind>.choice.list(orNone: emptyList), or: events)
         let pattern = SettingKind<String>.string.map { (text: String) throws(InvalidSetting) -> PathPattern in
             do throws(PatternSyntaxError) { return try PathPattern(text) } catch {
                 throw InvalidSetting("\(error)")

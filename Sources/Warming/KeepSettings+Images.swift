@@ -1,3 +1,4 @@
+import FeatureSettings
 import Selectors
 import Support
 import Workloads

@@ -1,3 +1,4 @@
+import FeatureSettings
 import HostedLog
 import Support
 
@@ -6,12 +7,7 @@ import class FoundationEssentials.JSONEncoder
 
 /// A push or deletion of hosted content, as webhook endpoints see it (docs/webhooks.md).
 package struct WebhookEvent: Sendable, Equatable {
-    package enum Kind: String, CaseIterable, Sendable {
-        case imagePush = "image.push"
-        case imageDelete = "image.delete"
-        case modulePush = "module.push"
-        case moduleDelete = "module.delete"
-    }
+    package typealias Kind = WebhookEndpoint.EventKind
 
     /// The `data` object of the request body.
     struct Details: Encodable, Equatable {
@@ -93,4 +89,15 @@ struct WebhookMessage: Sendable, Equatable {
     let id: String
     /// JSON without line breaks.
     let body: [UInt8]
+}
+
+extension WebhookEndpoint {
+    func wants(_ event: WebhookEvent) -> Bool {
+        guard events.contains(event.kind) else { return false }
+        if repositories.isEmpty, modules.isEmpty { return true }
+        if let repository = event.details.repository {
+            return repositories.contains { $0.matches(repository) }
+        }
+        return event.details.module.map { module in modules.contains { $0.matches(module) } } ?? false
+    }
 }

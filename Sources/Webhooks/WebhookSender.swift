@@ -1,3 +1,4 @@
+import FeatureSettings
 import Logging
 import StatusReport
 import Support

@@ -1,3 +1,4 @@
+import FeatureSettings
 import HostedLog
 import Logging
 import StatusReport

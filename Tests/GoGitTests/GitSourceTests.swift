@@ -1,3 +1,4 @@
+import FeatureSettings
 import Testing
 
 @testable import GoGit

@@ -1,4 +1,5 @@
 import ChunkStore
+import FeatureSettings
 import GoModule
 import GoProxyCore
 import ServerTesting

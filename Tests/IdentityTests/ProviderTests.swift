@@ -1,4 +1,5 @@
 import Access
+import FeatureSettings
 import Testing
 
 @testable import Identity

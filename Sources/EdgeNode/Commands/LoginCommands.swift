@@ -1,4 +1,5 @@
 import ArgumentParser
+import FeatureSettings
 import FoundationEssentials
 import Identity
 import Logging
@@ -78,7 +79,7 @@ struct LoginCommand: AsyncParsableCommand {
     }
 
     static func origin(_ text: String) throws -> UpstreamOrigin {
-        do { return try ProviderClient.url(text.contains("://") ? text : "https://" + text).origin } catch {
+        do { return try Provider.secureURL(text.contains("://") ? text : "https://" + text).origin } catch {
             throw CommandFailure(.usage, "\(error)")
         }
     }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import ContentPolicy
+import FeatureSettings
 import FoundationEssentials
 import Sigstore
 import Support

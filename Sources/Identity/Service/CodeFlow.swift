@@ -1,3 +1,4 @@
+import FeatureSettings
 import Gossip
 import HTTPFront
 import Support
@@ -32,7 +33,7 @@ package struct CodeFlow: Sendable {
 
     /// Returns the page to which the browser is sent.
     package func start(at discovery: ProviderClient.Discovery, scopes: [String]) throws -> String {
-        let endpoint = "\(try ProviderClient.url(discovery.authorizationEndpoint ?? ""))"
+        let endpoint = "\(try Provider.secureURL(discovery.authorizationEndpoint ?? ""))"
         let fields = Self.request(scopes: scopes, verifier: secret).merging([
             "response_type": "code", "client_id": client, "redirect_uri": redirect, "state": state,
             "nonce": nonce,

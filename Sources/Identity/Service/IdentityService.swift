@@ -1,4 +1,5 @@
 import Access
+import FeatureSettings
 import Glibc
 import Gossip
 import Logging
@@ -7,16 +8,6 @@ import PeerExchange
 import Support
 import Synchronization
 import Upstream
-
-/// The `[[access.oidc]]` tables and the settings for login tokens.
-package struct IdentitySettings: Sendable, Equatable {
-    package var providers: [Provider] = []
-    package var loginLifetime = Duration.seconds(30 * 86_400)
-    /// The nodes, besides this one and the members with the role `issuer`, whose login tokens count.
-    package var loginKeys: [NodeID] = []
-
-    package init() {}
-}
 
 /// Checks OIDC tokens and login tokens without a network, and keeps the keys and revocations for that on disk.
 package final class IdentityService: ExternalIdentities {
@@ -349,7 +340,7 @@ package final class IdentityService: ExternalIdentities {
             )
             if let url = provider.keysURL { return try await client.get(url, token: token) }
             return try await client.get(
-                ProviderClient.url(
+                Provider.secureURL(
                     try await client.discover(provider.issuer, at: provider.discoveryURL, token: token)
                         .jwksUri),
                 token: token)

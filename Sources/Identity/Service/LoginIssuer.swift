@@ -1,5 +1,6 @@
 import Access
 import Certificates
+import FeatureSettings
 import Glibc
 import Gossip
 import Logging
@@ -85,7 +86,7 @@ struct LoginIssuer {
                     .userinfoEndpoint
             else { return (claims, nil) }
             let response = try await client.get(
-                ProviderClient.url(endpoint), token: accessToken, limit: 64 << 10)
+                Provider.secureURL(endpoint), token: accessToken, limit: 64 << 10)
             guard let userInfo = Claims(parsing: response), let subject = userInfo["sub"]?.texts,
                 subject == claims["sub"]?.texts
             else {

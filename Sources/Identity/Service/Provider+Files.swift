@@ -1,3 +1,4 @@
+import FeatureSettings
 import Support
 import Upstream
 

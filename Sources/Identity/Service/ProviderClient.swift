@@ -1,3 +1,4 @@
+import FeatureSettings
 import Support
 import Upstream
 
@@ -54,15 +55,6 @@ package struct ProviderClient: Sendable {
         (self.transport, self.tls) = (transport, tls)
     }
 
-    /// - Throws: unless the URL is https or on this machine, since anyone on the path could otherwise replace the keys.
-    package static func url(_ text: String) throws -> UpstreamURL {
-        let url = try UpstreamURL(parsing: text)
-        guard url.origin.scheme == .https || url.origin.isLoopback else {
-            throw CommandFailure(.configuration, "\(url.origin) must use https")
-        }
-        return url
-    }
-
     func get(_ url: UpstreamURL, token: String? = nil, limit: Int64 = KeySet.byteLimit) async throws
         -> [UInt8]
     {
@@ -82,7 +74,9 @@ package struct ProviderClient: Sendable {
         }
         let remedy = "check issuer, or set discovery_url"
         let bytes: [UInt8]
-        do { bytes = try await get(Self.url(url), token: token) } catch let failure as UpstreamFailure {
+        do { bytes = try await get(Provider.secureURL(url), token: token) } catch let failure
+            as UpstreamFailure
+        {
             throw CommandFailure(
                 .unavailable, "cannot fetch \(url): \(failure)" + (failure.isOutage ? "" : "; \(remedy)"))
         }
@@ -130,7 +124,7 @@ package struct ProviderClient: Sendable {
         async throws -> Reply
     {
         var request = UpstreamRequest(
-            try Self.url(endpoint), limit: 1 << 20, accept: ["application/json"],
+            try Provider.secureURL(endpoint), limit: 1 << 20, accept: ["application/json"],
             authorization: login.map { .explicit($0) } ?? .none)
         (request.method, request.tls, request.timeout) = (.form(Self.form(fields)), tls, .seconds(20))
         let bytes: [UInt8]

@@ -1,6 +1,7 @@
 import Bandwidth
 import ChunkStore
 import DeltaTransfer
+import FeatureSettings
 import GoGit
 import GoProxyCore
 import Gossip

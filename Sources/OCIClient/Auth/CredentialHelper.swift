@@ -1,4 +1,5 @@
 import ChunkStore
+import FeatureSettings
 import Routing
 import Support
 
@@ -17,19 +18,10 @@ package struct CredentialHelper: Sendable {
     package static let answerLimit = 64 << 10
 
     package init(name: String, timeout: Duration = .seconds(20)) {
-        precondition(Self.isName(name), "the caller must validate the credential helper's name")
+        precondition(
+            CredentialHelperName.isValid(name), "the caller must validate the credential helper's name")
         self.name = name
         self.timeout = timeout
-    }
-
-    /// Returns whether the text has only letters, digits, `.`, `_` and `-`, so that it names a program and
-    /// not a path.
-    package static func isName(_ text: String) -> Bool {
-        (1...64).contains(text.utf8.count) && !text.hasPrefix(".")
-            && text.utf8.allSatisfy { byte in
-                ASCII.isDigit(byte) || (0x41...0x5A).contains(byte) || (0x61...0x7A).contains(byte)
-                    || byte == UInt8(ascii: ".") || byte == UInt8(ascii: "_") || byte == UInt8(ascii: "-")
-            }
     }
 
     /// Dedicated threads, because a helper may block on a key store, the network or a user.

@@ -1,3 +1,4 @@
+import FeatureSettings
 import OCI
 import Routing
 import Support
@@ -78,7 +79,7 @@ public struct DockerConfig: Sendable, Equatable {
     }
 
     private static func check(helper name: String) throws(DockerConfigError) {
-        guard CredentialHelper.isName(name) else {
+        guard CredentialHelperName.isValid(name) else {
             throw DockerConfigError("\(QuotedText(name)) is not a valid credential helper name")
         }
     }

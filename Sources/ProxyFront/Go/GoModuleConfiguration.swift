@@ -1,3 +1,4 @@
+import FeatureSettings
 import GoGit
 import GoModule
 import Routing

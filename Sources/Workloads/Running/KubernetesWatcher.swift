@@ -1,4 +1,5 @@
 import AsyncHTTPClient
+import FeatureSettings
 import NIOCore
 import NIOSSL
 import Prefetch
@@ -60,17 +61,18 @@ final class KubernetesWatcher: Sendable {
     }
 
     private func follow(_ resource: String, _ client: HTTPClient) async {
-        var pause = Duration.seconds(1)
-        repeat {
+        var backoff = Backoff(initial: .seconds(1), maximum: .seconds(30))
+        await PeriodicTask.run {
             do {
                 let version = try await list(resource, client)
-                pause = .seconds(1)
+                backoff.reset()
                 try await watch(resource, from: version, client)
             } catch {
                 state.update { $0.failures[resource] = "cannot read \(api.server)/\(resource): \(error)" }
-                pause = min(pause * 2, .seconds(30))
+                _ = backoff.next()
             }
-        } while (try? await Task.sleep(for: pause)) != nil
+            return backoff.current
+        }
     }
 
     private func get(_ target: String, _ client: HTTPClient) async throws -> HTTPClientResponse.Body {

@@ -1,3 +1,4 @@
+import FeatureSettings
 import Foundation
 import OCIClient
 import Routing
@@ -107,5 +108,5 @@ import Upstream
     }
 
     @Test(arguments: ["", ".", "../x", "a/b", "a b", "a;b", String(repeating: "a", count: 65)])
-    func rejectsPathAsHelperName(name: String) { #expect(!CredentialHelper.isName(name)) }
+    func rejectsPathAsHelperName(name: String) { #expect(!CredentialHelperName.isValid(name)) }
 }

@@ -1,5 +1,6 @@
 import Access
 import ChunkStore
+import FeatureSettings
 import Foundation
 import GoModule
 import GoProxyCore

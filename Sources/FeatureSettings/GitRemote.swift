@@ -5,6 +5,8 @@ public struct GitRemoteError: Error, Equatable, CustomStringConvertible {
     public let text: String
     public let reason: String
 
+    package init(text: String, reason: String) { (self.text, self.reason) = (text, reason) }
+
     public var description: String { "\(QuotedText(text)) is not a valid git repository URL: \(reason)" }
 }
 
@@ -60,7 +62,7 @@ public struct GitRemote: Hashable, Sendable, CustomStringConvertible {
     }
 
     /// The scheme, host and port.
-    var server: String {
+    package var server: String {
         let authority = text.dropFirst(scheme.rawValue.count + 3).prefix { $0 != "/" }
         return "\(scheme.rawValue)://\(authority.split(separator: "@").last ?? "")"
     }

@@ -27,7 +27,7 @@ extension Provider {
         issuer.lowercased().split(separator: "/").drop { $0 == "https:" }.joined(separator: "/")
     }
 
-    var isGoogle: Bool { location == "accounts.google.com" }
+    package var isGoogle: Bool { location == "accounts.google.com" }
 
     /// Whether the table accepts no token. In release 0.3.0, such a table was valid, and safe with rules for
     /// exact addresses, so it must not prevent the start.
@@ -35,7 +35,7 @@ extension Provider {
 
     /// Returns whether only a wildcard admits the address of a personal Google account. Such an account has no
     /// `hd`, and keeps its verified address after its owner has left the organization.
-    func isUnmanagedAccount(values: (String) -> [String]?) -> Bool {
+    package func isUnmanagedAccount(values: (String) -> [String]?) -> Bool {
         guard isGoogle, let patterns = conditions["email"], (values("hd") ?? []).isEmpty else { return false }
         let addresses: [String] = values("email") ?? []
         return !addresses.contains { patterns.contains($0) || $0.hasSuffix(".gserviceaccount.com") }

@@ -69,7 +69,7 @@ public struct GitSource: Hashable, Sendable {
             )
         }
         let example: GitRemote
-        do throws(GitRemoteError) { example = try Self.filled(url, "example.com/team/lib") } catch {
+        do throws(GitRemoteError) { example = try Self.remote(url, root: "example.com/team/lib") } catch {
             throw GitSourceError("url", "\(error)")
         }
         guard !example.text.contains("{") else {
@@ -80,39 +80,18 @@ public struct GitSource: Hashable, Sendable {
 
     /// The upstream that is reported as the origin of this source's files.
     public var upstream: Upstream {
-        let remote = url.flatMap { try? Self.filled($0, "example.com/team/lib") }
+        let remote = url.flatMap { try? Self.remote($0, root: "example.com/team/lib") }
         let first = modules.patterns.first.map { String($0.text.prefix { $0 != "/" }) }
         let host = remote?.host.isEmpty == false ? remote?.host : first
         return Upstream(base: UpstreamURL(origin: UpstreamOrigin(scheme: .git, host: host ?? "git")))
     }
 
-    /// Returns the repository of a module, if `url` is set. The repository root has as many elements of the
-    /// module path as the matching pattern has.
-    func location(of module: ModulePath) throws(GitRemoteError) -> GitRepositoryLocation? {
-        guard let url, let pattern = modules.firstMatch(module) else { return nil }
-        let count = pattern.text.split(separator: "/").count
-        let root = module.text.split(separator: "/").prefix(count).joined(separator: "/")
-        return GitRepositoryLocation(
-            root: root, remote: try Self.filled(url, root), folder: folder, isFolderFirst: true)
-    }
-
-    private static func filled(_ url: String, _ root: String) throws(GitRemoteError) -> GitRemote {
+    /// Replaces the placeholders of a URL template for the repository at the module path `root`.
+    package static func remote(_ url: String, root: String) throws(GitRemoteError) -> GitRemote {
         let path = root.split(separator: "/").dropFirst().joined(separator: "/")
         let name = root.split(separator: "/").last.map(String.init) ?? root
         return try GitRemote(
             url.replacing("{path}", with: path).replacing("{repository}", with: root).replacing(
                 "{name}", with: name))
     }
-}
-
-/// The repository that contains the modules below a path.
-struct GitRepositoryLocation: Hashable, Sendable {
-    /// The module path of the repository root.
-    let root: String
-    let remote: GitRemote
-    /// A directory of the repository that is not part of module paths; empty if there is none.
-    var folder = ""
-    /// Whether the rest of a module path comes after `folder`. For a directory from a `go-import` tag, the go
-    /// command uses the opposite order.
-    var isFolderFirst = false
 }

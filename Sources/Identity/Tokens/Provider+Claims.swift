@@ -1,9 +1,8 @@
 import Access
+import FeatureSettings
 import Support
-import Upstream
 
-/// An OIDC provider whose tokens the node accepts: one `[[access.oidc]]` table.
-package struct Provider: Sendable, Equatable {
+extension Provider {
     /// The clock difference to the provider that is tolerated, in seconds.
     private static let leeway = 60.0
 
@@ -11,36 +10,6 @@ package struct Provider: Sendable, Equatable {
     private static let transient: Set = [
         "iss", "aud", "exp", "nbf", "iat", "jti", "nonce", "at_hash", "c_hash", "auth_time",
     ]
-
-    package var name = ""
-    package var issuer = ""
-    package var audiences: [String] = []
-    /// Each claim must have a value that matches one of its patterns.
-    package var conditions: [String: [String]] = [:]
-    package var userClaim = "sub"
-    package var groupsClaim = "groups"
-    /// Whether a token without the groups claim proves that its subject is in no group.
-    package var alwaysSendsGroups = false
-    /// The role of every identity; nil for none.
-    package var role: AccessRole?
-    /// Label patterns of the identities that have a higher role.
-    package var operators: [String] = []
-    package var admins: [String] = []
-    /// The discovery document, if it is not below the issuer.
-    package var discoveryURL: String?
-    /// Where the keys come from. Without any of these, they are found by discovery.
-    package var keysURL: UpstreamURL?
-    package var keysFile: String?
-    package var getsKeysFromParent = false
-    /// For requests to the provider.
-    package var caFile: String?
-    package var tokenFile: String?
-    /// The OAuth client for `edgenode login` and the web pages; nil if people do not log in here.
-    package var clientID: String?
-    package var clientSecretFile: String?
-    package var scopes = ["openid", "profile", "email"]
-
-    package init() {}
 
     private func refuse(_ reason: String) -> AccessDenial {
         .unauthorized(reason: "the token of \(name) is refused: \(reason)")

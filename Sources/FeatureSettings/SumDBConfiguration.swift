@@ -40,7 +40,7 @@ public struct SumDBConfiguration: Sendable {
     }
 
     /// Whether the go command knows the database by name. Such databases record only public modules.
-    var isWellKnown: Bool {
+    package var isWellKnown: Bool {
         NoteVerifier.wellKnown[name] != nil && (try? NoteVerifier(name)) == verifier
     }
 
