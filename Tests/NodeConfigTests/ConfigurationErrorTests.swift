@@ -118,6 +118,8 @@ struct ConfigurationErrorTests {
         Mistake("[metrics]\nenabled = 1979-05-27", line: 2, says: "metrics.enabled", "true or false"),
         Mistake("[node]\nlisten = [\"a:1\"", line: 2, says: ""),
         Mistake("[node]\n[node]", line: 2, says: ""),
+        Mistake("[node]\n[=", line: 2, says: "expected bare key"),
+        Mistake("[node]\nlisten = [}", line: 2, says: "value"),
         Mistake("[node]\ndata_dir = \"/\0\"", line: 2, says: "zero byte"),
         Mistake("[store]\ncapacity = “5 GiB”", line: 2, says: "“ is a typographic quote"),
         Mistake("[store]\n\u{a0}capacity = \"5 GiB\"", line: 2, says: "a regular space"),
