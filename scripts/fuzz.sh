@@ -8,13 +8,15 @@
 set -euo pipefail
 cd "$(dirname "$0")/../Fuzz"
 
-runs=${RUNS:-10000000} seed=0 corpus=.build/corpus
+runs=${RUNS:-10000000} seed=0 frames=30 corpus=.build/corpus
 build=(swift build -c release --sanitize fuzzer --sanitize address)
 if [ "${1:-}" = --quick ]; then
     shift
     runs=${RUNS:-2000} seed=1 corpus=.build/quick-corpus
     # A release build compiles each module as a whole, which is faster than a debug build once optimisation is off.
     build+=(--disable-index-store -debug-info-format none -Xswiftc -Onone)
+    # Recording a stack for each allocation takes a quarter of the time. Rerun a failing input to see those stacks.
+    frames=0
     export SWIFT_DETERMINISTIC_HASHING=1
     rm -rf "$corpus"
 fi
@@ -39,7 +41,8 @@ for target in "${targets[@]}"; do
     echo "== $target: $runs executions"
     # Leaks are looked for by the tests; here the check would stop the process at every time-out. Freed memory is
     # kept from reuse for some dozen executions; for more, fresh pages for it would take most of the time.
-    ASAN_OPTIONS=detect_leaks=0:quarantine_size_mb=8 "$bin/$target" -runs="$runs" -seed="$seed" -max_len="$length" -print_final_stats=1 \
+    ASAN_OPTIONS=detect_leaks=0:quarantine_size_mb=8:malloc_context_size=$frames \
+        "$bin/$target" -runs="$runs" -seed="$seed" -max_len="$length" -print_final_stats=1 \
         -artifact_prefix=".build/findings/$name-" "$corpus/$name" "../Tests/Corpus/$name" \
         >".build/findings/$name.log" 2>&1 || {
         tail -n 40 ".build/findings/$name.log"
