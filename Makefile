@@ -8,8 +8,8 @@ options ?=
 repository ?=
 tag ?=
 
-.PHONY: help demo run check test soak bench format lint build install deb image chart multiarch-image push-image \
-	checksums check-tag clean
+.PHONY: help demo run check test soak bench format lint lint-scripts lint-swift build install deb image chart \
+	multiarch-image push-image checksums check-tag clean
 
 help: ## Show this list
 	@awk -F ': .*## ' '/^[a-z-]+:.*## / { printf "make %-16s %s\n", $$1, $$2 }' Makefile
@@ -36,8 +36,12 @@ bench: ## Compare edgenode with nginx, Varnish, docker-registry and others (sect
 format: ## Format the Swift sources
 	swift format format --in-place --parallel --recursive Package.swift Sources Tests Fuzz/Package.swift Fuzz/Sources/Fuzz* scripts/*.swift
 
-lint: ## Check the Swift, Python and shell sources, the dependency layers and the GitHub workflow
+lint: lint-scripts lint-swift ## Check the Swift, Python and shell sources, the dependency layers and the GitHub workflow
+
+lint-scripts:
 	@scripts/lint-scripts.sh
+
+lint-swift:
 	python3 scripts/check_layers.py
 	swift format lint --strict --parallel --recursive Package.swift Sources Tests Fuzz/Package.swift Fuzz/Sources/Fuzz* scripts/*.swift
 
