@@ -1,13 +1,13 @@
-"""Runs a built test bundle and the Python scenarios suite by suite, each in a process of its own, several at a time.
+"""Runs a built test bundle and the Python scenarios in separate processes, several at a time.
 
 A suite in its own process cannot starve, outlast or take the memory of another, so that those that wait run beside
 those that compute. Tests with clients and clusters have daemons and networks of their own and take minutes: of them each
-test has a process. What a suite printed is shown only when it failed.
+test has a process. Short unit suites of one target share a process. What a suite printed is shown only when it failed.
 
 Every suite runs once. With CI=true a skipped test fails the run, unless the list of expected skips names it.
 
     run_tests.py [BUNDLE] [--scenarios EDGENODE] [--jobs N] [--seconds N] [--only REGEX] [--skip REGEX] [--unit] [--quick]
-        [--expected-skips FILE]
+        [--batch N] [--expected-skips FILE]
 
 Ends with the line "N passed, N failed, N skipped".
 """
@@ -23,7 +23,7 @@ import tempfile
 import time
 
 from suite_results import Results, read_expected_skips, read_results, summarize
-from suite_schedule import Kind, Schedule, read_durations
+from suite_schedule import Kind, Schedule, batch_suites, read_durations
 from suite_sources import Scenarios, SwiftBundle
 
 # The unit test suites that --quick leaves out.
@@ -39,6 +39,7 @@ def arguments():
     parser.add_argument("--scenarios", metavar="EDGENODE", help="run the Python scenarios with this binary")
     parser.add_argument("--scenario-directory", default=SCENARIOS)
     parser.add_argument("--jobs", type=int, default=1, help="suites at a time")
+    parser.add_argument("--batch", type=int, default=30, help="the most tests in a process that suites share")
     parser.add_argument("--seconds", type=int, default=900, help="the longest that one suite may take")
     parser.add_argument("--only", default="", help="suites or tests whose name this matches")
     parser.add_argument("--skip", default="$^", help="suites or tests whose name this matches are left out")
@@ -60,7 +61,7 @@ def all_tests(options):
 
 
 def suites(options, listed):
-    """The tests by what runs in one process."""
+    """The selected tests by suite. Each system test counts as a suite."""
     found = {}
     for test in listed:
         if re.search(options.only, test) and not re.search(options.skip, test):
@@ -111,24 +112,32 @@ def main():
     if not found:
         hint = " ClientTests and ClusterTests run only in make test." if options.unit else ""
         sys.exit(f"error: No test matches {options.only!r}.{hint}")
-    total, times = Results(), []
-    schedule = Schedule(found, read_durations(DURATIONS))
+    total, times, ended = Results(), [], 0
+    durations = read_durations(DURATIONS)
+    batches = batch_suites(found, durations, options.batch)
+    tests = {first: [test for suite in batch for test in found[suite]] for first, batch in batches.items()}
+    schedule = Schedule(tests, durations)
 
     def run_next():
         suite = schedule.start()
         try:
-            return suite, *run(options, listed[found[suite][0]], suite, found[suite])
+            return suite, *run(options, listed[tests[suite][0]], suite, tests[suite])
         finally:
             schedule.end(suite)
 
     with concurrent.futures.ThreadPoolExecutor(options.jobs) as pool:
-        for done in concurrent.futures.as_completed([pool.submit(run_next) for _ in found]):
+        for done in concurrent.futures.as_completed([pool.submit(run_next) for _ in batches]):
             suite, output, results, seconds = done.result()
             total.add(results)
-            times.append((seconds, suite))
+            batch = batches[suite]
+            times.append((seconds, ", ".join(batch)))
             if results.failed:
                 print(output, flush=True)
-            print(f"[{len(times)}/{len(found)}] {suite}: {results.counts} ({seconds:.1f} s)", flush=True)
+            duration = f"{seconds:.1f} s" + (f" for {len(batch)} suites" if len(batch) > 1 else "")
+            for name in batch:
+                ended += 1
+                counts = results.select([name, *found[name]]).counts
+                print(f"[{ended}/{len(found)}] {name}: {counts} ({duration})", flush=True)
     for seconds, suite in sorted(times, reverse=True)[:12]:
         print(f"{seconds:7.1f} s  {suite}")
     if options.unit and not options.only:

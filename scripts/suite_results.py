@@ -21,6 +21,13 @@ class Results:
     def counts(self) -> str:
         return f"{len(self.passed)} passed, {len(self.failed)} failed, {len(self.skipped)} skipped"
 
+    def select(self, names: Collection[str]) -> "Results":
+        return Results(
+            [test for test in self.passed if test in names],
+            [test for test in self.failed if test in names],
+            {test: reason for test, reason in self.skipped.items() if test in names},
+        )
+
     def add(self, other: "Results") -> None:
         self.passed += other.passed
         self.failed += other.failed

@@ -1,9 +1,18 @@
-"""The order in which test suites start."""
+"""Which test suites share a process, and the order in which they start."""
 
 import threading
 from collections import deque
 from collections.abc import Mapping, Sized
 from enum import Enum
+
+# These suites measure the memory of their process or change its limits.
+ISOLATED = {
+    "HTTPFrontTests.CrowdTests",
+    "HTTPFrontTests.FileBodyTests",
+    "HTTPFrontTests.TLSTests",
+    "NodeEnvironmentTests.ProgramPagesTests",
+    "ProxyFrontTests.LargeBodyTests",
+}
 
 
 class Kind(Enum):
@@ -24,6 +33,24 @@ def read_durations(path: str) -> dict[str, int]:
     with open(path, encoding="utf-8") as file:
         rows = [line.split(maxsplit=1) for line in file if line.strip() and not line.startswith("#")]
     return {suite.strip(): int(seconds) for seconds, suite in rows}
+
+
+def batch_suites(suites: Mapping[str, Sized], durations: Mapping[str, int], limit: int) -> dict[str, list[str]]:
+    """Groups the short unit suites of each target into batches of up to `limit` tests, keyed by their first suite.
+
+    Starting the test bundle takes longer than most suites do.
+    """
+    batches: dict[str, list[str]] = {}
+    latest: dict[str, list[str]] = {}
+    for name in sorted(suites):
+        target = name.partition(".")[0]
+        if Kind.of(name) is not Kind.UNIT or name in durations or name in ISOLATED:
+            batches[name] = [name]
+        elif target in latest and sum(len(suites[suite]) for suite in [*latest[target], name]) <= limit:
+            latest[target].append(name)
+        else:
+            batches[name] = latest[target] = [name]
+    return batches
 
 
 class Schedule:

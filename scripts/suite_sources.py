@@ -17,6 +17,8 @@ class SwiftBundle:
     def __init__(self, path: str) -> None:
         self.program = [path, "--testing-library", "swift-testing"]
         self.environment = {name: value for name, value in os.environ.items() if name not in OLDER_BUILDS}
+        # Swift Testing otherwise unwinds the stack at every `throw`, which takes most of the time of the simulations.
+        self.environment["SWT_SWIFT_ERROR_BACKTRACING_ENABLED"] = "0"
 
     def tests(self) -> list[str]:
         return output_lines([*self.program, "--list-tests"], self.environment)

@@ -119,8 +119,19 @@ class RunnerTests(unittest.TestCase):
         self.expect(result, 0, "1 passed, 0 failed, 0 skipped")
 
     def test_each_suite_is_shown_when_it_ends_and_the_longest_starts_first(self) -> None:
-        result = self.run_tests("M.A/a() M.B/a() M.B/b() GossipTests.ScenarioTests/a()", "--jobs", "1")
+        result = self.run_tests("M.A/a() M.B/a() M.B/b() GossipTests.ScenarioTests/a()", "--jobs", "1", "--batch", "1")
         self.expect(result, 0, "[1/3] GossipTests.ScenarioTests: 1 passed", "[2/3] M.B: 2 passed", "[3/3] M.A: 1 passed")
+
+    def test_short_suites_of_a_target_share_a_process_and_are_counted_separately(self) -> None:
+        _, output = self.run_tests("M.A/a() M.B/a() M.B/failsOnce() M.C/a() N.A/a()", "--batch", "3")
+        self.assertRegex(output, r"M.A: 1 passed, 0 failed.* for 2 suites.*\n.*M.B: 1 passed, 1 failed.* for 2 suites")
+        self.assertEqual(output.count(" suites)"), 2, output)
+
+    def test_slow_suites_system_tests_and_memory_tests_do_not_share_a_process(self) -> None:
+        suites = "GossipTests.A GossipTests.ScenarioTests ClientTests.A ClientTests.B HTTPFrontTests.A HTTPFrontTests.CrowdTests"
+        result = self.run_tests(" ".join(f"{suite}/a()" for suite in suites.split()))
+        self.expect(result, 0, "6 passed")
+        self.assertNotIn(" suites)", result[1])
 
     def run_scenarios(self, skips: str = "", **modules: str) -> tuple[int, str]:
         with tempfile.TemporaryDirectory() as folder:
