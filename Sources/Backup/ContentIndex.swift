@@ -18,9 +18,7 @@ package struct ContentIndex: Sendable {
             switch key {
             case .tag, .module: state.exists(key)
             case .blob, .protection: false
-            case .manifest(let repository, let digest):
-                state.exists(key) && state.tags(of: digest, in: repository).isEmpty
-                    && !state.isListedByIndex(digest, in: repository)
+            case .manifest: state.exists(key) && !state.isReferenced(key)
             }
         }.map { (key: $0, text: $0.description) }.sorted { $0.text < $1.text }.map(\.key)
     }

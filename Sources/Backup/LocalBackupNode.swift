@@ -37,10 +37,7 @@ package struct LocalBackupNode: BackupNode {
         await content.replicator.waitUntilReady()
         await content.replicator.syncAll()
         let reservation = BlobReservation(in: content.hosted)
-        var contents = NodeContents(records: [])
-        reservation.addHostedBlobs().forEachLogEntry { entry in
-            if case .record(let record, _) = entry { contents.records.append(record) }
-        }
+        var contents = NodeContents(records: Array(reservation.addHostedBlobs().records))
         let queue = try await queuedReferences()
         reservation.add(queue.map(\.digest))
         contents.local.queue = queue.map { SavedReference($0) }

@@ -132,13 +132,7 @@ extension ReplicatedContent {
         }
         var problems: [HostedHealth.Problem] = []
         for key in keys {
-            guard let counts = short[key.group] else { continue }
-            if case .manifest(let repository, let digest) = key,
-                !state.tags(of: digest, in: repository).isEmpty
-                    || state.isListedByIndex(digest, in: repository)
-            {
-                continue
-            }
+            guard let counts = short[key.group], !state.isReferenced(key) else { continue }
             let parts = state.blobs(of: key).compactMap { counts[$0.digest] }
             guard let worst = parts.max(by: { (condition($0), $1.reachable) < (condition($1), $0.reachable) })
             else { continue }

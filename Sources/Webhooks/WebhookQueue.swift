@@ -93,10 +93,7 @@ final class WebhookQueue: Sendable {
         disk.hasOverflowed = count > 0 && (disk.hasOverflowed || dropped > 0)
         // A file that could not be read must not be overwritten.
         if disk.isLoaded { save(added, removed, count: count, &disk) }
-        memory.withLock { memory in
-            defer { memory.arrival = OneShot() }
-            return memory.arrival
-        }.fulfil(())
+        memory.withLock { exchange(&$0.arrival, with: OneShot()) }.fulfil(())
     }
 
     private func load(_ disk: inout Disk) {

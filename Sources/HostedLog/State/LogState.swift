@@ -70,6 +70,11 @@ package struct LogState: Sendable {
         parentCounts.contains(KeyFingerprint(.manifest(repository: repository, digest)))
     }
 
+    /// Whether the key is a manifest that a tag or an index leads to, so that users know it by another name.
+    package func isReferenced(_ key: HostedKey) -> Bool {
+        !tagsByManifest[key].isEmpty || parentCounts.contains(KeyFingerprint(key))
+    }
+
     /// Whether a client deleted the blob from the repository, and has not uploaded it since.
     package func isDeleted(blob digest: Digest, in repository: String) -> Bool {
         record(.blob(repository: repository, digest)).map { $0.value == nil } ?? false

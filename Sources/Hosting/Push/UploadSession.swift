@@ -9,11 +9,11 @@ import Synchronization
 package final class UploadSession: Sendable {
     /// The number of bytes buffered in memory before a file is created. Most configs and many layers are no
     /// larger.
-    private static let early = 64 << 10
+    private static let bufferLimit = 64 << 10
 
     private struct State {
         /// The received bytes, until a file is needed.
-        var early: [UInt8] = []
+        var buffered: [UInt8] = []
         var ingest: Ingest?
         var count: Int64 = 0
         /// The number of the current writer. A client that lost its connection may retry while the old
@@ -56,15 +56,15 @@ package final class UploadSession: Sendable {
     /// - Throws: `UploadSession.Ended`, or a store error. The earlier bytes are kept.
     package func append(_ bytes: ByteBuffer, by writer: Int) async throws {
         try await steps.locked {
-            let (count, early, ingest) = try state.withLock { state -> (Int64?, [UInt8], Ingest?) in
+            let (count, buffered, ingest) = try state.withLock { state -> (Int64?, [UInt8], Ingest?) in
                 guard state.writer == writer, !state.hasEnded else { throw Ended() }
                 state.lastUse = .now
-                if state.ingest == nil, state.early.count + bytes.readableBytes <= Self.early {
-                    state.early += bytes.readableBytesView
+                if state.ingest == nil, state.buffered.count + bytes.readableBytes <= Self.bufferLimit {
+                    state.buffered += bytes.readableBytesView
                     state.count += Int64(bytes.readableBytes)
                     return (nil, [], nil)
                 }
-                return (state.count, state.early, state.ingest)
+                return (state.count, state.buffered, state.ingest)
             }
             guard let count else { return }
             let file: Ingest
@@ -72,8 +72,8 @@ package final class UploadSession: Sendable {
                 file = ingest
             } else {
                 file = try await store.beginUpload(id)
-                try await file.write(early, at: 0)
-                state.withLock { state in (state.ingest, state.early) = (file, []) }
+                try await file.write(buffered, at: 0)
+                state.withLock { state in (state.ingest, state.buffered) = (file, []) }
             }
             try await file.write(BufferSource(buffer: bytes), at: count)
             state.withLock { $0.count = count + Int64(bytes.readableBytes) }
@@ -85,14 +85,14 @@ package final class UploadSession: Sendable {
     ///   in that case too.
     package func finish(as digest: Digest, _ references: [Reference], by writer: Int) async throws -> Int64 {
         try await steps.locked {
-            let (early, ingest, count) = try state.withLock { state -> ([UInt8], Ingest?, Int64) in
+            let (buffered, ingest, count) = try state.withLock { state -> ([UInt8], Ingest?, Int64) in
                 guard state.writer == writer, !state.hasEnded else { throw Ended() }
                 state.hasEnded = true
-                defer { (state.early, state.ingest) = ([], nil) }
-                return (state.early, state.ingest, state.count)
+                defer { (state.buffered, state.ingest) = ([], nil) }
+                return (state.buffered, state.ingest, state.count)
             }
             guard let ingest else {
-                try await store.keep(early, expecting: digest, references: references, sync: true)
+                try await store.keep(buffered, expecting: digest, references: references, sync: true)
                 return count
             }
             do {
@@ -116,7 +116,7 @@ package final class UploadSession: Sendable {
     /// Ends the session and returns its file, if it has one.
     private func end() -> Ingest? {
         state.withLock { state in
-            (state.hasEnded, state.early) = (true, [])
+            (state.hasEnded, state.buffered) = (true, [])
             return state.ingest.take()
         }
     }

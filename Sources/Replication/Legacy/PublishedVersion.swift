@@ -1,13 +1,9 @@
 import GoModule
+import HostedLog
 import Support
 
 /// A published module version, in the format that nodes without a hosted log exchange.
 struct PublishedVersion: Sendable, Equatable {
-    struct File: Sendable, Equatable {
-        var digest: Digest
-        var size: Int64
-    }
-
     /// The maximum size of a peer's list, in bytes.
     static let listLimit = 64 << 20
     private static let version: UInt8 = 1
@@ -19,7 +15,7 @@ struct PublishedVersion: Sendable, Equatable {
     var time: Int64
     /// The checksum of the contents, or nil if the version was removed.
     var sum: String?
-    var files: [ModuleFile.Kind: File] = [:]
+    var files: [ModuleFile.Kind: HostedBlob] = [:]
 
     static func parse(_ bytes: [UInt8]) throws -> [Self] {
         var reader = WireReader(bytes)
@@ -34,8 +30,7 @@ struct PublishedVersion: Sendable, Equatable {
                 entry.sum = sum
                 for kind in ModuleFile.Kind.allCases {
                     let digest = try Digest(from: &reader)
-                    entry.files[kind] = File(
-                        digest: digest, size: Int64(try reader.readNumber(limit: 1 << 40)))
+                    entry.files[kind] = HostedBlob(digest, size: Int64(try reader.readNumber(limit: 1 << 40)))
                 }
             }
             versions.append(entry)

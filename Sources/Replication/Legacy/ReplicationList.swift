@@ -39,8 +39,6 @@ struct ReplicationList: Sendable, Equatable {
         }
     }
 
-    var isEmpty: Bool { names.isEmpty && blobs.isEmpty }
-
     // MARK: bytes
 
     /// - Throws: `WireError` or another error if the bytes are not a valid list.

@@ -130,7 +130,7 @@ final class LegacyReplicator: Sendable {
     private func record(of version: PublishedVersion, from peer: PeerName, _ client: any PeerClient) async
         -> ModuleRecord?
     {
-        let blobs = version.files.mapValues { HostedBlob($0.digest, size: $0.size) }
+        let blobs = version.files
         guard let sum = version.sum, let info = blobs[.info], let mod = blobs[.mod], let zip = blobs[.zip],
             let file = try? ModuleFile(version.module, .mod),
             let bytes = await client.document(mod.digest, as: file.name, limit: Int(file.limit), of: peer)
@@ -174,10 +174,7 @@ final class LegacyReplicator: Sendable {
             if let files = record.value?.module {
                 guard files.files.allSatisfy({ memory.holdings.contains($0.digest) }) else { continue }
                 version.sum = files.sum
-                for kind in ModuleFile.Kind.allCases {
-                    let blob = files.file(kind).blob
-                    version.files[kind] = PublishedVersion.File(digest: blob.digest, size: blob.size)
-                }
+                for kind in ModuleFile.Kind.allCases { version.files[kind] = files.file(kind).blob }
             }
             versions.append(version)
         }

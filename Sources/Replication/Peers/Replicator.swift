@@ -159,14 +159,15 @@ package final class Replicator: Sendable {
         guard !hasAskedPeers else { return }
         _ = try? await startup.run(true) { [self] in
             let deadline = ContinuousClock.now + Self.startupTimeout
-            while .now < deadline, !hasStarted.load(ordering: .relaxed) {
+            await PeriodicTask.run {
+                guard .now < deadline, !hasStarted.load(ordering: .relaxed) else { return nil }
                 let all = peers().filter(\.member.isPrivate)
-                if client?.mayHavePrivate == false { break }
+                if client?.mayHavePrivate == false { return nil }
                 if !all.isEmpty, all.allSatisfy({ $0.link == .legacy || $0.link == .up && $0.isCounted }) {
-                    break
+                    return nil
                 }
                 for peer in all where !peer.isCounted { poll(peer.member.name) }
-                try? await Task.sleep(for: .milliseconds(50))
+                return .milliseconds(50)
             }
             hasStarted.store(true, ordering: .relaxed)
         }
