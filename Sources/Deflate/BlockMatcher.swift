@@ -72,7 +72,7 @@ enum LookaheadBytes {
 
     /// Returns whether the four bytes at `position` equal the low four bytes of `value`.
     @inline(__always)
-    static func stand(_ value: UInt64, at position: Int, _ bytes: UnsafePointer<UInt8>) -> Bool {
+    static func match4(_ value: UInt64, at position: Int, _ bytes: UnsafePointer<UInt8>) -> Bool {
         UInt32(truncatingIfNeeded: value)
             == UInt32(
                 littleEndian: UnsafeRawPointer(bytes).loadUnaligned(fromByteOffset: position, as: UInt32.self)

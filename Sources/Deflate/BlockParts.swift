@@ -10,6 +10,20 @@ extension BitWriter {
         append(uncompressed)
     }
 
+    /// Writes a whole block with the fixed codes.
+    mutating func writeFixedBlock(_ tokens: [DeflateToken], isLast: Bool = false) {
+        write(isLast ? 3 : 2, 3)
+        write(tokens, FixedCodes.literals, FixedCodes.distances)
+        write(DeflateTables.endOfBlock, FixedCodes.literals)
+    }
+
+    /// Returns the whole bytes of a run that is not the last, and saves the remaining bits in `mark`.
+    mutating func endRun(at mark: inout DeflateCheckpoint) -> EncodedRun {
+        let run = drain()
+        (mark.partial, mark.bits) = partial
+        return EncodedRun(bytes: run, isLast: false)
+    }
+
     @inline(__always)
     mutating func write(_ symbol: Int, _ table: CodeTable) {
         write(UInt64(table.codes[symbol]), Int(table.lengths[symbol]))

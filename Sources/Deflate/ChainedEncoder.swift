@@ -96,9 +96,7 @@ final class ChainedEncoder: ExactEncoder {
         mark.course = .init(
             sinceEntry: state.position - state.entry, idle: Int(state.idle), skipped: state.skipped)
         mark.codes = writer.state
-        let run = writer.sink.drain()
-        (mark.partial, mark.bits) = writer.sink.partial
-        return EncodedRun(bytes: run, isLast: false)
+        return writer.sink.endRun(at: &mark)
     }
 
     private func finish(_ mark: inout DeflateCheckpoint, _ position: Int64) -> EncodedRun {

@@ -23,9 +23,7 @@ struct GoBlockWriter {
             return sink.store(uncompressed)
         }
         if dynamic < fixed { return writeDynamic(tokens) }
-        sink.write(2, 3)
-        sink.write(tokens, FixedCodes.literals, FixedCodes.distances)
-        sink.write(DeflateTables.endOfBlock, FixedCodes.literals)
+        sink.writeFixedBlock(tokens)
     }
 
     /// Writes a dynamic block, unless a stored block is about as small.

@@ -57,9 +57,7 @@ final class GoChainEncoder: ExactEncoder {
     {
         mark.uncompressed = window.start + Int64(state.position)
         mark.pending = state.isPending ? .init(length: state.length, distance: state.distance) : nil
-        let bytes = writer.sink.drain()
-        (mark.partial, mark.bits) = writer.sink.partial
-        return EncodedRun(bytes: bytes, isLast: false)
+        return writer.sink.endRun(at: &mark)
     }
 
     private func finish(_ mark: inout DeflateCheckpoint) -> EncodedRun {

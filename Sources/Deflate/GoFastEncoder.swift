@@ -73,9 +73,7 @@ final class GoFastEncoder: ExactEncoder {
             guard position >= goal, length == Self.blockLength else { continue }
             if isFirst, !canRestart(at: position, bytes, window) { continue }
             mark.uncompressed = position
-            let result = writer.sink.drain()
-            (mark.partial, mark.bits) = writer.sink.partial
-            return EncodedRun(bytes: result, isLast: false)
+            return writer.sink.endRun(at: &mark)
         }
         mark.uncompressed = position
         return finish(&mark)

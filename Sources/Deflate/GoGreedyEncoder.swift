@@ -68,9 +68,7 @@ final class GoGreedyEncoder: ExactEncoder {
                 guard end == position, positions.isEquivalent(trial, at: position) else { continue }
             }
             mark.uncompressed = window.start + Int64(position)
-            let run = writer.sink.drain()
-            (mark.partial, mark.bits) = writer.sink.partial
-            return EncodedRun(bytes: run, isLast: false)
+            return writer.sink.endRun(at: &mark)
         }
         return finish(&mark, window.total)
     }

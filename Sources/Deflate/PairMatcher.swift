@@ -68,7 +68,7 @@ final class PairMatcher: BlockMatcher {
 
         @inline(__always)
         func matches(_ value: UInt64, _ position: Int, _ from: Int) -> Bool {
-            position - from < MatchLimits.farthest && LookaheadBytes.stand(value, at: from, bytes)
+            position - from < MatchLimits.farthest && LookaheadBytes.match4(value, at: from, bytes)
         }
     }
 
@@ -138,7 +138,7 @@ final class PairMatcher: BlockMatcher {
             longBefore[longSlot] = latest
             long[longSlot] = position
             if position - latest < MatchLimits.farthest {
-                if LookaheadBytes.stand(value, at: latest, block.bytes) {
+                if LookaheadBytes.match4(value, at: latest, block.bytes) {
                     note(next, following)
                     var match = Match(position: position, from: latest)
                     if block.matches(value, position, before) {
@@ -158,7 +158,7 @@ final class PairMatcher: BlockMatcher {
                 let slot = LookaheadBytes.hash7(following)
                 let candidates = (long[slot], longBefore[slot])
                 note(next, following)
-                better(&match, value, next, following, candidates, distance, block)
+                improve(&match, value, next, following, candidates, distance, block)
                 return (match, next)
             }
             value = following
@@ -167,7 +167,7 @@ final class PairMatcher: BlockMatcher {
 
     /// Improves a match that was found through the 4-byte hash if a longer one begins a byte later.
     @inline(__always)
-    private func better(
+    private func improve(
         _ match: inout Match, _ value: UInt64, _ next: Int, _ following: UInt64, _ candidates: (Int, Int),
         _ distance: Int, _ block: Block
     ) {
@@ -180,14 +180,14 @@ final class PairMatcher: BlockMatcher {
         if isThorough {
             // Try the distance of the previous match.
             let from = match.position + 1 - distance
-            if LookaheadBytes.stand(value >> 8, at: from, block.bytes),
+            if LookaheadBytes.match4(value >> 8, at: from, block.bytes),
                 replaceIfLonger(match.position + 1, from)
             {
                 return
             }
         }
         guard next - candidates.0 < MatchLimits.farthest else { return }
-        if LookaheadBytes.stand(following, at: candidates.0, block.bytes),
+        if LookaheadBytes.match4(following, at: candidates.0, block.bytes),
             replaceIfLonger(next, candidates.0),
             !isThorough
         {

@@ -142,9 +142,7 @@ struct ReusingBlockWriter {
 
     private mutating func writeFixed(_ tokens: [DeflateToken]) {
         endBlock()
-        sink.write(2, 3)
-        sink.write(tokens, FixedCodes.literals, FixedCodes.distances)
-        sink.write(DeflateTables.endOfBlock, FixedCodes.literals)
+        sink.writeFixedBlock(tokens)
     }
 
     private mutating func endBlock() {

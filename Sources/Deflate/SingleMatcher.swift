@@ -27,7 +27,7 @@ final class SingleMatcher: BlockMatcher {
                 table[slot] = position
                 slot = LookaheadBytes.hash5(following)
                 if position - candidate < MatchLimits.farthest,
-                    LookaheadBytes.stand(value, at: candidate, bytes)
+                    LookaheadBytes.match4(value, at: candidate, bytes)
                 {
                     table[slot] = next
                     break
@@ -38,7 +38,7 @@ final class SingleMatcher: BlockMatcher {
                 candidate = table[slot]
                 table[slot] = position
                 if position - candidate < MatchLimits.farthest,
-                    LookaheadBytes.stand(value, at: candidate, bytes)
+                    LookaheadBytes.match4(value, at: candidate, bytes)
                 {
                     table[slot] = next
                     break
@@ -75,7 +75,7 @@ final class SingleMatcher: BlockMatcher {
                 candidate = table[slot]
                 table[slot] = position
                 guard position - candidate <= MatchLimits.farthest,
-                    LookaheadBytes.stand(around >> 16, at: candidate, bytes)
+                    LookaheadBytes.match4(around >> 16, at: candidate, bytes)
                 else {
                     value = around >> 24
                     position += 1

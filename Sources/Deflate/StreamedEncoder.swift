@@ -46,9 +46,7 @@ final class StreamedEncoder: ExactEncoder {
             followed = (position, window.start)
             mark.uncompressed = position
             mark.codes = series.writer.state
-            let run = series.writer.sink.drain()
-            (mark.partial, mark.bits) = series.writer.sink.partial
-            return EncodedRun(bytes: run, isLast: false)
+            return series.writer.sink.endRun(at: &mark)
         }
         return finish(&mark, position)
     }

@@ -19,9 +19,7 @@ struct ZlibBlockWriter {
         if let uncompressed, uncompressed.count + 4 <= min(dynamic, fixed) {
             sink.store(uncompressed, isLast: isLast)
         } else if fixed <= dynamic {
-            sink.write(isLast ? 3 : 2, 3)
-            sink.write(tokens, FixedCodes.literals, FixedCodes.distances)
-            sink.write(DeflateTables.endOfBlock, FixedCodes.literals)
+            sink.writeFixedBlock(tokens, isLast: isLast)
         } else {
             let listed = (literals: literals.last + 1, distances: distances.last + 1)
             sink.write(header, lengths.table, listed: listed, isLast: isLast)
@@ -46,15 +44,15 @@ struct ZlibBlockWriter {
         literals.assign(counts.literals)
         distances.assign(counts.distances)
         header.clear()
-        header.describeAlone(literals.table.lengths[...literals.last])
-        header.describeAlone(distances.table.lengths[...distances.last])
+        header.appendLengths(literals.table.lengths[...literals.last])
+        header.appendLengths(distances.table.lengths[...distances.last])
         lengths.assign(header.counts)
     }
 }
 
 extension CodeHeader {
     /// Run-length encodes the lengths of a single code.
-    fileprivate mutating func describeAlone(_ codes: ArraySlice<UInt8>) {
+    fileprivate mutating func appendLengths(_ codes: ArraySlice<UInt8>) {
         var before: UInt8?
         var start = codes.startIndex
         while start < codes.endIndex {

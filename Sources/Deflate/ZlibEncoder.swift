@@ -181,9 +181,7 @@ final class ZlibEncoder: ExactEncoder {
     ) -> EncodedRun {
         mark.uncompressed = window.start + Int64(position)
         mark.pending = pending
-        let bytes = writer.sink.drain()
-        (mark.partial, mark.bits) = writer.sink.partial
-        return EncodedRun(bytes: bytes, isLast: false)
+        return writer.sink.endRun(at: &mark)
     }
 
     private func finish(_ mark: inout DeflateCheckpoint, _ uncompressed: UnsafeBufferPointer<UInt8>?)

@@ -51,11 +51,7 @@ package struct StateFile: Sendable {
         json value: some Encodable & Sendable,
         formatting: JSONEncoder.OutputFormatting = [.sortedKeys, .withoutEscapingSlashes]
     ) async throws {
-        try await Self.onThread {
-            let encoder = JSONEncoder()
-            encoder.outputFormatting = formatting
-            try write(encoder.encode(value))
-        }
+        try await Self.onThread { try write(JSONEncoder(formatting: formatting).encode(value)) }
     }
 
     /// Runs short work that reads or writes files. If no thread could be started, it blocks the caller.

@@ -223,9 +223,8 @@ package final class ScheduledWarming: Sendable {
     }
 
     private func saveRecords() {
-        let encoder = JSONEncoder()
+        let encoder = JSONEncoder(formatting: [.prettyPrinted, .sortedKeys])
         encoder.dateEncodingStrategy = .iso8601
-        encoder.outputFormatting = [.prettyPrinted, .sortedKeys]
         do { try file.write(encoder.encode(state.withLock { $0.lists.mapValues(\.record) })) } catch {
             logger.warning(
                 "failed to save the warming history to \(file.path); lists may be warmed again after a restart: \(error)"

@@ -1,10 +1,6 @@
 import Gossip
 import Support
 
-import struct FoundationEssentials.Data
-import class FoundationEssentials.JSONDecoder
-import class FoundationEssentials.JSONEncoder
-
 /// A rollout with a valid signature (docs/wire-formats.md). Whether its signer is trusted is a separate question.
 package struct SignedRollout: Sendable, Equatable {
     package static let byteLimit = 8 << 20
@@ -17,9 +13,7 @@ package struct SignedRollout: Sendable, Equatable {
     /// - Throws: `CommandFailure.usage` if the rollout is invalid.
     package init(_ rollout: Rollout, key: NodeKey) throws {
         if let defect = rollout.defect { throw CommandFailure(.usage, defect) }
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-        let signed = Self.magic + key.id.bytes + (try encoder.encode(rollout))
+        let signed = Self.magic + key.id.bytes + (try JSONCoding.encode(rollout))
         (self.rollout, signer, bytes) = (rollout, key.id, SignedEnvelope.sign(signed, with: key))
         guard bytes.count <= Self.byteLimit else {
             throw CommandFailure(.usage, "the rollout's list is larger than 8 MiB; split it")
@@ -33,7 +27,7 @@ package struct SignedRollout: Sendable, Equatable {
         else { throw .malformed("not a signed rollout of this version") }
         let envelope = SignedEnvelope(bytes)
         guard envelope.isSigned(by: signer) else { throw .malformed("the rollout's signature is invalid") }
-        guard let rollout = try? JSONDecoder().decode(Rollout.self, from: Data(envelope.body[start...]))
+        guard let rollout = try? JSONCoding.decode(Rollout.self, from: envelope.body[start...])
         else {
             throw .malformed("the rollout cannot be parsed")
         }

@@ -15,9 +15,7 @@ package enum JSONCoding {
 
     /// Sorts the keys, so that the bytes can be hashed and signed, and does not escape slashes.
     package static func encode(_ value: some Encodable) throws -> [UInt8] {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-        return Array(try encoder.encode(value))
+        Array(try JSONEncoder(formatting: [.sortedKeys, .withoutEscapingSlashes]).encode(value))
     }
 
     package static func decode<Value: Decodable>(_: Value.Type, from bytes: some Sequence<UInt8>) throws
