@@ -102,13 +102,6 @@ extension ChunkStore {
         await maintenance.evictor.reclaimSpace(for: bytes)
     }
 
-    /// Sets the function that estimates the cost of refetching a blob, in bytes: normally the blob's size,
-    /// and infinity for blobs that must be evicted last. It is called when a blob is stored and before a blob
-    /// is evicted.
-    public func setRefetchCost(_ cost: @escaping @Sendable (_ digest: Digest, _ size: Int64) -> Double) {
-        maintenance.evictor.setCost(cost)
-    }
-
     /// Returns the locations of a chunk within whole blobs.
     package func locations(of chunk: ChunkID) async throws -> [(digest: Digest, offset: Int64, length: Int64)]
     {

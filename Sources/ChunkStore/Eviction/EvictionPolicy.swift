@@ -30,14 +30,10 @@ package enum EvictionRank: Int, Sendable, CaseIterable {
 /// A pure value type, without clock or disk access. Pins, readers and last replicas are checked when a victim
 /// is chosen.
 package struct EvictionPolicy: Sendable {
-    /// Returns the cost of refetching an object, in bytes: normally its size.
-    package typealias RefetchCost = @Sendable (_ digest: Digest, _ size: Int64) -> Double
-
     private var bulk = S3FIFO()
     private var metadata = S3FIFO()
-    private var cost: RefetchCost
 
-    package init(cost: @escaping RefetchCost = { Double($1) }) { self.cost = cost }
+    package init() {}
 
     package var count: Int { bulk.count + metadata.count }
     package var bytes: Int64 { bulk.bytes + metadata.bytes }
@@ -46,17 +42,13 @@ package struct EvictionPolicy: Sendable {
 
     package func contains(_ key: Int64) -> Bool { bulk.contains(key) || metadata.contains(key) }
 
-    /// Replaces the cost function for future insertions.
-    package mutating func setCost(_ cost: @escaping RefetchCost) { self.cost = cost }
-
     /// Adds an object. After a restart, insert existing objects from least to most recently used.
     /// - Parameter hits: the number of reads so far.
     package mutating func insert(_ candidate: EvictionCandidate, hits: Int64 = 0) {
-        let cost = cost(candidate.digest, candidate.size)
         update(candidate.rank) {
             $0.insert(
                 candidate.key, fingerprint: Self.fingerprint(candidate.digest), size: candidate.size,
-                hits: hits, cost: cost)
+                hits: hits)
         }
     }
 
@@ -90,8 +82,8 @@ package struct EvictionPolicy: Sendable {
 
     /// Removes and returns the next victim, or nil if nothing is evictable. Objects that cannot be evicted
     /// now are skipped until `reconsider`.
-    package mutating func evict(_ evictability: (Int64) -> Evictability) -> Int64? {
-        bulk.evict(evictability) ?? metadata.evict(evictability)
+    package mutating func evict(_ isEvictable: (Int64) -> Bool) -> Int64? {
+        bulk.evict(isEvictable) ?? metadata.evict(isEvictable)
     }
 
     private mutating func update(_ rank: EvictionRank, _ body: (inout S3FIFO) -> Void) {

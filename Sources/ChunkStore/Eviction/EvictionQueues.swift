@@ -3,8 +3,8 @@
 struct EvictionSlab: Sendable {
     enum Queue: Int8, CaseIterable {
         case small, main
-        /// Skipped entries, for `Evictability.last` and `.no` respectively.
-        case last, kept
+        /// Entries that were skipped because they are pinned or in use.
+        case kept
     }
 
     struct Entry: Sendable {

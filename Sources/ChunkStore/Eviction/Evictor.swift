@@ -21,10 +21,6 @@ final class Evictor: SpaceReclaimer {
         var pullsNoted: Int64 = 0
         var pullsDue = ContinuousClock.now
     }
-    /// A closure that is stored directly in a `Mutex` is wrapped in another thunk at every access.
-    private struct Cost {
-        var estimate: EvictionPolicy.RefetchCost = { Double($1) }
-    }
     enum Victim: Sendable {
         case blob(BlobRow)
         /// The parked partial of a digest.
@@ -46,7 +42,6 @@ final class Evictor: SpaceReclaimer {
     let state: Mutex<State>
     /// How many times space was freed after the disk rejected a write.
     let madeSpace = Mutex(0)
-    private let cost = Mutex(Cost())
 
     init(
         environment: StoreEnvironment, index: StoreIndex, blobReader: BlobReader, blobWriter: BlobWriter,
@@ -67,10 +62,6 @@ final class Evictor: SpaceReclaimer {
         self.faults = faults
         state = Mutex(State(policy: EvictionPolicy()))
     }
-
-    /// Sets the refetch cost function, in bytes. A blob with infinite cost is evicted only when nothing else
-    /// is left.
-    func setCost(_ cost: @escaping EvictionPolicy.RefetchCost) { self.cost.withLock { $0.estimate = cost } }
 
     func reclaimSpace(for bytes: Int64) async -> Bool {
         await throttle.hurrying {
@@ -182,21 +173,19 @@ final class Evictor: SpaceReclaimer {
     }
 
     func chooseVictim(pins: PinnedContent) async throws -> Victim? {
-        let cost = cost.withLock { $0.estimate }
         return try await index.readers.read { connection in
             while true {
                 var failure: (any Error)?
                 let chosen = self.state.withLock { state in
                     state.policy.evict { key in
                         do {
-                            guard key > 0, let row = try connection.blob(id: key) else { return .yes }
-                            if self.blobReader.isInUse(row.digest) { return .no }
-                            if try connection.isPinned(row, by: pins) { return .no }
-                            if pins.originals.remoteCopy(of: row.digest) == .unavailable { return .no }
-                            return cost(row.digest, row.size) == .infinity ? .last : .yes
+                            guard key > 0, let row = try connection.blob(id: key) else { return true }
+                            if self.blobReader.isInUse(row.digest) { return false }
+                            if try connection.isPinned(row, by: pins) { return false }
+                            return pins.originals.remoteCopy(of: row.digest) != .unavailable
                         } catch {
                             failure = error
-                            return .no
+                            return false
                         }
                     }
                 }
@@ -323,9 +312,7 @@ final class Evictor: SpaceReclaimer {
                 self.state.withLock { $0.policy.remove { $0 > 0 && !cached.contains($0) } }
             }
             if last == 0 { rows.sort { $0.used < $1.used } }
-            let cost = self.cost.withLock { $0.estimate }
             self.state.withLock { state in
-                state.policy.setCost(cost)
                 for row in rows {
                     state.lastRow = max(state.lastRow, row.id)
                     if state.policy.contains(row.id) { continue }

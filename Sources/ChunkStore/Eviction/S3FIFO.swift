@@ -1,19 +1,9 @@
-/// Whether an object may be evicted now.
-package enum Evictability: Sendable {
-    case yes
-    /// Only when nothing else is left.
-    case last
-    /// Pinned or in use.
-    case no
-}
-
 /// The S3-FIFO eviction policy (Yang et al., "FIFO queues are all you need for cache eviction", SOSP 2023,
 /// algorithm 1), weighted by bytes. A small queue holds a tenth of the bytes and filters out objects that are
 /// read only once, a main queue reinserts objects that were read, and a ghost queue sends objects that return
 /// soon straight to main. LRU and SIEVE get no hits from a loop that is larger than the cache, such as a
 /// nightly build.
 ///
-/// There are two extensions. An object whose refetch cost per byte is above average starts with extra hits.
 /// An object that cannot be evicted now is set aside, so that it is checked only once and does not count
 /// toward the queue sizes; `reconsider` moves it to main.
 package struct S3FIFO: Sendable {
@@ -26,11 +16,8 @@ package struct S3FIFO: Sendable {
 
     private var slab = EvictionSlab()
     private var queues = EvictionSlab.Queue.allCases.map { _ in FIFOList() }
-    /// Whether only `.last` objects remain. Reset by `reconsider`.
-    private var takesLast = false
     private var ghost = GhostQueue()
     private var locations: [Int64: Int32] = [:]
-    private var totalCost = 0.0
 
     package init() {}
 
@@ -61,18 +48,12 @@ package struct S3FIFO: Sendable {
     ///   - key: identifies the object; an object with the same key is replaced.
     ///   - fingerprint: identifies the object if it is stored again after eviction.
     ///   - hits: the number of reads before insertion.
-    ///   - cost: the cost of refetching the object, in bytes; normally `Double(size)`.
-    package mutating func insert(
-        _ key: Int64, fingerprint: UInt64, size: Int64, hits: Int64 = 0, cost: Double
-    ) {
-        let known = UInt8(clamping: min(hits, Int64(Self.maximumFrequency)))
-        let entry = EvictionSlab.Entry(
-            key: key, fingerprint: fingerprint, size: size,
-            frequency: max(known, credit(cost: cost, size: size)))
+    package mutating func insert(_ key: Int64, fingerprint: UInt64, size: Int64, hits: Int64 = 0) {
+        let frequency = UInt8(clamping: min(hits, Int64(Self.maximumFrequency)))
+        let entry = EvictionSlab.Entry(key: key, fingerprint: fingerprint, size: size, frequency: frequency)
         remove(key)
         let index = slab.take(entry)
         locations[key] = index
-        totalCost = (bytes == 0 ? 0 : totalCost) + max(cost, 0)
         push(index, to: ghost.remove(fingerprint) || hits > 1 ? .main : .small)
     }
 
@@ -85,31 +66,21 @@ package struct S3FIFO: Sendable {
     /// Removes an object that was deleted for a reason other than eviction.
     package mutating func remove(_ key: Int64) {
         guard let index = locations.removeValue(forKey: key) else { return }
-        if bytes > 0 { totalCost *= 1 - Double(slab[index].size) / Double(bytes) }
         queues[Int(slab[index].queue.rawValue)].unlink(index, in: &slab)
         slab.release(index)
     }
 
     /// Makes the objects that were set aside candidates again, since their pins and readers may be gone.
     package mutating func reconsider() {
-        takesLast = false
-        for queue in [EvictionSlab.Queue.last, .kept] { bringBack(queue) }
+        while self[.kept].count > 0 { move(self[.kept].oldest, to: .main) }
     }
 
     /// Chooses and removes the next victim, keeping only its ghost entry.
     ///
     /// - Returns: the victim's key, or nil if nothing is evictable now.
-    package mutating func evict(_ evictability: (Int64) -> Evictability) -> Int64? {
-        if let victim = takeVictim(evictability) { return victim }
-        guard self[.last].count > 0 else { return nil }
-        takesLast = true
-        bringBack(.last)
-        return takeVictim(evictability)
-    }
-
-    /// Terminates because each iteration sets an object aside, moves it out of small, or decrements its
-    /// frequency.
-    private mutating func takeVictim(_ evictability: (Int64) -> Evictability) -> Int64? {
+    package mutating func evict(_ isEvictable: (Int64) -> Bool) -> Int64? {
+        // Terminates because each iteration sets an object aside, moves it out of small, or decrements its
+        // frequency.
         while case (let small, let main) = (self[.small], self[.main]), small.count + main.count > 0 {
             let fromSmall =
                 main.count == 0
@@ -117,13 +88,12 @@ package struct S3FIFO: Sendable {
                     && Double(small.bytes) >= Self.smallShare * Double(small.bytes + main.bytes))
             let index = fromSmall ? small.oldest : main.oldest
             let entry = slab[index]
-            switch evictability(entry.key) {
-            case .no: move(index, to: .kept)
-            case .last where !takesLast: move(index, to: .last)
-            case _ where entry.frequency > (fromSmall ? 1 : 0):
+            if !isEvictable(entry.key) {
+                move(index, to: .kept)
+            } else if entry.frequency > (fromSmall ? 1 : 0) {
                 slab[index].frequency = fromSmall ? 0 : entry.frequency - 1
                 move(index, to: .main)
-            case .yes, .last:
+            } else {
                 remove(entry.key)
                 // As in the paper, only objects evicted from small get a ghost entry.
                 if fromSmall { ghost.insert(entry.fingerprint, size: entry.size, limit: ghostLimit) }
@@ -135,18 +105,6 @@ package struct S3FIFO: Sendable {
 
     private var ghostLimit: Int64 { Int64(Double(bytes) * Self.ghostShare) }
 
-    /// Returns the initial hits: one for each doubling of the cost per byte above the average.
-    private func credit(cost: Double, size: Int64) -> UInt8 {
-        guard cost > 0, size > 0, totalCost > 0, bytes > 0 else { return 0 }
-        var ratio = (cost / Double(size)) / (totalCost / Double(bytes))
-        var credit: UInt8 = 0
-        while ratio >= 2, credit < Self.maximumFrequency {
-            credit += 1
-            ratio /= 2
-        }
-        return credit
-    }
-
     private mutating func push(_ index: Int32, to queue: EvictionSlab.Queue) {
         slab[index].queue = queue
         queues[Int(queue.rawValue)].push(index, in: &slab)
@@ -155,9 +113,5 @@ package struct S3FIFO: Sendable {
     private mutating func move(_ index: Int32, to queue: EvictionSlab.Queue) {
         queues[Int(slab[index].queue.rawValue)].unlink(index, in: &slab)
         push(index, to: queue)
-    }
-
-    private mutating func bringBack(_ queue: EvictionSlab.Queue) {
-        while self[queue].count > 0 { move(self[queue].oldest, to: .main) }
     }
 }

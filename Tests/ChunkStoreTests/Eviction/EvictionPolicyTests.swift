@@ -10,7 +10,7 @@ struct EvictionPolicyTests {
             key: key, digest: Digest(of: withUnsafeBytes(of: key) { Array($0) }), size: size, rank: rank)
     }
 
-    private func order(_ policy: inout EvictionPolicy, _ may: (Int64) -> Evictability = { _ in .yes })
+    private func order(_ policy: inout EvictionPolicy, _ may: (Int64) -> Bool = { _ in true })
         -> [Int64]
     {
         var victims: [Int64] = []
@@ -30,33 +30,25 @@ struct EvictionPolicyTests {
     @Test func neverEvictsPinnedOrBusyObjects() {
         var policy = EvictionPolicy()
         for key in 1...100 { policy.insert(candidate(Int64(key))) }
-        #expect(order(&policy) { $0 % 10 == 0 ? .no : .yes }.count == 90)
+        #expect(order(&policy) { $0 % 10 != 0 }.count == 90)
         policy.reconsider()
-        #expect(policy.evict { _ in .no } == nil)
+        #expect(policy.evict { _ in false } == nil)
         #expect(policy.count == 10)
         policy.reconsider()
         #expect(order(&policy).count == 10)
     }
 
-    @Test(arguments: [Evictability.no, .last])
-    func scanStaysLinearWithManyProtectedObjects(_ kept: Evictability) {
+    @Test func scanStaysLinearWithManyProtectedObjects() {
         var policy = EvictionPolicy()
         for key in 1...1000 { policy.insert(candidate(Int64(key))) }
         for key in 1001...1100 { policy.insert(candidate(Int64(key), size: 10, rank: .metadata)) }
         var looks = 0
         let victims = order(&policy) { key in
             looks += 1
-            return key <= 950 ? kept : .yes
+            return key > 950
         }
-        #expect(victims == Array(951...1000) + (kept == .last ? Array(1...950) : []) + Array(1001...1100))
+        #expect(victims == Array(951...1000) + Array(1001...1100))
         #expect(looks <= 2 * 1100)
-    }
-
-    @Test func evictsSoleCopiesLast() {
-        var policy = EvictionPolicy()
-        for key in 1...20 { policy.insert(candidate(Int64(key))) }
-        let victims = order(&policy) { $0 <= 5 ? .last : .yes }
-        #expect(Set(victims.suffix(5)) == [1, 2, 3, 4, 5])
     }
 
     @Test func evictsBulkDataBeforeMetadata() {
@@ -70,19 +62,10 @@ struct EvictionPolicyTests {
         #expect(Set(order(&policy).prefix(5)) == [6, 7, 8, 9, 10])
     }
 
-    @Test func evictsCheaplyRefetchedObjectsFirst() {
-        let dear = Set((1...5).map { candidate($0).digest })
-        var policy = EvictionPolicy { digest, size in Double(size) * (dear.contains(digest) ? 16 : 1) }
-        for key in 100...140 { policy.insert(candidate(Int64(key))) }
-        for key in 1...5 { policy.insert(candidate(Int64(key))) }
-        for key in 200...240 { policy.insert(candidate(Int64(key))) }
-        #expect(Set(order(&policy).suffix(5)) == [1, 2, 3, 4, 5])
-    }
-
     @Test func keepsQuicklyRefetchedObjectsLonger() {
         var policy = EvictionPolicy()
         for key in 1...100 { policy.insert(candidate(Int64(key))) }
-        for _ in 0..<10 { _ = policy.evict { _ in .yes } }
+        for _ in 0..<10 { _ = policy.evict { _ in true } }
         policy.insert(candidate(1))
         for key in 101...109 { policy.insert(candidate(Int64(key))) }
         let victims = order(&policy)

@@ -13,8 +13,8 @@ private struct PolicyCache: SimulatedCache {
             policy.hit(key)
             return true
         }
-        while policy.bytes + size > capacity, policy.evict({ _ in .yes }) != nil {}
-        policy.insert(key, fingerprint: UInt64(object), size: size, cost: Double(size))
+        while policy.bytes + size > capacity, policy.evict({ _ in true }) != nil {}
+        policy.insert(key, fingerprint: UInt64(object), size: size)
         return false
     }
 }

@@ -240,18 +240,6 @@ struct EvictorTests {
         await store.close()
     }
 
-    @Test func evictsSoleCopiesLast() async throws {
-        let directory = TestDirectory()
-        let store = try await open(directory, capacity: 1_000_000)
-        let last = try await store.publish(randomBytes(90_000, seed: 1), ["go/last@v1.zip"])
-        store.setRefetchCost { digest, size in digest == last ? .infinity : Double(size) }
-        for seed in 2..<30 {
-            try await store.publish(randomBytes(90_000, seed: UInt64(seed)), ["go/x@v\(seed).zip"])
-        }
-        #expect(try await store.bytes(last) != nil)
-        await store.close()
-    }
-
     @Test func ageLimitExpiresOnlyUnusedUnpinnedNames() async throws {
         let directory = TestDirectory()
         let time = TestClock()
