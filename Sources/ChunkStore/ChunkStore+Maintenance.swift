@@ -28,13 +28,6 @@ extension ChunkStore {
         try await maintenance.recovery.checkIndex(on: environment.pool)
     }
 
-    /// Synchronizes the catalog with the index now.
-    /// - Parameter comparing: if false, copies only the entries that are known to have changed.
-    package func copyNames(comparing: Bool = true) async throws {
-        if comparing { index.catalog.compareAll() }
-        try await index.catalog.copy()
-    }
-
     /// Runs garbage collection now. Removes expired references, unused chunks, partials of stored blobs and
     /// dead bytes in packs, and evicts if usage exceeds the high watermark.
     ///
@@ -87,26 +80,12 @@ extension ChunkStore {
     /// waiting for. Repeated calls extend the pause to at most two minutes. A write that needs space ends it.
     package func postponeIndexing() { maintenance.postponeIndexing() }
 
-    /// Runs one round of the periodic background maintenance now.
-    package func keepUp() async { await maintenance.round() }
-
     /// The reason why new content is currently passed through without being stored, with advice for the
     /// operator. Nil if the store accepts writes.
     public var refusal: String? { health.refusal?.reason.description }
 
     /// Disk space used by blobs, packs and ingests, excluding the index.
     public var usedBytes: Int64 { space.used }
-
-    /// Tries to free `bytes`, as a write does when it runs out of space.
-    package func reclaimSpace(for bytes: Int64) async -> Bool {
-        await maintenance.evictor.reclaimSpace(for: bytes)
-    }
-
-    /// Returns the locations of a chunk within whole blobs.
-    package func locations(of chunk: ChunkID) async throws -> [(digest: Digest, offset: Int64, length: Int64)]
-    {
-        try await maintenance.chunkIndexer.locations(of: chunk)
-    }
 
     /// Compacts sealed packs that have too many dead bytes and deletes packs without live records.
     ///
@@ -116,8 +95,4 @@ extension ChunkStore {
     public func rewritePacks() async throws -> Int64 {
         try await maintenance.packRewriter.rewritePacks(sealing: false)
     }
-
-    /// Waits until the files orphaned by an earlier crash are deleted. Returns immediately after a clean
-    /// shutdown.
-    public func recovered() async { await maintenance.sweeper.swept.wait() }
 }

@@ -1,12 +1,6 @@
 import Support
 
 extension ChunkStore {
-    /// Returns the object if it is in memory or its file is open. Counts as an access. Never blocks, so it is
-    /// safe to call on an event loop.
-    public func hotObject(_ digest: Digest) -> StoredObject? {
-        cache.object(digest)
-    }
-
     /// Marks a blob's file as suspect, so that it is verified before it is served again. Never blocks.
     public func markSuspect(_ digest: Digest) { cache.markSuspect(digest) }
 

@@ -9,7 +9,6 @@ import Synchronization
 /// own threads.
 public final class ChunkStore: Sendable {
     public typealias Configuration = StoreConfiguration
-    public typealias MaintenanceLimits = StoreConfiguration.MaintenanceLimits
     public typealias AgeLimit = StoreConfiguration.AgeLimit
     public typealias MemoryLimits = StoreConfiguration.MemoryLimits
 

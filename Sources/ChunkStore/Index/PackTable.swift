@@ -25,10 +25,6 @@ extension SQLiteConnection {
             .integer(location.offset), .integer(location.length), .integer(id))
     }
 
-    package func deleteRecord(_ id: Int64) throws(StoreError) {
-        try run("DELETE FROM records WHERE id = ?", .integer(id))
-    }
-
     package func packs() throws(StoreError) -> [PackRow] {
         try all("SELECT id, length, live, sealed FROM packs ORDER BY id") {
             PackRow(

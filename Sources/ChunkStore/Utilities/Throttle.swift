@@ -51,14 +51,4 @@ final class Throttle: Sendable {
         defer { state.update(waking: .none) { $0.hurries -= 1 } }
         return try await body()
     }
-
-    /// Waits for `duration` or until stopped. Blocks.
-    /// - Returns: false if the work should stop.
-    func pause(_ duration: Duration) -> Bool {
-        let deadline = monotonicNanoseconds() + duration.nanoseconds
-        return state.wait { state in
-            if state.isStopped { return .done(false) }
-            return monotonicNanoseconds() >= deadline ? .done(true) : .until(deadline)
-        }
-    }
 }

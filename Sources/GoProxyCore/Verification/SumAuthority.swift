@@ -24,12 +24,3 @@ public protocol SumAuthority: Sendable {
 extension SumAuthority {
     public func recordsOnlyPublic(_ module: ModulePath) -> Bool { false }
 }
-
-/// The authority of a node without any checksum database.
-public struct NoSumAuthority: SumAuthority {
-    public init() {}
-    public func covers(_ module: ModulePath) -> Bool { false }
-    public func lookup(_ module: ModuleIdentity) async -> SumLookup {
-        .notFound("no checksum database is configured")
-    }
-}

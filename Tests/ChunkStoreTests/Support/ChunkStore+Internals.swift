@@ -1,0 +1,36 @@
+import Support
+
+@testable import ChunkStore
+
+extension ChunkStore {
+    /// Returns the object if it is in memory or its file is open. Counts as an access. Never blocks, so it is
+    /// safe to call on an event loop.
+    func hotObject(_ digest: Digest) -> StoredObject? {
+        cache.object(digest)
+    }
+
+    /// Synchronizes the catalog with the index now.
+    /// - Parameter comparing: if false, copies only the entries that are known to have changed.
+    func copyNames(comparing: Bool = true) async throws {
+        if comparing { index.catalog.compareAll() }
+        try await index.catalog.copy()
+    }
+
+    /// Runs one round of the periodic background maintenance now.
+    func keepUp() async { await maintenance.round() }
+
+    /// Tries to free `bytes`, as a write does when it runs out of space.
+    func reclaimSpace(for bytes: Int64) async -> Bool {
+        await maintenance.evictor.reclaimSpace(for: bytes)
+    }
+
+    /// Returns the locations of a chunk within whole blobs.
+    func locations(of chunk: ChunkID) async throws -> [(digest: Digest, offset: Int64, length: Int64)]
+    {
+        try await maintenance.chunkIndexer.locations(of: chunk)
+    }
+
+    /// Waits until the files orphaned by an earlier crash are deleted. Returns immediately after a clean
+    /// shutdown.
+    func recovered() async { await maintenance.sweeper.swept.wait() }
+}
