@@ -37,7 +37,8 @@ final class StoreMaintenance: Sendable {
     private let (arrivals, arrived) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
     private let quarantineChecks = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
     /// New blobs are indexed once none has arrived for this long, since an image arrives in many parts.
-    /// Maintenance also waits this long after startup, so that requests go first.
+    /// Maintenance also waits this long after startup, so that requests go first: its full scans take
+    /// seconds of CPU time for a million names.
     private static let quietTime = Duration.seconds(5)
 
     private struct State {
@@ -214,22 +215,14 @@ final class StoreMaintenance: Sendable {
 
     // MARK: Rounds
 
-    /// Delays the full scans after startup until the node is serving. They take seconds of CPU time for a
-    /// million names.
-    /// - Returns: false if the store is closing.
-    private func isCalm() async -> Bool {
-        do { try await Task.sleep(for: quietTime) } catch { return false }
-        return true
-    }
-
     private var quietTime: Duration { min(Self.quietTime, environment.configuration.maintenance.interval) }
 
     private func rounds() async {
         await sweeper.swept.wait()
-        guard await isCalm() else { return }
-        while !indexingRateLimit.isStopped {
+        await PeriodicTask.run(after: quietTime) {
+            if indexingRateLimit.isStopped { return nil }
             await round()
-            do { try await Task.sleep(for: environment.configuration.maintenance.interval) } catch { return }
+            return environment.configuration.maintenance.interval
         }
     }
 
@@ -323,12 +316,11 @@ final class StoreMaintenance: Sendable {
         let quietTime = quietTime
         for await _ in arrivals {
             var before = -1
-            while true {
+            await PeriodicTask.run {
                 let count = state.withLock { $0.published.count }
-                if count == before { break }
-                before = count
-                do { try await Task.sleep(for: quietTime) } catch { return }
+                return exchange(&before, with: count) == count ? nil : quietTime
             }
+            if Task.isCancelled { return }
             await attempt("index chunks") { try await indexPublished() }
         }
     }
@@ -376,9 +368,10 @@ final class StoreMaintenance: Sendable {
     // MARK: Scrub
 
     private func scrub() async {
-        guard environment.configuration.maintenance.scrubRate > 0, await isCalm() else { return }
+        guard environment.configuration.maintenance.scrubRate > 0 else { return }
         let pace = scrubPace
-        while !pace.isStopped {
+        await PeriodicTask.run(after: quietTime) {
+            if pace.isStopped { return nil }
             await attempt("scrub") {
                 _ = try await recovery.checkIndex(on: scrubbing, until: indexCheck)
                 let after = try await index.readers.read { try $0.scrubbedRow() }
@@ -397,7 +390,7 @@ final class StoreMaintenance: Sendable {
                         self.environment.layout.damagedIndex, in: self.index.databases)
                 }
             }
-            do { try await Task.sleep(for: .seconds(3600)) } catch { return }
+            return .seconds(3600)
         }
     }
 

@@ -12,21 +12,21 @@ import struct FoundationEssentials.Date
 /// longer have a database are checked against their pins instead.
 public final class UnverifiedContent: Sendable {
     /// The backoff for a name that its database has no record of. It grows from one minute to one day.
-    private struct Rest {
-        var start = Date(timeIntervalSince1970: 0)
-        var seconds = 0.0
+    private struct Schedule {
+        private var backoff = Backoff(initial: .seconds(60), maximum: .seconds(86_400))
+        private var pause: Range<Date>?
 
         /// The backoff also ends if the clock was set back.
-        func isOver(_ now: Date) -> Bool { !(0..<seconds).contains(now.timeIntervalSince(start)) }
+        func isDue(_ now: Date) -> Bool { pause?.contains(now) != true }
 
-        func next(_ now: Date) -> Rest { Rest(start: now, seconds: min(max(60, seconds * 2), 86_400)) }
+        mutating func postpone(_ now: Date) { pause = now..<now.addingTimeInterval(backoff.next() / .seconds(1)) }
     }
 
     private let store: ChunkStore
     private let check: SumCheck
     private let clock: StoreClock
     private let logger: Logger
-    private let names = Mutex<[ReferenceName: Rest]>([:])
+    private let names = Mutex<[ReferenceName: Schedule]>([:])
 
     package init(store: ChunkStore, check: SumCheck, clock: StoreClock, logger: Logger) {
         self.store = store
@@ -38,7 +38,7 @@ public final class UnverifiedContent: Sendable {
     /// The number of names waiting to be checked.
     public var count: Int { names.withLock { $0.count } }
 
-    package func add(_ name: ReferenceName) { names.withLock { $0[name] = Rest() } }
+    package func add(_ name: ReferenceName) { names.withLock { $0[name] = Schedule() } }
 
     /// Loads the names that earlier runs left unverified.
     package func load() async {
@@ -54,7 +54,7 @@ public final class UnverifiedContent: Sendable {
     /// others.
     public func recheck() async {
         let now = clock.now
-        let due = names.withLock { names in names.filter { $0.value.isOver(now) }.keys }
+        let due = names.withLock { names in names.filter { $0.value.isDue(now) }.keys }
         for name in due.sorted(by: { $0.text < $1.text }) where !Task.isCancelled {
             do {
                 try await recheck(name)
@@ -107,6 +107,6 @@ public final class UnverifiedContent: Sendable {
     private func forget(_ name: ReferenceName) { names.withLock { $0[name] = nil } }
 
     private func postpone(_ name: ReferenceName) {
-        names.withLock { $0[name] = $0[name]?.next(clock.now) }
+        names.withLock { $0[name]?.postpone(clock.now) }
     }
 }

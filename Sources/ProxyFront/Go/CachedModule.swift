@@ -95,15 +95,15 @@ struct CachedModule: Sendable {
         {
             return bytes
         }
-        var time = ""
+        var time: String?
         if let stamp = PseudoVersion(version)?.timestamp {
             let digits = Array(stamp)
             func part(_ range: Range<Int>) -> String { String(digits[range]) }
             time =
-                #","Time":"\#(part(0..<4))-\#(part(4..<6))-\#(part(6..<8))T"#
-                + "\(part(8..<10)):\(part(10..<12)):\(part(12..<14))Z\""
+                "\(part(0..<4))-\(part(4..<6))-\(part(6..<8))T"
+                + "\(part(8..<10)):\(part(10..<12)):\(part(12..<14))Z"
         }
-        return Array(#"{"Version":"\#(version.text)"\#(time)}"#.utf8)
+        return VersionInfo.bytes(version: version.text, time: time)
     }
 
     // MARK: packages

@@ -136,9 +136,8 @@ public final class GoModuleResponder: Responder {
             logger.error("failed to pin module metadata: \(error)")
         }
         await unverified.load()
-        while !Task.isCancelled {
+        await PeriodicTask.run(every: configuration.recheckEvery) {
             if unverified.count > 0 { await unverified.recheck() }
-            try? await Task.sleep(for: configuration.recheckEvery)
         }
     }
 

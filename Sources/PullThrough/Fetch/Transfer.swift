@@ -144,7 +144,7 @@ struct Transfer {
         // A peer that made a request a moment ago counts as a reader, so check periodically whether it has
         // returned.
         let watching = Task {
-            while (try? await Task.sleep(for: Download.peerTimeout)) != nil {
+            await PeriodicTask.run(every: Download.peerTimeout, starting: .afterInterval) {
                 if download.isAbandoned(at: ingest.presentCount) { running.cancel() }
             }
         }
