@@ -25,7 +25,7 @@ extension ChunkStore {
         if let size, size <= Int64(min(environment.configuration.smallObjectLimit, Ingest.inMemoryLimit)),
             old == nil
         {
-            memory = OpenFile.inMemory()
+            memory = OpenFile.inMemory(named: "ingest")
         }
         let file =
             if let memory {

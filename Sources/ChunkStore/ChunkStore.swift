@@ -73,10 +73,7 @@ public final class ChunkStore: Sendable {
     /// Commits pending writes, parks the running ingests, closes the index and unlocks the directory. Later
     /// calls throw `StoreError.closed`.
     public func close() async {
-        let first = isClosed.withLock { closed in
-            defer { closed = true }
-            return !closed
-        }
+        let first = isClosed.withLock { !exchange(&$0, with: true) }
         guard first else { return }
         await maintenance.stop()
         let running = ingests.registry.withLock { registry in

@@ -97,12 +97,8 @@ final class BlobReader: Sendable {
 
     /// Opens a blob that is stored as a whole file. Returns nil if the file is missing. Blocks.
     func source(of row: BlobRow) throws -> FileBlobSource? {
-        do throws(FileError) {
-            let file = try environment.files.open(environment.layout.blob(row.digest), .read)
-            return FileBlobSource(digest: row.digest, size: row.size, file: file, files: environment.files)
-        } catch {
-            if error.isNotFound { return nil }
-            throw StoreError(error)
+        try openIfThere(environment.layout.blob(row.digest)).map {
+            FileBlobSource(digest: row.digest, size: row.size, file: $0, files: environment.files)
         }
     }
 

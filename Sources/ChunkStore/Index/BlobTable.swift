@@ -48,6 +48,9 @@ extension SQLiteConnection {
         try first("SELECT \(Self.blobColumns) FROM blobs WHERE id = ?", .integer(id), read: readBlob)
     }
 
+    /// Returns the blobs with these row IDs, omitting those that no longer exist.
+    func blobs(ids: [Int64]) throws(StoreError) -> [BlobRow] { try ids.map(blob(id:)).compactMap(\.self) }
+
     /// Returns at most `limit` blobs with a row ID above `after`, in ID order, for paging without a long read
     /// transaction.
     package func blobs(after: Int64, limit: Int) throws(StoreError) -> [BlobRow] {
@@ -68,9 +71,7 @@ extension SQLiteConnection {
             "SELECT blob FROM recipes WHERE blob > ? ORDER BY blob LIMIT ?", .integer(after),
             .integer(Int64(limit))
         ) { $0.integer(0) }
-        var rows: [BlobRow] = []
-        for id in ids { if let row = try blob(id: id) { rows.append(row) } }
-        return rows
+        return try blobs(ids: ids)
     }
 
     /// Returns at most `limit` whole-file blobs last used before `time`, least recently used first. Continues
@@ -84,9 +85,7 @@ extension SQLiteConnection {
             ORDER BY used, id LIMIT ?
             """, .integer(last?.used ?? .min), .integer(last?.id ?? .min), .integer(time), .integer(limit)
         ) { $0.integer(0) }
-        var rows: [BlobRow] = []
-        for id in ids { if let row = try blob(id: id) { rows.append(row) } }
-        return rows
+        return try blobs(ids: ids)
     }
 
     /// Inserts a blob and returns its row ID.

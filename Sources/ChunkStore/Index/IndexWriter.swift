@@ -258,10 +258,7 @@ package final class IndexWriter: Sendable {
     /// Commits the queued operations and stops the thread. Blocks.
     func stop() {
         queue.update(waking: .all) { $0.stopped = true }
-        let thread = thread.withLock { thread in
-            defer { thread = nil }
-            return thread
-        }
+        let thread = thread.withLock { $0.take() }
         thread?.join()
     }
 }

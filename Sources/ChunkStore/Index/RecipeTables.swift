@@ -165,9 +165,7 @@ extension SQLiteConnection {
                 WHERE ? BETWEEN json_extract(run.value, '$[0]') AND json_extract(run.value, '$[1]'))
             """, .integer(number)
         ) { $0.integer(0) }
-        var rows: [BlobRow] = []
-        for id in ids { if let row = try blob(id: id) { rows.append(row) } }
-        return rows
+        return try blobs(ids: ids)
     }
 
     /// Returns the blobs that need a record: as their content, their recipe or one of their chunks. Scans the tables.
@@ -180,9 +178,7 @@ extension SQLiteConnection {
             "SELECT id FROM blobs WHERE record = ?1 UNION SELECT blob FROM recipes WHERE record = ?1",
             .integer(record)
         ) { $0.integer(0) }
-        var rows: [BlobRow] = []
-        for id in ids { if let row = try blob(id: id) { rows.append(row) } }
-        return rows
+        return try blobs(ids: ids)
     }
 
     func setPlace(_ location: BlobLocation, ofBlob id: Int64) throws(StoreError) {

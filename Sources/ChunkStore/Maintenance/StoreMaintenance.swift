@@ -288,10 +288,7 @@ final class StoreMaintenance: Sendable {
     private func lookAgain() { state.withLock { $0.indexedRebuilds = nil } }
 
     private func forgetGone() async throws {
-        let gone = state.withLock { state in
-            defer { state.gone.removeAll() }
-            return state.gone
-        }
+        let gone = state.withLock { exchange(&$0.gone, with: []) }
         if gone.isEmpty { return }
         do { try await chunkIndexer.forget(gone) } catch {
             lookAgain()
@@ -300,10 +297,7 @@ final class StoreMaintenance: Sendable {
     }
 
     private func indexPublished() async throws {
-        let published = state.withLock { state in
-            defer { state.published.removeAll() }
-            return state.published
-        }
+        let published = state.withLock { exchange(&$0.published, with: []) }
         try await indexChunks(published)
     }
 
@@ -350,10 +344,7 @@ final class StoreMaintenance: Sendable {
     }
 
     private func rehydrateHot() async {
-        let hot = state.withLock { state in
-            defer { state.hot.removeAll() }
-            return state.hot
-        }
+        let hot = state.withLock { exchange(&$0.hot, with: []) }
         let pace = indexingRateLimit
         for digest in hot where !pace.isStopped {
             await attempt("rehydrate \(digest)") {

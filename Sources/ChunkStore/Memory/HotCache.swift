@@ -346,9 +346,6 @@ final class HotCache: Sendable {
 
     func takeTouches() -> Accesses {
         names.beginRound()
-        return state.withLock { state in
-            defer { state.touches = Accesses() }
-            return state.touches
-        }
+        return state.withLock { exchange(&$0.touches, with: Accesses()) }
     }
 }

@@ -19,10 +19,7 @@ package final class ActiveLeases: Sendable {
         let value = await $current.withValue(held, operation: work)
         // Tasks started by `work` may retain the list for longer, so empty it. The leases are released
         // outside the lock.
-        let leases = held.leases.withLock { leases in
-            defer { leases = [] }
-            return leases
-        }
+        let leases = held.leases.withLock { exchange(&$0, with: []) }
         withExtendedLifetime(leases) {}
         return value
     }

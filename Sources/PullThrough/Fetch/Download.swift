@@ -116,10 +116,7 @@ package final class Download: Sendable {
     /// Runs the download to completion.
     func run() async {
         // Wait until earlier downloads have released their bytes. This task is never canceled.
-        let earlier = predecessors.withLock { downloads in
-            defer { downloads = [] }
-            return downloads
-        }
+        let earlier = predecessors.withLock { exchange(&$0, with: []) }
         for download in earlier { try? await download.ended.value() }
         do {
             if !request.isRefresh, let (reference, object) = try await coordinator.local(request.name) {

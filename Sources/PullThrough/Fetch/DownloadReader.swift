@@ -82,10 +82,7 @@ package final class DownloadReader: BodyProducer {
 
     private func leave() {
         // Released outside the lock, because ending a subscription may wake other tasks.
-        let subscription = location.withLock { location in
-            defer { location.subscription = nil }
-            return location.subscription
-        }
+        let subscription = location.withLock { $0.subscription.take() }
         _ = subscription
     }
 

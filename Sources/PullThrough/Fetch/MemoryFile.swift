@@ -1,4 +1,3 @@
-import CLinux
 import ChunkStore
 import Support
 
@@ -12,9 +11,8 @@ struct MemoryFile {
 
     /// Returns nil if the system cannot create a memory file.
     init?() {
-        let descriptor = linux_memory_file("relay")
-        guard descriptor >= 0 else { return nil }
-        file = OpenFile(owning: descriptor)
+        guard let file = OpenFile.inMemory(named: "relay") else { return nil }
+        self.file = file
     }
 
     /// All bytes appended so far.

@@ -96,10 +96,7 @@ final class RangesBody: BodyProducer {
     }
 
     func cancelled() {
-        let left = state.withLock { state in
-            defer { state.pieces = [] }
-            return state.pieces
-        }
+        let left = state.withLock { exchange(&$0.pieces, with: []) }
         for case .body(let body) in left { body.cancelled() }
     }
 }

@@ -273,10 +273,7 @@ final class ChunkIndexer: Sendable {
             state.withLock { $0.isMissing = false }
             return result
         } catch {
-            let isKnown = state.withLock { state in
-                defer { state.isMissing = true }
-                return state.isMissing
-            }
+            let isKnown = state.withLock { exchange(&$0.isMissing, with: true) }
             if !isKnown {
                 environment.logger.warning(
                     "chunk index unavailable; deduplication is reduced", metadata: ["reason": "\(error)"])
