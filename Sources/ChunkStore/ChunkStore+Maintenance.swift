@@ -38,14 +38,14 @@ extension ChunkStore {
         // The disk can be full while usage is below the watermarks, and a full disk rejects all other
         // changes.
         if let refusal = health.refusal, refusal.reason == .noSpace {
-            await maintenance.evictor.makeWay(for: refusal.size)
+            await maintenance.evictor.makeSpaceOnRequest(for: refusal.size)
         }
         try await maintenance.quarantine.run(isThorough: false)
         try await maintenance.expiry.dropUnused()
-        try await maintenance.folder.dropUnused()
+        try await maintenance.deduplicator.dropUnused()
         await maintenance.evictor.trim()
         _ = try await maintenance.packRewriter.rewritePacks(sealing: true)
-        await maintenance.diskProbe.tryDisk()
+        await maintenance.diskProbe.probe()
         return max(0, before - space.used)
     }
 
@@ -54,7 +54,7 @@ extension ChunkStore {
     package func deduplicate(
         _ digest: Digest, shouldStop: @escaping @Sendable () -> Bool = { false }, isClosing: Bool = true
     ) async throws -> DeduplicationOutcome {
-        try await maintenance.folder.deduplicate(
+        try await maintenance.deduplicator.deduplicate(
             digest, leastSaving: -.infinity, shouldStop: shouldStop, isClosing: isClosing)
     }
 

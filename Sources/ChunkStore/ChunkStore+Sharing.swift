@@ -23,9 +23,9 @@ extension ChunkStore {
     /// reads all of it.
     /// - Returns: nil if the blob is not stored or its format is not chunked.
     /// - Throws: disk and index errors.
-    package func travellingRecipe(of digest: Digest) async throws -> Recipe? {
+    package func portableRecipe(of digest: Digest) async throws -> Recipe? {
         guard let object = try await peekObject(digest) else { return nil }
-        if case .recipe(let reader) = object.body { return try (reader as? PackRecipeReader)?.travelling() }
+        if case .recipe(let reader) = object.body { return try (reader as? PackRecipeReader)?.portableRecipe() }
         guard case .file(let file) = object.body, try await holding(digest)?.staysWhole == false else {
             return nil
         }

@@ -58,9 +58,9 @@ public final class ChunkStore: Sendable {
     /// `deduplicatesSoleCopies`, `maxUnused` and `kept`. All other settings keep their initial values. Content
     /// above the new limits is removed within a minute.
     /// - Throws: `StoreError.badConfiguration`, in which case nothing has changed.
-    public func takeLimits(of next: Configuration) throws(StoreError) {
+    public func applyLimits(of next: Configuration) throws(StoreError) {
         let next = try next.validated()
-        environment.takeLimits(of: next)
+        environment.applyLimits(of: next)
         space.limit(capacity: next.capacity, reservedFree: next.reservedFree)
     }
 

@@ -102,7 +102,7 @@ struct StoreOpener {
 
     private func claimDirectory() throws -> OpenFile {
         try makeRoot()
-        try refuseStrangers()
+        try rejectUnrelatedFiles()
         guard let lock = try files.lock(layout.lock) else {
             throw StoreError.inUse(directory: layout.root)
         }
@@ -126,7 +126,7 @@ struct StoreOpener {
     }
 
     /// Rejects a directory that has no version file and contains files that do not belong to a store.
-    private func refuseStrangers() throws {
+    private func rejectUnrelatedFiles() throws {
         guard try version() == nil else { return }
         let ours: Set = [
             "lock", "blobs", "ingest", "packs", "version", "version.new", "catalog", "hosted.log",

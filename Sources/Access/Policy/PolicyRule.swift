@@ -63,7 +63,7 @@ public struct PolicyMatch: Sendable, Equatable {
     private var speaksOfModules: Bool { module != nil || version != nil }
 
     /// Returns whether the rule matches only some versions of a module.
-    func speaksOfVersions(of path: ModulePath) -> Bool {
+    func isVersionSpecific(of path: ModulePath) -> Bool {
         version != nil && !speaksOfImages && Self.matches(module, path.text)
     }
 

@@ -142,12 +142,12 @@ public final class PolicyRules: PolicyControl {
         for rule in rules {
             if case .require(let hidesVersions) = rule.action {
                 if hidesVersions,
-                    rule.match.speaksOfVersions(of: module)
+                    rule.match.isVersionSpecific(of: module)
                         || rule.match.covers(.module(module, version: nil))
                 {
                     found = .denied
                 }
-            } else if rule.match.speaksOfVersions(of: module) {
+            } else if rule.match.isVersionSpecific(of: module) {
                 guard case .deny = rule.action else { return .allowed }
                 found = .denied
             } else if rule.match.covers(.module(module, version: nil)) {

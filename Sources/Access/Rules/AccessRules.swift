@@ -199,7 +199,7 @@ public final class AccessRules: AccessControl {
         case checked(@Sendable () async -> Identity)
     }
 
-    private static func inTheClear(_ request: Request) -> AccessDenial {
+    private static func plaintextDenial(_ request: Request) -> AccessDenial {
         .forbidden(
             reason:
                 "credentials are accepted only over TLS or from localhost; the supplied credentials were ignored, "
@@ -210,7 +210,7 @@ public final class AccessRules: AccessControl {
         String, AccessDenial
     >? {
         let header = request.headers["Authorization"] ?? ""
-        guard header.isEmpty || request.mayCarrySecrets else { return .failure(Self.inTheClear(request)) }
+        guard header.isEmpty || request.mayCarrySecrets else { return .failure(Self.plaintextDenial(request)) }
         // Other nodes have the key, and must not learn the secret of this node's own commands.
         if case .bearer(let token) = ClientCredential(parsing: header),
             token.hasPrefix(SessionTokenIssuer.prefix) || Digest(of: token.utf8) == commandToken?.digest
@@ -226,7 +226,7 @@ public final class AccessRules: AccessControl {
     }
 
     private func identify(_ request: Request, _ header: String) -> Identification {
-        guard request.mayCarrySecrets else { return .unseen(Self.inTheClear(request)) }
+        guard request.mayCarrySecrets else { return .unseen(Self.plaintextDenial(request)) }
         let credential = ClientCredential(parsing: header)
         if let external, let identification = Self.identify(credential, by: external) {
             return identification

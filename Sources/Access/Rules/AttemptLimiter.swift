@@ -27,7 +27,7 @@ struct AttemptLimiter: Sendable {
 
     /// Consumes one attempt of the address.
     /// - Returns: nil if the attempt is allowed, otherwise the time until the next one.
-    mutating func take(_ address: AddressBlock, now: Instant) -> Duration? {
+    mutating func consumeAttempt(_ address: AddressBlock, now: Instant) -> Duration? {
         var bucket = current(address, now)
         guard bucket.left >= 1 else { return refill * (1 - bucket.left) }
         bucket.left -= 1
@@ -36,7 +36,7 @@ struct AttemptLimiter: Sendable {
     }
 
     /// Refunds an attempt that succeeded.
-    mutating func giveBack(_ address: AddressBlock, now: Instant) {
+    mutating func refundAttempt(_ address: AddressBlock, now: Instant) {
         var bucket = current(address, now)
         bucket.left = min(Double(burst), bucket.left + 1)
         store(bucket, address, now)

@@ -119,7 +119,7 @@ package final class PasswordChecker: Sendable {
             if let known = verdict(key, state, now) { return .known(known) }
             if let running = state.checks[key] { return .join(running) }
             guard state.checks.count < configuration.queue else { return .known(.busy) }
-            if let wait = state.guesses.take(address, now: now) { return .known(.tooManyGuesses(wait)) }
+            if let wait = state.guesses.consumeAttempt(address, now: now) { return .known(.tooManyGuesses(wait)) }
             let check = OneShot<Bool>()
             state.checks[key] = check
             return .check(check)
@@ -132,7 +132,7 @@ package final class PasswordChecker: Sendable {
             state.checks[key] = nil
             if isRight {
                 state.right.set((), for: key, until: now + configuration.rightFor)
-                state.guesses.giveBack(address, now: now)
+                state.guesses.refundAttempt(address, now: now)
             } else {
                 state.wrong.set((), for: key, until: now + configuration.wrongFor)
             }

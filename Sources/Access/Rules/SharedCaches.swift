@@ -11,7 +11,7 @@ extension Headers {
     }
 
     /// Marks the response as private to the requesting client, without changing its lifetime.
-    package mutating func keepToClient() {
+    package mutating func markPrivate() {
         guard self["Cache-Control"] != "no-store" else { return }
         let lifetime = self["Cache-Control"]?.replacing("public, ", with: "")
         self["Cache-Control"] = ["private", lifetime].compactMap(\.self).joined(separator: ", ")
@@ -29,7 +29,7 @@ extension Response {
     package func given(to admission: Admission, as access: Visibility) -> Response {
         var response = self
         response.headers.tell(access)
-        if !admission.shares(access) { response.headers.keepToClient() }
+        if !admission.shares(access) { response.headers.markPrivate() }
         return response
     }
 }

@@ -125,7 +125,7 @@ public final class VerifiedCredentialCache: Sendable {
             if state.refused.value(for: key, now: now) != nil { return .known(false) }
             if let proof = state.proofs[key] { return .join(proof) }
             guard state.proofs.count < configuration.proofsAtMost,
-                proven != nil || state.guesses.take(address, now: now) == nil
+                proven != nil || state.guesses.consumeAttempt(address, now: now) == nil
             else { return .known(proven != nil) }
             let proof = OneShot<Bool>()
             state.proofs[key] = proof
@@ -141,7 +141,7 @@ public final class VerifiedCredentialCache: Sendable {
             case nil:
                 state.refused.remove(key)
                 state.proven.set(now, for: key, until: now + max(configuration.grace, configuration.freshFor))
-                state.guesses.giveBack(address, now: now)
+                state.guesses.refundAttempt(address, now: now)
                 return true
             case .refused(let refusal)
             where refusal.isNotFound && state.proven.value(for: key, now: now) != nil:
@@ -152,7 +152,7 @@ public final class VerifiedCredentialCache: Sendable {
                 return false
             default:
                 // An upstream outage does not count as a failed attempt.
-                state.guesses.giveBack(address, now: now)
+                state.guesses.refundAttempt(address, now: now)
                 return state.proven.value(for: key, now: now) != nil
             }
         }

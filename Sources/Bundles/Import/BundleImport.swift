@@ -147,7 +147,7 @@ struct BundleImport: Sendable {
         }
         let claim = ModuleClaim(trusting: reference)
         if let slice = try await available(index, for: reference.name) {
-            let outcome = try await importer.modules.take(
+            let outcome = try await importer.modules.importFile(
                 file, from: slice, expecting: object.digest, claim: claim, progress: tally.read)
             tally.record(file, outcome, bytes: object.size)
         } else if let outcome = try await importer.modules.adopt(file, object.digest, claim: claim) {

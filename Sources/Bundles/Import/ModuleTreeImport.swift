@@ -54,7 +54,7 @@ struct ModuleTreeImport: Sendable {
         }
         guard let slice else { return }
         let claim = ModuleClaim(from: .imported, at: now, h1: noted, access: access)
-        let outcome = try await modules.take(file, from: slice, claim: claim, progress: tally.read)
+        let outcome = try await modules.importFile(file, from: slice, claim: claim, progress: tally.read)
         tally.record(file, outcome, bytes: slice.count)
         try await hosted?.add(file)
     }

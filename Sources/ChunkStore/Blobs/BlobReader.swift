@@ -104,7 +104,7 @@ final class BlobReader: Sendable {
 
     /// Whether anything other than the memory cache has the blob's file open.
     func isInUse(_ digest: Digest) -> Bool {
-        cache.letGoOfFile(digest)
+        cache.releaseFile(digest)
         return openBlobs.isOpen(digest)
     }
 }

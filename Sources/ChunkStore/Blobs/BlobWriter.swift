@@ -92,7 +92,7 @@ final class BlobWriter: Sendable {
             health.refused(error, size: Int64(bytes.count))
             throw error
         }
-        guard pendingWrites.take(put.record.count) else {
+        guard pendingWrites.tryReserve(put.record.count) else {
             _ = try await perform(put)
             return
         }
@@ -111,7 +111,7 @@ final class BlobWriter: Sendable {
         var failure: (any Error)?
         if case .failure(let error) = result { failure = error }
         if failure is IndexWriter.StartOver { return submitLater(put) }
-        pendingWrites.give(put.record.count)
+        pendingWrites.release(put.record.count)
         cache.endPendingWrite(put.object.digest, put.references.map(\.name))
         if let failure {
             health.refused(failure, size: put.object.size)

@@ -45,7 +45,7 @@ struct ChunkCopier: Sendable {
             var seen: Set<ChunkID> = []
             var (bytes, count) = (Int64(0), 0)
             // The sample's encoded size with and without deltas.
-            var (packed, alone) = (1, 1)
+            var (packed, standalone) = (1, 1)
             for cut in cuts {
                 let chunk = try content.read(cut)
                 let id = ChunkID(of: chunk)
@@ -55,11 +55,11 @@ struct ChunkCopier: Sendable {
                 if deltaBase != nil, count % Self.sampled == 0 {
                     let record = try packer.pack(chunk, id, at: cut.lowerBound, with: connection)
                     packed += record.record.count
-                    alone += record.aloneCount
+                    standalone += record.standaloneSize
                 }
                 count += 1
             }
-            return Int64(Double(bytes) * Double(packed) / Double(alone))
+            return Int64(Double(bytes) * Double(packed) / Double(standalone))
         }
     }
 

@@ -9,7 +9,7 @@ final class ChunkPacker: @unchecked Sendable {
         /// The numbers of this chunk's delta bases.
         var bases: [Int64] = []
         /// The size that the record would have without delta encoding.
-        var aloneCount: Int
+        var standaloneSize: Int
     }
 
     private let chunkReader: ChunkReader
@@ -33,19 +33,19 @@ final class ChunkPacker: @unchecked Sendable {
         let digest = try Digest(.sha256, bytes: id.bytes)
         guard let deflate else {
             let record = PackRecord.encode(bytes, digest: digest)
-            return Packed(record: record, aloneCount: record.count)
+            return Packed(record: record, standaloneSize: record.count)
         }
-        let alone = PackRecord.encode(bytes, digest: digest, by: deflate)
+        let standalone = PackRecord.encode(bytes, digest: digest, by: deflate)
         // Reading a delta also reads its bases, so it must save at least a quarter.
-        if let told = try likeBytes(at: start, connection)?.record(of: bytes, id, at: start, by: deflate),
-            told.record.count * 4 <= alone.count * 3
+        if let delta = try similarBase(at: start, connection)?.record(of: bytes, id, at: start, by: deflate),
+            delta.record.count * 4 <= standalone.count * 3
         {
-            return Packed(record: told.record, bases: told.bases, aloneCount: alone.count)
+            return Packed(record: delta.record, bases: delta.bases, standaloneSize: standalone.count)
         }
-        return Packed(record: alone, aloneCount: alone.count)
+        return Packed(record: standalone, standaloneSize: standalone.count)
     }
 
-    private func likeBytes(at location: Int64, _ connection: SQLiteConnection) throws -> DeltaBase? {
+    private func similarBase(at location: Int64, _ connection: SQLiteConnection) throws -> DeltaBase? {
         if let latest, latest.range.contains(location) { return latest.bytes }
         guard let file = deltaBase?.file(at: location) else { return nil }
         let bytes = try DeltaBase(file, with: connection, chunkReader)

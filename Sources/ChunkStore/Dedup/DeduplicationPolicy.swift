@@ -117,7 +117,7 @@ private struct Likeness {
         }
         let covered = chunks.reduce(0) { $0 + Int64($1.range.count) }
         let deflate = DeflateBlock()
-        var (alone, told, location) = (1, 0, Int64(0))
+        var (standaloneSize, deltaSize, location) = (1, 0, Int64(0))
         for index in stride(from: 0, to: chunks.count, by: max(1, chunks.count / Self.sampled)) {
             let (range, deltaBase) = chunks[index]
             guard pace(Int(range.upperBound - location)) else { return nil }
@@ -127,9 +127,9 @@ private struct Likeness {
             let made = delta.make(
                 bytes, from: try previous.read(deltaBase.range)[...], at: deltaBase.location)
             let size = deflate.pack(bytes)?.count ?? bytes.count
-            alone += size
-            told += min(size, deflate.pack(made)?.count ?? size)
+            standaloneSize += size
+            deltaSize += min(size, deflate.pack(made)?.count ?? size)
         }
-        share = Double(covered) / Double(max(1, recipe.openSize)) * (1 - Double(told) / Double(alone))
+        share = Double(covered) / Double(max(1, recipe.openSize)) * (1 - Double(deltaSize) / Double(standaloneSize))
     }
 }

@@ -55,7 +55,7 @@ public struct StoreConfiguration: Sendable {
     }
 
     /// Copies the capacity and retention settings from `other`.
-    mutating func takeLimits(of other: StoreConfiguration) {
+    mutating func applyLimits(of other: StoreConfiguration) {
         (capacity, reservedFree) = (other.capacity, other.reservedFree)
         (highWater, lowWater) = (other.highWater, other.lowWater)
         (deduplicateAfter, maxUnused, kept) = (other.deduplicateAfter, other.maxUnused, other.kept)

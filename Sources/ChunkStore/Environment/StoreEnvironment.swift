@@ -37,5 +37,5 @@ package final class StoreEnvironment: Sendable {
     package var configuration: StoreConfiguration { settings.withLock { $0 } }
 
     /// Applies the size and age limits of `next`.
-    func takeLimits(of next: StoreConfiguration) { settings.withLock { $0.takeLimits(of: next) } }
+    func applyLimits(of next: StoreConfiguration) { settings.withLock { $0.applyLimits(of: next) } }
 }

@@ -37,7 +37,7 @@ final class AgeExpiry: Sendable {
     func dropUnused() async throws -> Int {
         if environment.configuration.maxUnused.isEmpty { return 0 }
         await usage.flushTouches()
-        try await usage.bringBackFutureUses()
+        try await usage.resetFutureAccessTimes()
         let now = environment.clock.milliseconds()
         var dropped = 0
         var pins: PinnedContent?

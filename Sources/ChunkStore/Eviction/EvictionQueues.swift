@@ -27,7 +27,7 @@ struct EvictionSlab: Sendable {
         set { entries[Int(index)] = newValue }
     }
 
-    mutating func take(_ entry: Entry) -> Int32 {
+    mutating func allocate(_ entry: Entry) -> Int32 {
         guard free >= 0 else {
             entries.append(entry)
             return Int32(entries.count - 1)

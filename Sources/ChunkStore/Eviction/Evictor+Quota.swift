@@ -25,7 +25,7 @@ extension Evictor {
     }
 
     /// Like `makeSpace`, but at an operator's request.
-    func makeWay(for bytes: Int64) async { _ = await gate.locked { await shrink(by: bytes) } }
+    func makeSpaceOnRequest(for bytes: Int64) async { _ = await gate.locked { await shrink(by: bytes) } }
 
     /// Evicts some files regardless of the watermarks.
     /// - Returns: false if no file is evictable.

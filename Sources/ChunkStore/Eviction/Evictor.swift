@@ -34,7 +34,7 @@ final class Evictor: SpaceReclaimer {
     let usage: UsageTracker
     let pinResolver: PinResolver
     let packRewriter: PackRewriter
-    private let folder: Deduplicator
+    private let deduplicator: Deduplicator
     private let chunkIndexer: ChunkIndexer
     let throttle: Throttle
     private let faults: InjectedFaults
@@ -46,7 +46,7 @@ final class Evictor: SpaceReclaimer {
     init(
         environment: StoreEnvironment, index: StoreIndex, blobReader: BlobReader, blobWriter: BlobWriter,
         ingests: IngestManager, usage: UsageTracker, pinResolver: PinResolver, packRewriter: PackRewriter,
-        folder: Deduplicator, chunkIndexer: ChunkIndexer, throttle: Throttle, faults: InjectedFaults
+        deduplicator: Deduplicator, chunkIndexer: ChunkIndexer, throttle: Throttle, faults: InjectedFaults
     ) {
         self.environment = environment
         self.index = index
@@ -56,7 +56,7 @@ final class Evictor: SpaceReclaimer {
         self.usage = usage
         self.pinResolver = pinResolver
         self.packRewriter = packRewriter
-        self.folder = folder
+        self.deduplicator = deduplicator
         self.chunkIndexer = chunkIndexer
         self.throttle = throttle
         self.faults = faults
@@ -143,7 +143,7 @@ final class Evictor: SpaceReclaimer {
         var pins: PinnedContent?
         var evictsSmallObjects = false
         state.withLock { $0.policy.reconsider() }
-        while try await excess(incoming) > (try await packRewriter.wornPacks().reduce(0) { $0 + $1.dead }) {
+        while try await excess(incoming) > (try await packRewriter.compactionCandidates().reduce(0) { $0 + $1.dead }) {
             let now = try await self.pins(since: pins)
             pins = now
             switch try await chooseVictim(pins: now) {
@@ -153,7 +153,7 @@ final class Evictor: SpaceReclaimer {
                 if victim.location == .record, !evictsSmallObjects {
                     // If pinned or open layers fill the store, removing every manifest would not reach the watermark.
                     let bytes = state.withLock { $0.policy.metadataBytes } + victim.size
-                    let dead = try await packRewriter.wornPacks().reduce(0) { $0 + $1.dead }
+                    let dead = try await packRewriter.compactionCandidates().reduce(0) { $0 + $1.dead }
                     evictsSmallObjects = try await excess(incoming) <= bytes + dead
                     if !evictsSmallObjects, try await !fits(incoming - dead, onlyAfterFreeing: bytes) {
                         state.withLock { $0.policy.insert(Self.candidate(victim, size: victim.size)) }
@@ -222,7 +222,7 @@ final class Evictor: SpaceReclaimer {
             // wait for it.
             let isHurried = throttle.isHurried
             let threshold = DeduplicationThreshold(others: 0, layers: isHurried ? .infinity : 0)
-            let outcome = try await folder.deduplicate(
+            let outcome = try await deduplicator.deduplicate(
                 victim.digest, leastSaving: threshold,
                 pace: { _ in !throttle.isStopped && (isHurried || !throttle.isHurried) },
                 isClosing: { throttle.isStopped })
@@ -274,7 +274,7 @@ final class Evictor: SpaceReclaimer {
 
     /// Passes the hits since the last call to the policy.
     func noteHits() async throws {
-        let uses = usage.hits.withLock { $0.take() }
+        let uses = usage.hits.withLock { $0.drain() }
         // An empty policy gets its hit counts from the index.
         guard !uses.isEmpty, state.withLock({ $0.policy.count > 0 }) else { return }
         try await index.readers.read { connection in

@@ -28,12 +28,12 @@ struct PackRewriter: Sendable {
     /// - Returns: the number of bytes freed.
     func rewritePacks(toFree wanted: Int64) async throws -> Int64 {
         var freed: Int64 = 0
-        for pack in try await wornPacks() where freed < wanted { freed += try await rewrite(pack) }
+        for pack in try await compactionCandidates() where freed < wanted { freed += try await rewrite(pack) }
         return freed
     }
 
     /// Returns the packs worth compacting while space is short, cheapest first.
-    func wornPacks() async throws -> [PackRow] {
+    func compactionCandidates() async throws -> [PackRow] {
         // A pack's live records are on disk twice until the old pack is deleted.
         let free = try await environment.pool.run {
             try storing { () throws(FileError) in

@@ -13,7 +13,7 @@ struct PendingHits: Sendable {
         }
     }
 
-    mutating func take() -> [Digest: Int64] {
+    mutating func drain() -> [Digest: Int64] {
         defer { hits = [:] }
         return hits
     }

@@ -52,7 +52,7 @@ package struct S3FIFO: Sendable {
         let frequency = UInt8(clamping: min(hits, Int64(Self.maximumFrequency)))
         let entry = EvictionSlab.Entry(key: key, fingerprint: fingerprint, size: size, frequency: frequency)
         remove(key)
-        let index = slab.take(entry)
+        let index = slab.allocate(entry)
         locations[key] = index
         push(index, to: ghost.remove(fingerprint) || hits > 1 ? .main : .small)
     }

@@ -60,7 +60,7 @@ final class UsageTracker: Sendable {
 
     /// Resets future access times of names, left by a clock that was ahead, to now. Runs once per start,
     /// because `AgeClock` never records such times.
-    func bringBackFutureUses() async throws {
+    func resetFutureAccessTimes() async throws {
         guard ages.looksAhead() else { return }
         let now = environment.clock.milliseconds()
         let ahead = SQLValue.integer(now + AgeClock.slack)

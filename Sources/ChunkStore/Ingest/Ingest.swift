@@ -110,7 +110,7 @@ public final class Ingest: Sendable {
             throw error
         }
         do {
-            let plan = try take(range, of: bytes)
+            let plan = try claimRange(range, of: bytes)
             blobWriter.space.add(plan.count - range.length)
             try await write(plan, of: bytes, at: offset)
         } catch {
@@ -122,7 +122,7 @@ public final class Ingest: Sendable {
 
     /// Claims the missing parts of `range` and queues the part that extends the contiguous prefix for
     /// hashing.
-    private func take(_ range: Range<Int64>, of bytes: some ByteSource) throws -> IngestState.Plan {
+    private func claimRange(_ range: Range<Int64>, of bytes: some ByteSource) throws -> IngestState.Plan {
         do {
             let (plan, starts) = try state.withLock { state in
                 let plan = try state.plan(range)

@@ -9,7 +9,7 @@ struct DiskProbe: Sendable {
 
     /// Tests with a probe file whether a disk that rejected writes accepts them again, even if no content
     /// arrives.
-    func tryDisk() async {
+    func probe() async {
         let undeleted = ingests.registry.withLock { exchange(&$0.undeleted, with: []) }
         for id in undeleted {
             _ = try? await environment.pool.run { self.ingests.discardPartial(id, reserved: 0) }

@@ -9,7 +9,7 @@ import Synchronization
 /// deduplication and one for the scrub. All work stops immediately when the store closes.
 final class StoreMaintenance: Sendable {
     let chunkIndexer: ChunkIndexer
-    let folder: Deduplicator
+    let deduplicator: Deduplicator
     let coldBlobs: ColdBlobScanner
     let rehydrator: Rehydrator
     let evictor: Evictor
@@ -103,12 +103,12 @@ final class StoreMaintenance: Sendable {
         chunkIndexer = ChunkIndexer(
             environment: environment, index: index, blobReader: blobReader, chunkReader: chunkReader,
             events: blobWriter.events, thread: indexingPool)
-        folder = Deduplicator(
+        deduplicator = Deduplicator(
             environment: environment, index: index, blobReader: blobReader, blobWriter: blobWriter,
             chunkReader: chunkReader, chunkIndexer: chunkIndexer, thread: indexingPool, faults: faults)
         coldBlobs = ColdBlobScanner(
             environment: environment, index: index, blobReader: blobReader, blobWriter: blobWriter,
-            chunkIndexer: chunkIndexer, deduplicator: folder, thread: indexingPool,
+            chunkIndexer: chunkIndexer, deduplicator: deduplicator, thread: indexingPool,
             throttle: indexingRateLimit)
         rehydrator = Rehydrator(
             environment: environment, index: index, blobReader: blobReader, blobWriter: blobWriter,
@@ -122,7 +122,7 @@ final class StoreMaintenance: Sendable {
         evictor = Evictor(
             environment: environment, index: index, blobReader: blobReader, blobWriter: blobWriter,
             ingests: ingests, usage: usage, pinResolver: pinResolver, packRewriter: packRewriter,
-            folder: folder, chunkIndexer: chunkIndexer, throttle: indexingRateLimit, faults: faults)
+            deduplicator: deduplicator, chunkIndexer: chunkIndexer, throttle: indexingRateLimit, faults: faults)
     }
 
     /// Returns a scrubber that reads on `thread`.
@@ -228,7 +228,7 @@ final class StoreMaintenance: Sendable {
 
     /// Runs all maintenance that is due.
     func round() async {
-        await diskProbe.tryDisk()
+        await diskProbe.probe()
         chunkReader.runs.dropIdle()
         await usage.flushTouches(isWritten: false)
         await attempt("check the quarantine") { try await quarantine.run(isThorough: false) }
@@ -255,8 +255,8 @@ final class StoreMaintenance: Sendable {
             return state.indexedRebuilds != rebuildCount
         }
         if isDue {
-            do { try await lookAtAll() } catch {
-                lookAgain()
+            do { try await beginIndexingPass() } catch {
+                scheduleIndexingPass()
                 throw error
             }
         }
@@ -276,22 +276,22 @@ final class StoreMaintenance: Sendable {
     }
 
     /// Repairs the effects of a crash or failure, and lists the blobs to index.
-    private func lookAtAll() async throws {
+    private func beginIndexingPass() async throws {
         let pace = indexingRateLimit
-        try await folder.dropUnused()
+        try await deduplicator.dropUnused()
         try await chunkIndexer.reconcile { pace.isStopped }
         try await chunkIndexer.listDeduplicated { pace.isStopped }
         let cached = try await index.readers.read { try $0.blobsInFiles() }
         state.withLock { $0.unindexed = cached[...] }
     }
 
-    private func lookAgain() { state.withLock { $0.indexedRebuilds = nil } }
+    private func scheduleIndexingPass() { state.withLock { $0.indexedRebuilds = nil } }
 
     private func forgetGone() async throws {
         let gone = state.withLock { exchange(&$0.gone, with: []) }
         if gone.isEmpty { return }
         do { try await chunkIndexer.forget(gone) } catch {
-            lookAgain()
+            scheduleIndexingPass()
             throw error
         }
     }

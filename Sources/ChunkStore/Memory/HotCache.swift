@@ -292,7 +292,7 @@ final class HotCache: Sendable {
 
     /// Drops the cache's reference to a blob's open file, so that the caller can tell whether anything else
     /// uses it.
-    func letGoOfFile(_ digest: Digest) {
+    func releaseFile(_ digest: Digest) {
         let dropped = state.withLock { $0.files.remove(digest) }
         withExtendedLifetime(dropped) {}
     }

@@ -7,7 +7,7 @@ final class PendingWrites: Sendable {
     private let bytes = Mutex(0)
 
     /// Reserves `count` bytes. Returns false if that would exceed the limit.
-    func take(_ count: Int) -> Bool {
+    func tryReserve(_ count: Int) -> Bool {
         bytes.withLock { bytes in
             guard bytes + count <= Self.limit else { return false }
             bytes += count
@@ -15,7 +15,7 @@ final class PendingWrites: Sendable {
         }
     }
 
-    func give(_ count: Int) {
+    func release(_ count: Int) {
         bytes.withLock { $0 -= count }
     }
 

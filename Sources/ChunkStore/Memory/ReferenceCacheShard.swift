@@ -324,22 +324,22 @@ package struct ReferenceCacheShard: Sendable {
 
         init(_ bytes: ArraySlice<UInt8>) {
             var next = bytes.startIndex + Self.headCount
-            func take(_ count: Int) -> ArraySlice<UInt8> {
+            func readBytes(_ count: Int) -> ArraySlice<UInt8> {
                 defer { next += count }
                 return bytes[next..<next + count]
             }
             let counts = bytes.prefix(Self.headCount)
             let validator = Int(UInt16(littleEndian: counts, at: 2))
             let (h1, digest) = (Int(counts[counts.startIndex + 4]), Int(counts[counts.startIndex + 5]))
-            if validator > 0 { self.validator = String(decoding: take(validator - 1), as: UTF8.self) }
+            if validator > 0 { self.validator = String(decoding: readBytes(validator - 1), as: UTF8.self) }
             if h1 == Self.packedSum {
-                self.h1 = "h1:" + Base64.encode(take(32))
+                self.h1 = "h1:" + Base64.encode(readBytes(32))
             } else if h1 > 0 {
-                self.h1 = String(decoding: take(h1 - 1), as: UTF8.self)
+                self.h1 = String(decoding: readBytes(h1 - 1), as: UTF8.self)
             }
             if digest > 0 {
-                self.digest = Digest(key: Array(take(digest)))
-                size = Int64(littleEndian: take(8), at: 0)
+                self.digest = Digest(key: Array(readBytes(digest)))
+                size = Int64(littleEndian: readBytes(8), at: 0)
             }
         }
     }

@@ -42,7 +42,7 @@ package enum DeltaRecord {
         guard let count = try? Int(reader.byte()), (1...mostBases).contains(count) else { return nil }
         var bases: [ChunkID] = []
         for _ in 0..<count {
-            guard let id = (try? reader.take(ChunkID.byteCount)).flatMap({ ChunkID($0) }) else { return nil }
+            guard let id = (try? reader.readBytes(ChunkID.byteCount)).flatMap({ ChunkID($0) }) else { return nil }
             bases.append(id)
         }
         return bases
@@ -69,7 +69,7 @@ package enum DeltaRecord {
         let longest = Int64(header.count) * 2 + 64
         guard let location = try? reader.varint(in: 0...Int64(previous.count), "an offset"),
             let length = try? reader.varint(in: 0...longest, "a delta length"),
-            let packed = try? reader.take(reader.remaining),
+            let packed = try? reader.readBytes(reader.remaining),
             let delta = packed.withUnsafeBytes({ DeflateBlock.unpack($0, length: Int(length)) }),
             let bytes = BinaryDelta.apply(
                 delta, to: previous[...], at: Int(location), length: header.count),

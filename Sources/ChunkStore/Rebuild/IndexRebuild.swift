@@ -16,7 +16,7 @@ struct IndexRebuild: Sendable {
 
     func run(because reason: String) throws {
         try make(because: reason)
-        try takePlace { _ in }
+        try replaceOldIndex { _ in }
     }
 
     /// Builds the new index next to the old one.
@@ -78,7 +78,7 @@ struct IndexRebuild: Sendable {
     /// finds the old index with its log, and the new index never picks up that log as its own.
     /// - Parameter isReplaced: called with true before the old index is renamed, and with false if it is
     ///   restored.
-    func takePlace(_ isReplaced: (Bool) -> Void) throws {
+    func replaceOldIndex(_ isReplaced: (Bool) -> Void) throws {
         try discardDamaged()
         isReplaced(true)
         do {

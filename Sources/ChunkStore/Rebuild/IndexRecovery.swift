@@ -18,7 +18,7 @@ struct IndexRecovery: Sendable {
             prepare: { stage in
                 try stage.replaceIndex { isReplaced in
                     try rebuild.make(because: "\(error)")
-                    try self.index.readers.renew { try rebuild.takePlace(isReplaced) }
+                    try self.index.readers.renew { try rebuild.replaceOldIndex(isReplaced) }
                     return try self.claimNewIndex()
                 }
             },

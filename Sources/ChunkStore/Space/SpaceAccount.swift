@@ -54,9 +54,9 @@ package final class SpaceAccount: Sendable {
     /// Counts `bytes` as used before they are written, freeing space first if that is needed and can help.
     /// - Throws: `StoreError.noSpace`, in which case nothing is counted.
     package func reserve(_ bytes: Int64) async throws(StoreError) {
-        if try take(bytes) { return }
+        if try tryReserve(bytes) { return }
         let reclaimer = state.withLock { $0.reclaimer }
-        if let reclaimer, try couldFit(bytes), await reclaimer.reclaimSpace(for: bytes), try take(bytes) {
+        if let reclaimer, try couldFit(bytes), await reclaimer.reclaimSpace(for: bytes), try tryReserve(bytes) {
             return
         }
         throw .noSpace
@@ -108,7 +108,7 @@ package final class SpaceAccount: Sendable {
         return await reclaimer?.makeSpace(to: bytes) ?? false
     }
 
-    private func take(_ bytes: Int64) throws(StoreError) -> Bool {
+    private func tryReserve(_ bytes: Int64) throws(StoreError) -> Bool {
         let free: Int64?
         if state.withLock({ $0.allowance < bytes }) {
             free = try storing { () throws(FileError) in try files.freeSpace(at: directory) }

@@ -66,7 +66,7 @@ struct SieveCache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
     mutating func remove(_ key: Key) -> Value? {
         guard let slot = locations[key] else { return nil }
-        return take(slot)
+        return removeEntry(slot)
     }
 
     private mutating func evict() -> Value? {
@@ -78,10 +78,10 @@ struct SieveCache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
         guard slot >= 0 else { return nil }
         hand = slot
-        return take(slot)
+        return removeEntry(slot)
     }
 
-    private mutating func take(_ slot: Int) -> Value? {
+    private mutating func removeEntry(_ slot: Int) -> Value? {
         guard let entry = entries[slot] else { return nil }
         if hand == slot { hand = entry.newer }
         if entry.newer >= 0 { entries[entry.newer]?.older = entry.older } else { newest = entry.older }

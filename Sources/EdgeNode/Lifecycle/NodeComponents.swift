@@ -286,7 +286,7 @@ final class NodeComponents: Sendable {
                 configuration, secrets: secrets, clients: clients, over: persistent)
             try await prepare()
             try await persistent.hosting.content.configure(configuration.hostedTables(of: fleet.node))
-            try persistent.store.takeLimits(of: configuration.storeConfiguration)
+            try persistent.store.applyLimits(of: configuration.storeConfiguration)
         } catch {
             await clients.close()
             throw error

@@ -39,7 +39,7 @@ package struct ModuleImporter: Sendable {
     ///     is published.
     /// - Throws: `ModuleImportError`, or an error from reading the file or writing the store. Nothing is
     ///   stored then.
-    package func take(
+    package func importFile(
         _ file: ModuleFile, from slice: FileSlice, expecting expected: Digest? = nil, claim: ModuleClaim,
         progress: @Sendable (Int64) -> Void, beforehand: () async throws -> Void = {}
     ) async throws -> ModuleImportOutcome {
@@ -50,7 +50,7 @@ package struct ModuleImporter: Sendable {
         guard file.kind == .zip else {
             let bytes = try await FileBytes.read(slice)
             progress(slice.count)
-            return try await take(file, bytes, expecting: expected, claim: claim)
+            return try await importFile(file, bytes, expecting: expected, claim: claim)
         }
         let reading = ModuleZipReader(file.module)
         let ingest = try await BlobImporter(store).copy(
@@ -88,7 +88,7 @@ package struct ModuleImporter: Sendable {
     {
         guard let object = try await store.object(digest) else { return nil }
         guard file.kind == .zip else {
-            return try await take(
+            return try await importFile(
                 file, try await object.wholeBytes(atMost: file.limit), expecting: digest, claim: claim)
         }
         let reading = ModuleZipReader(file.module)
@@ -151,7 +151,7 @@ package struct ModuleImporter: Sendable {
     }
 
     /// Imports a small file from memory.
-    package func take(
+    package func importFile(
         _ file: ModuleFile, _ bytes: [UInt8], expecting expected: Digest? = nil, claim: ModuleClaim
     ) async throws -> ModuleImportOutcome {
         let digest = Digest(of: bytes)

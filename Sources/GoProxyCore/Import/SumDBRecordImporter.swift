@@ -32,11 +32,11 @@ struct SumDBRecordImporter {
             }
             for arrival in await ordered(arrivals, tiles: tiles) {
                 do {
-                    try await take(arrival)
+                    try await importArrival(arrival)
                     intake.kept += 1
                 } catch {
                     intake.refused.append(
-                        "\(name): \(arrival.module): \(Self.words(of: database.failure(error)))")
+                        "\(name): \(arrival.module): \(Self.message(of: database.failure(error)))")
                 }
             }
             await database.advance()
@@ -134,7 +134,7 @@ struct SumDBRecordImporter {
         }
     }
 
-    private func take(_ arrival: Arrival) async throws {
+    private func importArrival(_ arrival: Arrival) async throws {
         try await database.client.merge(arrival.head.note)
         _ = try await database.client.verify(arrival.lookup, of: arrival.module, under: arrival.head)
         try await sumStore.keep(arrival.lookup, of: arrival.module)
@@ -144,7 +144,7 @@ struct SumDBRecordImporter {
         }
     }
 
-    private static func words(of failure: SumDBFailure) -> String {
+    private static func message(of failure: SumDBFailure) -> String {
         switch failure {
         case .upstream(let failure):
             "checksum database data needed to verify the record is missing: \(failure)"

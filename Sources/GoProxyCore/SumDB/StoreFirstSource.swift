@@ -60,7 +60,7 @@ struct StoreFirstSource: SumDBSource {
     func tile(_ tile: Tile) async throws -> [UInt8] {
         if let cached = await sumStore.tile(tile) { return cached }
         if let lent = await borrowed.tile(tile) { return lent }
-        if let given = await givenTile(tile) { return given }
+        if let given = await tileFromPeers(tile) { return given }
         return try await get(SumDBRequest.tile(tile).requestPath, limit: Int64(tile.byteCount ?? 16 << 20))
     }
 

@@ -78,7 +78,7 @@ package final class SumDB: Sendable {
     }
 
     private func ask(_ module: ModuleIdentity) async -> Answer {
-        if let given = await source.givenLookup(module) {
+        if let given = await source.lookupFromPeers(module) {
             switch await verify(given.bytes, of: module) {
             case .success(let lookup): return .success(lookup)
             case .failure(.invalid(let reason)):

@@ -149,7 +149,7 @@ extension GoModuleResponder {
             return GoResponses.problem(404, "not found: \(resource.name) has not been published to this node")
         }
         // 404 makes clients fall back to their next source.
-        guard !sources.upstreams.isKeptFromAll(resource.module) else {
+        guard !sources.upstreams.isWithheldFromUpstreams(resource.module) else {
             return GoResponses.problem(
                 404,
                 "not found: \(resource.module.text) is private on this node (go.private), and no upstream is configured for private "

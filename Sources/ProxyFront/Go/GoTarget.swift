@@ -32,7 +32,7 @@ final class GoTarget: Sendable {
         }
         var headers = GoResponses.headers(resource, digest: digest, verified: verified)
         headers.tell(access)
-        if !isShared { headers.keepToClient() }
+        if !isShared { headers.markPrivate() }
         last.withLock {
             $0 = Answer(
                 digest: digest, verified: verified, access: access, isShared: isShared, headers: headers)

@@ -43,7 +43,7 @@ struct ModuleNames: NameSharing {
     }
 
     /// Synthesizes a version list from the cached, verified zips.
-    func making(of name: ReferenceName) -> Synthesis? {
+    func synthesizer(of name: ReferenceName) -> Synthesis? {
         let end = "list"
         guard name.text.hasSuffix("@" + end) else { return nil }
         return { store, includesPrivate in

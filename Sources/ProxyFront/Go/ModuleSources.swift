@@ -57,7 +57,7 @@ package struct ModuleSources: Sendable {
     /// queried.
     func outage(for module: ModulePath) -> Duration? {
         var shortest = Duration.seconds(Int64.max)
-        for upstream in lastWord(about: module) {
+        for upstream in authoritativeUpstreams(about: module) {
             guard let outage = pool.outage(of: upstream) else { return nil }
             shortest = min(shortest, outage)
         }
@@ -66,7 +66,7 @@ package struct ModuleSources: Sendable {
 
     /// Returns the upstreams that may give the final response for a module: all up to and including the first
     /// that does not fall back on every error.
-    func lastWord(about module: ModulePath) -> [Upstream] {
+    func authoritativeUpstreams(about module: ModulePath) -> [Upstream] {
         let entries = upstreams.asked(for: module).list.entries
         let count = entries.firstIndex { !$0.fallsBackOnAnyError }.map { $0 + 1 } ?? entries.count
         return entries.prefix(count).map(\.upstream)

@@ -115,7 +115,7 @@ package struct ModuleUpstreams: Sendable {
     func isFromGit(_ module: ModulePath) -> Bool { git.contains { $0.modules.matches(module) } }
 
     /// Returns whether upstreams exist but none may be queried for the module because it is private.
-    func isKeptFromAll(_ module: ModulePath) -> Bool {
+    func isWithheldFromUpstreams(_ module: ModulePath) -> Bool {
         asked(for: module).list.entries.isEmpty && !forPublic.list.entries.isEmpty
     }
 

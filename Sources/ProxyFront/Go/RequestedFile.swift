@@ -33,10 +33,10 @@ struct RequestedFile: NamedResource {
     /// A shorter outage may be just a restart.
     var isLongUnreachable: Bool { outage.map { $0 > .seconds(2) } ?? false }
 
-    var isSilent: Bool { sources.lastWord(about: resource.module).allSatisfy(sources.pool.isSilent) }
+    var isSilent: Bool { sources.authoritativeUpstreams(about: resource.module).allSatisfy(sources.pool.isSilent) }
 
     func isSilent(since start: ContinuousClock.Instant) async -> Bool {
-        for upstream in sources.lastWord(about: resource.module) {
+        for upstream in sources.authoritativeUpstreams(about: resource.module) {
             guard await sources.pool.isSilent(upstream, since: start) else { return false }
         }
         return true
@@ -244,7 +244,7 @@ struct RequestedFile: NamedResource {
     /// Returns a "not found" response if the cache shows that the module does not exist. To find a package,
     /// the go command requests every prefix of its path as a module and continues only on "not found". If the
     /// upstream listed no versions, none is available.
-    func disproof() async -> UpstreamErrorResponse? {
+    func inferredNotFound() async -> UpstreamErrorResponse? {
         if resource.kind != .list, let list = try? GoResource(.list(resource.module)) {
             let refusals = PersistentNegativeCache(coordinator: coordinator, logger: sources.logger)
             // Any cached file is newer than that response, so the module has versions by now.

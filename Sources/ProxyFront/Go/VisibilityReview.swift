@@ -125,7 +125,7 @@ final class VisibilityReview: Sendable {
     }
 
     /// Returns whether the file is recorded in a checksum database that lists only public modules.
-    private func isKnownToAll(_ reference: Reference) -> Bool {
+    private func isKnownPublic(_ reference: Reference) -> Bool {
         guard reference.verified == .verified, let module = ModuleFile(reference.name)?.module.path
         else { return false }
         return !check.isPrivate(module) && check.authority.recordsOnlyPublic(module)

@@ -29,7 +29,7 @@ struct ImageListNames: NameSharing {
 
     func kind(of name: ReferenceName) -> SharedName { .mutable }
 
-    func making(of name: ReferenceName) -> Synthesis? {
+    func synthesizer(of name: ReferenceName) -> Synthesis? {
         let subject = name.text.dropFirst(prefix.utf8.count)
         let start =
             switch list {

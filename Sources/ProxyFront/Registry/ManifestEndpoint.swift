@@ -112,7 +112,7 @@ final class ManifestEndpoint: Sendable {
         }
         switch await names.answer(requested, cached: open, isRefresh: admitted.request.wantsRenewal) {
         case .found(var content, let stale):
-            if stale == nil { content = await fitting(content, tag, admitted) }
+            if stale == nil { content = await negotiate(content, tag, admitted) }
             // Do not substitute if the upstream is only slow: the new image's download may be saturating the
             // WAN link.
             if let stale, stale.isNobodyThere || requested.isUnreachable {
@@ -131,7 +131,7 @@ final class ManifestEndpoint: Sendable {
 
     /// Returns the tag's manifest or, if the client does not accept its type, the upstream's alternative, if
     /// there is one.
-    private func fitting(_ content: NamedContent, _ tag: Tag, _ admitted: AdmittedRequest) async
+    private func negotiate(_ content: NamedContent, _ tag: Tag, _ admitted: AdmittedRequest) async
         -> NamedContent
     {
         let accept = AcceptList(admitted.request.headers)

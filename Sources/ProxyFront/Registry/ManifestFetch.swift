@@ -49,7 +49,7 @@ struct ManifestFetch: Sendable {
         let expected: Digest? = if case .digest(let digest) = reference { digest } else { metadata.digest }
         let found = Digest(ofManifest: bytes, expecting: expected)
         if let expected, expected != found {
-            throw coordinator.caughtLying([metadata.origin], about: what, found: found)
+            throw coordinator.reportDigestMismatch([metadata.origin], about: what, found: found)
         }
         var content: Manifest?
         do throws(ManifestError) {

@@ -116,14 +116,14 @@ public final class RegistryResponder: Responder {
 
     public func respond(to request: Request) -> Answer {
         guard request.method == .get || request.method == .head else {
-            guard let hosted else { return .now(finished(.readOnly, namespace: nil)) }
+            guard let hosted else { return .now(withRegistryHeaders(.readOnly, namespace: nil)) }
             return answer(request, by: hosted)
         }
         if let target = targets.meaning(of: request) { return answer(target, request) }
         if request.target == RegistryToken.path,
             let token = access.token(for: request, purpose: RegistryToken.Scopes(of: request).purpose)
         {
-            let response = finished(RegistryToken.answer(token), namespace: nil)
+            let response = withRegistryHeaders(RegistryToken.answer(token), namespace: nil)
             // Clients send their Docker Hub credentials to every mirror, but always with a scope.
             guard request.headers["Authorization"] != nil, RegistryToken.Scopes(of: request) == .login else {
                 return .now(response)
@@ -138,7 +138,7 @@ public final class RegistryResponder: Responder {
             asked = try RegistryRequest(target: request.target, query: request.query)
         } catch {
             if error.code == .blobUploadUnknown, let hosted { return answer(request, by: hosted) }
-            return .now(finished(error, namespace: nil))
+            return .now(withRegistryHeaders(error, namespace: nil))
         }
         switch asked.endpoint {
         case .base:
@@ -148,13 +148,13 @@ public final class RegistryResponder: Responder {
                     status: .ok, headers: ["Content-Type": "application/json"],
                     body: .array(Array("{}".utf8))
                 ).given(to: admission, as: .private)
-                return self.finished(response, namespace: asked.namespace)
+                return self.withRegistryHeaders(response, namespace: asked.namespace)
             }
         case .catalog(let page):
             return admitted(request, to: .node, asked.namespace) { admission in
                 .later {
                     let response = await self.catalog.catalog(page, asked.namespace, request, admission)
-                    return self.finished(response, namespace: asked.namespace)
+                    return self.withRegistryHeaders(response, namespace: asked.namespace)
                 }
             }
         case .manifest, .blob, .tags, .referrers: break
@@ -164,7 +164,7 @@ public final class RegistryResponder: Responder {
             let (repository, upstream) = try directory.resolve(path: asked.path, namespace: asked.namespace)
             target = RegistryTarget(asked, repository, upstream)
         } catch {
-            return .now(finished(RegistryError(error), namespace: asked.namespace))
+            return .now(withRegistryHeaders(RegistryError(error), namespace: asked.namespace))
         }
         let answer = answer(target, request)
         if case .now = answer { targets.note(target, of: request) }
@@ -200,7 +200,7 @@ public final class RegistryResponder: Responder {
                 }
                 var error = RegistryError(refusal)
                 RegistryToken.offer(&error.headers, to: request)
-                return self.finished(error, namespace: namespace)
+                return self.withRegistryHeaders(error, namespace: namespace)
             }
         }
     }
@@ -209,29 +209,29 @@ public final class RegistryResponder: Responder {
         if PushProbe.isMisdirected(admitted) {
             // The client continues with its PUT, whose error response has a body that it can display.
             let error = RegistryError(.notFound, .manifestUnknown, RegistryError.readOnly.message)
-            return .now(finished(error, namespace: admitted.target.namespace))
+            return .now(withRegistryHeaders(error, namespace: admitted.target.namespace))
         }
         if let hosted, PushProbe.matches(admitted) {
             let probe = PushProbe(hosted: hosted, source: source, manifests: manifests, blobs: blobs)
             return .later {
                 do throws(RegistryError) {
-                    return self.finished(
+                    return self.withRegistryHeaders(
                         try await probe.answer(admitted), namespace: admitted.target.namespace)
                 } catch {
-                    return self.finished(error, namespace: admitted.target.namespace)
+                    return self.withRegistryHeaders(error, namespace: admitted.target.namespace)
                 }
             }
         }
         guard !admitted.lacksCertificateAccess else {
             return .now(
-                finished(refused(admitted.privacyError, admitted), namespace: admitted.target.namespace))
+                withRegistryHeaders(refused(admitted.privacyError, admitted), namespace: admitted.target.namespace))
         }
         if let response = hot(admitted) { return .now(response) }
         return Answer.later {
             let response = await Response.renewable { await self.cold(admitted) }
-            return self.finished(response, namespace: admitted.target.namespace)
+            return self.withRegistryHeaders(response, namespace: admitted.target.namespace)
         }.asked(by: admitted.request, at: source.localHop) { reason in
-            self.finished(
+            self.withRegistryHeaders(
                 RegistryError(Status(508), .unavailable, reason), namespace: admitted.target.namespace)
         }
     }
@@ -246,16 +246,16 @@ public final class RegistryResponder: Responder {
                 throw RegistryError(error)
             }
         } catch {
-            return .now(finished(error, namespace: nil))
+            return .now(withRegistryHeaders(error, namespace: nil))
         }
         return admitted(request, to: .repository(repository), route.namespace) { admission in
             Answer.later {
                 let requester: DeltaRequester =
                     admission.user == nil ? .anonymous(address: request.client) : .authenticated
                 let response = await deltas.answer(route, in: repository, request, for: requester)
-                return self.finished(response, namespace: route.namespace ?? repository.registry.text)
+                return self.withRegistryHeaders(response, namespace: route.namespace ?? repository.registry.text)
             }.asked(by: request, at: self.source.localHop) {
-                self.finished(
+                self.withRegistryHeaders(
                     RegistryError(Status(508), .unavailable, $0),
                     namespace: route.namespace ?? repository.registry.text)
             }
@@ -266,17 +266,17 @@ public final class RegistryResponder: Responder {
     private func answer(_ request: Request, by hosted: PushEndpoint) -> Answer {
         let asked: HostedRequest
         do throws(RegistryError) { asked = try HostedRequest(request) } catch {
-            return .now(finished(error, namespace: nil))
+            return .now(withRegistryHeaders(error, namespace: nil))
         }
         let (repository, upstream): (Repository, RegistryUpstream)
         do throws(RegistryDirectoryError) {
             (repository, upstream) = try directory.resolve(path: asked.path, namespace: asked.namespace)
         } catch {
-            return .now(finished(RegistryError(error), namespace: asked.namespace))
+            return .now(withRegistryHeaders(RegistryError(error), namespace: asked.namespace))
         }
         guard let registry = upstream.taking else {
-            if case .status = asked.action { return .now(finished(.noUpload, namespace: asked.namespace)) }
-            return .now(finished(.readOnly, namespace: asked.namespace))
+            if case .status = asked.action { return .now(withRegistryHeaders(.noUpload, namespace: asked.namespace)) }
+            return .now(withRegistryHeaders(.readOnly, namespace: asked.namespace))
         }
         return admitted(request, to: .repository(repository), asked.namespace) { admission in
             let admitted = AdmittedChange(
@@ -285,9 +285,9 @@ public final class RegistryResponder: Responder {
             if let refusal = admitted.refusal {
                 self.audit.record(
                     AuditEvent(.deny, "\(repository)", client: request.client, reason: refusal.message))
-                return .now(self.finished(refusal, namespace: asked.namespace))
+                return .now(self.withRegistryHeaders(refusal, namespace: asked.namespace))
             }
-            return .later { self.finished(await hosted.answer(admitted), namespace: asked.namespace) }
+            return .later { self.withRegistryHeaders(await hosted.answer(admitted), namespace: asked.namespace) }
         }
     }
 
@@ -312,7 +312,7 @@ public final class RegistryResponder: Responder {
             }
             var error = RegistryError(refusal)
             if resource == .registry { RegistryToken.offer(&error.headers, to: request) }
-            return self.finished(error, namespace: namespace)
+            return self.withRegistryHeaders(error, namespace: namespace)
         }
         switch verdict {
         case .now(.success(let admission)): return next(admission)
@@ -372,11 +372,11 @@ public final class RegistryResponder: Responder {
         return error.response
     }
 
-    private func finished(_ error: RegistryError, namespace: String?) -> Response {
-        finished(error.response, namespace: namespace)
+    private func withRegistryHeaders(_ error: RegistryError, namespace: String?) -> Response {
+        withRegistryHeaders(error.response, namespace: namespace)
     }
 
-    private func finished(_ response: Response, namespace: String?) -> Response {
+    private func withRegistryHeaders(_ response: Response, namespace: String?) -> Response {
         var response = response
         RegistryResponses.finish(&response.headers, namespace: namespace)
         return response

@@ -23,7 +23,7 @@ package protocol PeerClient: Sendable {
     /// Has a parent that is a cluster member fetch a new version of something, and returns a body that
     /// transfers only the delta against the cached versions. Returns nil if the whole file must be requested
     /// as usual.
-    func brought(_ ask: ContentRequest, _ file: ParentMembers.File) async -> (any PeerBody)?
+    func fetchThroughParent(_ ask: ContentRequest, _ file: ParentMembers.File) async -> (any PeerBody)?
 
     /// Resolves a mutable name from the signed statements of peers, if the statement rules accept them.
     /// Called only while this node's upstream is unreachable.
@@ -95,7 +95,7 @@ extension PeerClient {
         await whole(request, limit: limit, waits: true)
     }
 
-    package func brought(_ request: ContentRequest, _ file: ParentMembers.File) async -> (any PeerBody)? {
+    package func fetchThroughParent(_ request: ContentRequest, _ file: ParentMembers.File) async -> (any PeerBody)? {
         nil
     }
 }

@@ -25,7 +25,7 @@ package protocol NameSharing: Sendable {
     func relatives(of name: ReferenceName) -> RelatedBlobs?
     /// Returns a function that synthesizes the name's content, such as a version list, from cached content.
     /// Returns nil if the content cannot be synthesized.
-    func making(of name: ReferenceName) -> Synthesis?
+    func synthesizer(of name: ReferenceName) -> Synthesis?
 }
 
 package typealias RelatedBlobs = @Sendable (ChunkStore) async throws -> [Digest]
@@ -34,7 +34,7 @@ package typealias Synthesis =
     @Sendable (ChunkStore, _ includesPrivate: Bool) async throws -> (reference: Reference, bytes: [UInt8])?
 
 extension NameSharing {
-    package func making(of name: ReferenceName) -> Synthesis? { nil }
+    package func synthesizer(of name: ReferenceName) -> Synthesis? { nil }
     package func relatives(of name: ReferenceName) -> RelatedBlobs? { nil }
 }
 
@@ -52,5 +52,5 @@ package struct SharedNames: Sendable {
 
     package func kind(of name: ReferenceName) -> SharedName { sharing(name)?.kind(of: name) ?? .own }
     func relatives(of name: ReferenceName) -> RelatedBlobs? { sharing(name)?.relatives(of: name) }
-    func making(of name: ReferenceName) -> Synthesis? { sharing(name)?.making(of: name) }
+    func synthesizer(of name: ReferenceName) -> Synthesis? { sharing(name)?.synthesizer(of: name) }
 }

@@ -75,7 +75,7 @@ struct VersionDelta: Sendable {
 
     private func add(_ relative: Digest, to locations: inout [ChunkID: Location]) async throws {
         guard let object = try await store.peekObject(relative), object.size <= Self.largestRelative,
-            let recipe = try await store.travellingRecipe(of: relative)
+            let recipe = try await store.portableRecipe(of: relative)
         else { return }
         for (id, range) in try recipe.locations() where locations[id] == nil {
             locations[id] = Location(object: object, range: range)

@@ -40,7 +40,7 @@ final class SuspectParts: Sendable {
         }
     }
 
-    func take(_ body: Digest) -> [PartialPiece.Given] {
+    func remove(_ body: Digest) -> [PartialPiece.Given] {
         parts.withLock { parts in
             defer { parts.remove(body) }
             return parts.value(for: body, now: .now) ?? []

@@ -9,15 +9,15 @@ extension Download {
     ///   - signer: the peer that vouched for the bytes received from peers.
     ///   - ingest: the received bytes; nil if they were not stored.
     func wrong(_ found: Digest, signer: PeerName?, in ingest: Ingest?) async -> FetchFailure {
-        await convict(signer, "digest mismatch for \(request.name): the peer sent data with digest \(found)")
+        await penalizeSigner(signer, "digest mismatch for \(request.name): the peer sent data with digest \(found)")
         suspect()
         request.sources.first { contributors.names == [$0.member.name] }?.member.sentBadData()
         if let ingest { await clearSuspected(by: ingest) }
-        return coordinator.caughtLying(contributors.names, about: request.name, found: found)
+        return coordinator.reportDigestMismatch(contributors.names, about: request.name, found: found)
     }
 
     /// Penalizes the peer that vouched for bad data, unless others also contributed bytes.
-    func convict(_ signer: PeerName?, _ what: String) async {
+    func penalizeSigner(_ signer: PeerName?, _ what: String) async {
         guard let signer, contributors.names == [signer.description] else { return }
         await coordinator.peers?.sentBadData(signer, what: what)
     }
@@ -44,7 +44,7 @@ extension Download {
             return
         }
         var left: [PartialPiece.Given] = []
-        for part in coordinator.suspectParts.take(expected) {
+        for part in coordinator.suspectParts.remove(expected) {
             if let bytes = try? await ingest.read(part.range), part.isOf(bytes) { continue }
             left.append(part)
         }
@@ -54,7 +54,7 @@ extension Download {
     /// Penalizes the peers whose earlier parts differ from the complete, verified body.
     func judgeSuspected(by ingest: Ingest) async {
         let suspected =
-            arriving.drainSuspected() + (request.expected.map { coordinator.suspectParts.take($0) } ?? [])
+            arriving.drainSuspected() + (request.expected.map { coordinator.suspectParts.remove($0) } ?? [])
         var named: Set<PeerName> = []
         for part in suspected {
             let peer = PeerName(part.node)

@@ -156,7 +156,7 @@ package final class Download: Sendable {
             // closed.
             switch step {
             // The first reader may have requested the whole body before the transfer went on standby.
-            case .standBy: state.demand = state.plan.isDue ? nil : OneShot()
+            case .waitForDemand: state.demand = state.plan.isDue ? nil : OneShot()
             case .giveUp: state.isClosed = true
             default: break
             }
@@ -168,7 +168,7 @@ package final class Download: Sendable {
 
     /// Waits until a reader subscribes or needs more.
     /// - Returns: false on timeout.
-    func standBy(for timeout: Duration) async -> Bool {
+    func waitForDemand(for timeout: Duration) async -> Bool {
         let (demand, isLonely) = state.withLock { ($0.demand, $0.readers.isEmpty) }
         guard let demand else { return true }
         if isLonely { coordinator.parked(demand) }
@@ -178,7 +178,7 @@ package final class Download: Sendable {
 
     /// Returns whether the body has no readers, and too much is missing to finish it without any.
     func isAbandoned(at received: Int64) -> Bool {
-        state.withLock { !$0.isWanted(.now) && !$0.plan.goesOnAlone(received: received) }
+        state.withLock { !$0.isWanted(.now) && !$0.plan.continuesWithoutReaders(received: received) }
     }
 
     /// Marks the body as verified, which releases its last bytes to the readers.
@@ -231,7 +231,7 @@ package final class Download: Sendable {
     }
 
     /// Returns whether the download is closed and may still be saving bytes of `digest` for a successor.
-    func isPuttingAside(_ digest: Digest?) -> Bool {
+    func isParking(_ digest: Digest?) -> Bool {
         digest != nil && request.expected == digest && state.withLock { $0.isClosed }
     }
 
@@ -306,7 +306,7 @@ package final class Download: Sendable {
 
     /// Returns the prefix of `range` that is known to belong to the same body as the bytes from `start`, or
     /// nil if no byte is known to yet.
-    func sure(_ range: Range<Int64>, readFrom start: Int64) -> Range<Int64>? {
+    func confirmedPrefix(_ range: Range<Int64>, readFrom start: Int64) -> Range<Int64>? {
         guard let end = state.withLock({ $0.plan.sureEnd }), start <= end, end < range.upperBound
         else { return range }
         return range.lowerBound < end ? range.lowerBound..<end : nil

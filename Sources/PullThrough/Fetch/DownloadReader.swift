@@ -105,7 +105,7 @@ package final class DownloadReader: BodyProducer {
             }
             do {
                 if let received = try await received(ingest, from: position) {
-                    guard let range = download.sure(received, readFrom: start) else {
+                    guard let range = download.confirmedPrefix(received, readFrom: start) else {
                         try await download.progress()
                         continue
                     }

@@ -106,7 +106,7 @@ public final class FetchCoordinator: Sendable {
             }
             let before = downloads[request.key]
             // The same bytes may have been in flight under another key.
-            let ending = downloads.values.filter { $0 === before || $0.isPuttingAside(request.expected) }
+            let ending = downloads.values.filter { $0 === before || $0.isParking(request.expected) }
             // A download that peers corrupted is about to be restarted without them. A request that arrives
             // before the restart must avoid them too.
             let download = Download(
@@ -196,7 +196,7 @@ public final class FetchCoordinator: Sendable {
     }
 
     /// Logs, counts and audits a digest mismatch in data from `sources`, and returns the failure.
-    package func caughtLying(_ sources: [String], about name: ReferenceName, found: Digest) -> FetchFailure {
+    package func reportDigestMismatch(_ sources: [String], about name: ReferenceName, found: Digest) -> FetchFailure {
         let who = sources.joined(separator: ", ")
         let what =
             "digest mismatch for \(name): \(who) sent data with digest \(found); the data was discarded"
@@ -218,7 +218,7 @@ public final class FetchCoordinator: Sendable {
     }
 
     /// Logs that content was served but could not be cached.
-    package func notKept(_ name: ReferenceName, because error: any Error) {
+    package func logCacheFailure(_ name: ReferenceName, because error: any Error) {
         logger.log(level: .ofUnstored(error), "serving \(name) without caching it: \(error)")
     }
 

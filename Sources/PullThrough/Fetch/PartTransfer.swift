@@ -27,7 +27,7 @@ private struct PartTransfer {
             case .wait(let pause): try? await Task.sleep(for: pause)
             case .giveUp(let failure): throw .upstream(failure)
             case .ask(let attempt):
-                do { try await take(attempt) } catch {
+                do { try await fetchRange(attempt) } catch {
                     guard let failure = error as? UpstreamFailure else { throw FetchFailure(error) }
                     plan.failed(failure)
                 }
@@ -41,7 +41,7 @@ private struct PartTransfer {
     /// twice.
     private var isOvertaken: Bool { download.state.withLock { $0.plan.isAbout(toBring: offset) } }
 
-    private mutating func take(_ attempt: SourcePlan.Attempt) async throws {
+    private mutating func fetchRange(_ attempt: SourcePlan.Attempt) async throws {
         let source = download.request.sources[attempt.source].member
         let answer = try await source.open(from: offset, to: range.upperBound, validator: attempt.validator)
         defer { answer.body.cancel() }

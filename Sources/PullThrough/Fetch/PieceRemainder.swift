@@ -79,11 +79,11 @@ final class PieceRemainder: UpstreamBody {
                 let end = state.withLock { $0.piece?.contiguousEnd ?? offset }
                 throw .cutShort(upstream: download.request.name.text, received: end - offset, expected: nil)
             }
-            take(bytes)
+            appendToPiece(bytes)
         }
     }
 
-    private func take(_ bytes: ByteBuffer) {
+    private func appendToPiece(_ bytes: ByteBuffer) {
         var bytes = bytes
         let (piece, count) = state.withLock { state in
             guard var piece = state.piece else { return (state.piece, 0) }

@@ -8,7 +8,7 @@ extension PullPlan {
         /// nothing.
         case askNodes(localZoneFailed: Bool = false)
         /// Fetch the bytes that the peers have, in any order.
-        case takeFromNodes
+        case fetchFromNodes
         case ask(SourcePlan.Attempt)
         /// Allocate space for a body of this size, if known, and admit the readers.
         case begin(size: Int64?)
@@ -18,7 +18,7 @@ extension PullPlan {
         /// end.
         case read(Range<Int64>)
         /// Stop writing to disk and relay the body through memory from this offset.
-        case passOn(from: Int64)
+        case switchToRelay(from: Int64)
         /// Discard the partial download left by an earlier transfer.
         case drop
         case wait(Duration)
@@ -26,7 +26,7 @@ extension PullPlan {
         /// ask again.
         case waitForSlot(Duration)
         /// Close the source, and wait at most this long until a reader subscribes or needs more.
-        case standBy(Duration)
+        case waitForDemand(Duration)
         /// The body is complete: verify it.
         case finish(size: Int64)
         case giveUp(End)

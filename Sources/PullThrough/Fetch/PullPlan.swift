@@ -137,7 +137,7 @@ package struct PullPlan: Sendable {
             // After the local zone has failed, its peers are not asked again, so keep their busy state.
             backoff.isBusy = isBusy || localZoneFailed && backoff.isBusy
             return askSources(now, leased: isLeased)
-        case (.takeFromNodes, .stopped(let contiguousEnd, let gained, let isBusy)):
+        case (.fetchFromNodes, .stopped(let contiguousEnd, let gained, let isBusy)):
             // The peers in this zone may still be busy when those in other zones deliver nothing.
             let wereBusy = backoff.isBusy && nodeTriesLeft <= Self.farTries
             if gained { backoff = BusyPeerBackoff() }
@@ -149,7 +149,7 @@ package struct PullPlan: Sendable {
             nodeTriesLeft = gained ? Self.nodeTries : nodeTriesLeft - 1
             offset = contiguousEnd
             if offset == total { return .finish(size: offset) }
-            return isWanted || goesOnAlone(received: offset) ? choose(now) : rest()
+            return isWanted || continuesWithoutReaders(received: offset) ? choose(now) : rest()
 
         case (.ask, .answered)
         where wasCut && leasedAt == nil && body.asksNodes && body.isDigestNamed && !isPassedOn:
@@ -189,8 +189,8 @@ package struct PullPlan: Sendable {
         case (.begin, .refused), (.read, .refused):
             if begun == nil { letIn(now) }
             (isPassedOn, sources.onlyContinues) = (true, true)
-            return .passOn(from: offset)
-        case (.passOn, .done): return proceed()
+            return .switchToRelay(from: offset)
+        case (.switchToRelay, .done): return proceed()
 
         case (.compare, .answered(_, _, let validator)):
             position = offset
@@ -204,16 +204,16 @@ package struct PullPlan: Sendable {
             (offset, position) = (end, end)
             if body.isDigestNamed, present >= end + Self.worthSkipping { return skip(to: present, now) }
             if lostLease, follows(now) { return choose(now) }
-            return isWanted || goesOnAlone(received: offset) ? proceed() : rest()
+            return isWanted || continuesWithoutReaders(received: offset) ? proceed() : rest()
         case (.compare, .failed(let failure)), (.read, .failed(let failure)):
             sources.failed(failure)
             return choose(now)
         case (.read, .differs): return .giveUp(.contradicted(by: sources.current ?? 0, at: offset))
         case (.read, .ended): return .finish(size: offset)
 
-        case (.standBy, .timedOut) where !isWanted: return .giveUp(.unwanted)
-        case (.standBy(let timeout), .done), (.standBy(let timeout), .timedOut):
-            guard isLazy ? wantsWhole : isWanted else { return .standBy(timeout) }
+        case (.waitForDemand, .timedOut) where !isWanted: return .giveUp(.unwanted)
+        case (.waitForDemand(let timeout), .done), (.waitForDemand(let timeout), .timedOut):
+            guard isLazy ? wantsWhole : isWanted else { return .waitForDemand(timeout) }
             isLazy = false
             sources.relinquish()
             return choose(now)
@@ -297,8 +297,8 @@ package struct PullPlan: Sendable {
     /// Returns the next step toward reading the bytes that a peer or a source has offered.
     private mutating func proceed() -> Step {
         guard begun != nil else { return .begin(size: total) }
-        if isFromNodes { return .takeFromNodes }
-        if isLazy { return .standBy(policy.parkedFor) }
+        if isFromNodes { return .fetchFromNodes }
+        if isLazy { return .waitForDemand(policy.parkedFor) }
         if position < offset {
             sources.reread(offset)
             return .compare(upTo: offset)
@@ -339,7 +339,7 @@ package struct PullPlan: Sendable {
 
     /// Returns whether a transfer without readers continues: less than half of the body, or less than
     /// `finishLimit`, is missing.
-    package func goesOnAlone(received: Int64) -> Bool {
+    package func continuesWithoutReaders(received: Int64) -> Bool {
         guard !body.isForNobody, let total else { return true }
         let missing = total - received
         return missing < policy.finishLimit || missing * 2 < total
@@ -347,7 +347,7 @@ package struct PullPlan: Sendable {
 
     /// Returns the step for a body that has no readers and is far from complete.
     private func rest() -> Step {
-        body.isDigestNamed || isPassedOn ? .giveUp(.unwanted) : .standBy(policy.parkedFor)
+        body.isDigestNamed || isPassedOn ? .giveUp(.unwanted) : .waitForDemand(policy.parkedFor)
     }
 
     /// Whether the body is being fetched from outside the zone, or is about to be. Peers may rely on this.

@@ -102,7 +102,7 @@ package final class Relay: Sendable {
     package func next(_ reader: UInt64, from offset: Int64, holdback: Holdback) async throws -> ByteBuffer? {
         while true {
             let (step, seen) = state.withLock { state in
-                (look(&state, for: reader, from: offset, holdback), state.contiguousEnd)
+                (poll(&state, for: reader, from: offset, holdback), state.contiguousEnd)
             }
             if let step { return try step.get() }
             try Task.checkCancellation()
@@ -111,7 +111,7 @@ package final class Relay: Sendable {
     }
 
     /// Returns the reader's next result, or nil if it has to wait.
-    private func look(
+    private func poll(
         _ state: inout State, for reader: UInt64, from offset: Int64, _ holdback: Holdback
     ) -> Result<ByteBuffer?, any Error>? {
         guard state.readers[reader] != nil, offset >= state.start else { return .failure(Gone()) }

@@ -166,7 +166,7 @@ package struct SourcePlan: Sendable {
         let reached = max(offset, heldBack)
         if drought.map({ reached - $0.offset >= Self.worthwhile }) ?? true { drought = (now, reached) }
         if reached > plannedAt ?? -1 { planRound(from: offset, reached) }
-        if let ask = takeNext() { return .ask(ask) }
+        if let ask = nextAttempt() { return .ask(ask) }
         guard let pause = pause(now: now) else {
             return .giveUp(failure ?? .unreachable(upstream: "upstream", reason: "no upstream is configured"))
         }
@@ -191,7 +191,7 @@ package struct SourcePlan: Sendable {
     private func candidates(from offset: Int64, isFirst: Bool) -> [Attempt] {
         let count = fallsBack.count
         if isDigestNamed { return (0..<count).map { Attempt(((current ?? 0) + $0) % count, from: offset) } }
-        let same = current.flatMap { goingOn(at: $0, from: offset) }
+        let same = current.flatMap { resumeAttempt(at: $0, from: offset) }
         let mayBegin = (isFirst || current == nil) && !(onlyContinues && offset > 0)
         let others = mayBegin ? ((current ?? 0)..<count).map { Attempt($0) } : []
         return (same.map { [$0] } ?? []) + others
@@ -199,7 +199,7 @@ package struct SourcePlan: Sendable {
 
     /// Returns the attempt that resumes at the source that sent the last bytes, or nil if the response could
     /// belong to a different body.
-    private func goingOn(at current: Int, from offset: Int64) -> Attempt? {
+    private func resumeAttempt(at current: Int, from offset: Int64) -> Attempt? {
         if let validator { return Attempt(current, from: offset, validator: validator) }
         guard offset > 0, nodes.contains(current) else { return nil }
         var attempt = Attempt(current, from: offset)
@@ -212,7 +212,7 @@ package struct SourcePlan: Sendable {
         isDigestNamed || validator != nil || current.map(nodes.contains) ?? false
     }
 
-    private mutating func takeNext() -> Attempt? {
+    private mutating func nextAttempt() -> Attempt? {
         guard failuresLeft > 0, let next = round.first else { return nil }
         if let asked, next.source != asked, !isDigestNamed {
             guard last?.permitsNext(fallsBack[asked]) ?? fallsBack[asked] else { return nil }
@@ -225,7 +225,7 @@ package struct SourcePlan: Sendable {
     private mutating func pause(now: Instant) -> Duration? {
         isOutage = false
         guard failuresLeft > 0, let failure else { return nil }
-        if isCut(failure, now), let longest = policy.retryPauses.last {
+        if waitsForRecovery(failure, now), let longest = policy.retryPauses.last {
             isOutage = true
             return failure.wait(atLeast: pauses.popFirst() ?? longest)
         }
@@ -250,7 +250,7 @@ package struct SourcePlan: Sendable {
     }
 
     /// Returns whether to wait for unreachable sources to recover.
-    private func isCut(_ failure: UpstreamFailure, _ now: Instant) -> Bool {
+    private func waitsForRecovery(_ failure: UpstreamFailure, _ now: Instant) -> Bool {
         guard let drought, now - drought.since < policy.retryWindow else { return false }
         if hasReaders { return failure.isNobodyThere && canGoOn }
         // Once an outage has lasted long, new requests do not wait for it to end.

@@ -41,13 +41,13 @@ struct Transfer {
         while true {
             switch download.next(event) {
             case .askNodes(let localZoneFailed): event = await askNodes(localZoneFailed)
-            case .takeFromNodes: event = await takeFromNodes()
+            case .fetchFromNodes: event = await fetchFromNodes()
             case .ask(let attempt): event = await open(attempt)
             case .begin(let size): event = try await begin(size)
             case .compare(let end): event = try await compare(upTo: end)
             case .read(let range): event = try await read(range)
-            case .passOn(let offset):
-                try await passOn(from: offset)
+            case .switchToRelay(let offset):
+                try await switchToRelay(from: offset)
                 event = .done
             case .drop:
                 download.state.withLock { $0.ingest = nil }
@@ -62,9 +62,9 @@ struct Transfer {
                 lease = nil
                 try? await Task.sleep(for: pause)
                 event = .done
-            case .standBy(let timeout):
+            case .waitForDemand(let timeout):
                 relinquish()
-                event = await download.standBy(for: timeout) ? .done : .timedOut
+                event = await download.waitForDemand(for: timeout) ? .done : .timedOut
             case .finish(let size): return try await finish(size)
             case .giveUp(let end): throw failure(end)
             }
@@ -105,7 +105,7 @@ struct Transfer {
         var choice = await peers.choose(
             for: wanted, having: ingest?.present ?? [], localZoneFailed: localZoneFailed)
         if case .upstream(let lease, _) = choice, !localZoneFailed, let file = wanted.fromParent,
-            let body = await peers.brought(wanted.ask, file)
+            let body = await peers.fetchThroughParent(wanted.ask, file)
         {
             choice = .peers(body, lease: lease)
         }
@@ -122,7 +122,7 @@ struct Transfer {
         }
     }
 
-    private mutating func takeFromNodes() async -> PullPlan.Event {
+    private mutating func fetchFromNodes() async -> PullPlan.Event {
         guard let nodes, let ingest else { return .stopped(contiguousEnd: 0, gained: false) }
         download.note(isPrivate: request.isPrivate(nodes.metadata))
         let before = ingest.presentCount
@@ -316,11 +316,11 @@ struct Transfer {
             refusal = error
             return .refused
         }
-        letReadersIn()
+        admitReaders()
         return .done
     }
 
-    private func letReadersIn() {
+    private func admitReaders() {
         let authenticated =
             answer?.metadata.authenticated ?? nodes.map { request.isPrivate($0.metadata) } ?? true
         let isPrivate = (request.access ?? (authenticated ? .private : .public)) == .private
@@ -332,7 +332,7 @@ struct Transfer {
     }
 
     /// Switches to the relay. Bytes in the file remain readable, and the rest passes through memory.
-    private mutating func passOn(from offset: Int64) async throws {
+    private mutating func switchToRelay(from offset: Int64) async throws {
         // Peers cannot get the body from this node now, and must not wait for it.
         lease = nil
         try await feed.detach(catchingUpWith: ingest, upTo: offset)
@@ -345,13 +345,13 @@ struct Transfer {
             return relay
         }
         self.relay = relay
-        if download.head.current == nil { letReadersIn() }
+        if download.head.current == nil { admitReaders() }
         if let tail { try await relay.push(ByteBuffer(bytes: tail)) }
         download.relayed.fulfil(())
         ingest?.fail(refusal)
         // A request that is too late to join the relay need not wait for its slowest reader.
         download.ended.fulfil(())
-        coordinator.notKept(request.name, because: refusal)
+        coordinator.logCacheFailure(request.name, because: refusal)
     }
 
     // MARK: the end
@@ -387,7 +387,7 @@ struct Transfer {
             request.stored(reference)
         } catch {
             // The readers have a verified body. Only the next request must fetch it again.
-            coordinator.notKept(request.name, because: error)
+            coordinator.logCacheFailure(request.name, because: error)
             await ingest.abandon()
         }
     }
@@ -404,7 +404,7 @@ struct Transfer {
         do {
             return try await feed.verifier.conclude(size: size, source: trafficSource, file: file)
         } catch let failure as FetchFailure {
-            if case .mismatch(let what) = failure { await download.convict(nodes?.peer, what) }
+            if case .mismatch(let what) = failure { await download.penalizeSigner(nodes?.peer, what) }
             throw failure
         }
     }

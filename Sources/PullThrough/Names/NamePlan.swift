@@ -92,7 +92,7 @@ package struct NamePlan: Sendable, Equatable {
     /// Returns the fallbacks to try, in order, before the failure is reported.
     /// - Parameter asNode: whether upstream refused the node's own credentials, while the node's access rules
     ///   admit the client.
-    package func resorts(after verdict: Verdict, asNode: Bool) -> [FallbackSource] {
+    package func fallbackSources(after verdict: Verdict, asNode: Bool) -> [FallbackSource] {
         switch verdict {
         case .missing: cached?.isImported == true ? [.cached] : []
         case .refused: cached != nil && asNode ? [.cached] : []

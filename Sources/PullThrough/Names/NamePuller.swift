@@ -149,7 +149,7 @@ package final class NamePuller: Sendable {
         for resource: some NamedResource, _ cached: NamedContent?, _ plan: NamePlan,
         _ verdict: NamePlan.Verdict, _ outage: String, asNode: Bool = true, _ suspected: inout [String]
     ) async -> NamedResult? {
-        for resort in plan.resorts(after: verdict, asNode: asNode) {
+        for resort in plan.fallbackSources(after: verdict, asNode: asNode) {
             switch resort {
             case .statement:
                 switch await ActiveLeases.during({ await stated(resource) }) {
@@ -166,7 +166,7 @@ package final class NamePuller: Sendable {
                 if let content = await resource.completed(cached) { return stale(content, outage: outage) }
             case .refusal:
                 var refusal = resource.keepsRefusals ? await refusals.last(of: resource.name) : nil
-                if refusal == nil { refusal = await resource.disproof() }
+                if refusal == nil { refusal = await resource.inferredNotFound() }
                 // If peers have the resource but are not trusted, the client must be told that instead.
                 if refusal == nil, resource.keepsRefusals, suspected.isEmpty {
                     refusal = await ActiveLeases.during {
@@ -391,7 +391,7 @@ package final class NamePuller: Sendable {
             }
             return true
         } catch {
-            coordinator.notKept(content.reference.name, because: error)
+            coordinator.logCacheFailure(content.reference.name, because: error)
             return false
         }
     }

@@ -53,7 +53,7 @@ package protocol NamedResource: Sendable {
     func completed(_ cached: NamedContent?) async -> NamedContent?
 
     /// Returns a "not found" response if other cached content proves that the resource does not exist.
-    func disproof() async -> UpstreamErrorResponse?
+    func inferredNotFound() async -> UpstreamErrorResponse?
 
     /// Whether "not found" responses are persisted for use during an outage.
     var keepsRefusals: Bool { get }
@@ -81,7 +81,7 @@ extension NamedResource {
     package var isLongUnreachable: Bool { false }
     package var isSilent: Bool { false }
     package func isSilent(since start: ContinuousClock.Instant) async -> Bool { false }
-    package func disproof() async -> UpstreamErrorResponse? { nil }
+    package func inferredNotFound() async -> UpstreamErrorResponse? { nil }
     package func requester(after failure: FetchFailure, to requester: UpstreamIdentity) -> UpstreamIdentity? {
         nil
     }

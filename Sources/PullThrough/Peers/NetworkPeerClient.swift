@@ -35,7 +35,7 @@ package final class NetworkPeerClient: PeerClient {
         }
     }
 
-    package func brought(_ request: ContentRequest, _ file: ParentMembers.File) async -> (any PeerBody)? {
+    package func fetchThroughParent(_ request: ContentRequest, _ file: ParentMembers.File) async -> (any PeerBody)? {
         guard case .reference(let name) = request.subject, let relatives = names.relatives(of: name),
             let cached = try? await relatives(store), !cached.isEmpty
         else { return nil }

@@ -12,7 +12,7 @@ package final class PrefetchWindow: Sendable {
         fileprivate var bytes: Int64 = 256 << 10
 
         /// - Parameter isSoon: whether the part arrived without extra delay.
-        mutating func came(isSoon: Bool) {
+        mutating func recordArrival(isSoon: Bool) {
             bytes = min(max(isSoon ? bytes * 2 : bytes / 2, 256 << 10), 8 << 20)
         }
     }

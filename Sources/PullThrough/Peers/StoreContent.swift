@@ -243,7 +243,7 @@ package final class StoreContent: LocalContent {
 
     private func cut(_ digest: Digest) async -> SharedRecipe? {
         do {
-            guard let recipe = try await store.travellingRecipe(of: digest) else { return nil }
+            guard let recipe = try await store.portableRecipe(of: digest) else { return nil }
             let shared = SharedRecipe(recipe: recipe, locations: try recipe.locations())
             recipes.keep(shared, for: digest)
             return shared

@@ -19,7 +19,7 @@ final class SynthesizedResponses: Sendable {
 
     /// - Parameter includesPrivate: whether the peer may read private content.
     func answer(to name: ReferenceName, includesPrivate: Bool) async throws -> Answer? {
-        guard let make = names.making(of: name),
+        guard let make = names.synthesizer(of: name),
             let (reference, bytes) = try await make(store, includesPrivate)
         else { return nil }
         let object = StoredObject(digest: reference.digest, size: reference.size, body: .bytes(bytes))

@@ -97,13 +97,13 @@ package final class TunneledBody: UpstreamBody {
                 return nil
             }
             let (reply, isSoon) = await part.reply.value
-            state.withLock { $0.reach.came(isSoon: isSoon) }
-            try take(try reply.get(), for: part)
+            state.withLock { $0.reach.recordArrival(isSoon: isSoon) }
+            try handleReply(try reply.get(), for: part)
             lookAhead()
         }
     }
 
-    private func take(_ reply: TunneledResponse, for part: Part) throws(UpstreamFailure) {
+    private func handleReply(_ reply: TunneledResponse, for part: Part) throws(UpstreamFailure) {
         let (isNext, position) = state.withLock { state in
             guard !state.isCancelled else { return (false, state.position) }
             let isNext = state.check.takes(reply) && (!reply.body.isEmpty || end == nil)

@@ -58,7 +58,7 @@ package final class RegistryTarget: Sendable {
         }
         var headers = RegistryResponses.headers(digest, type: type)
         headers.tell(access)
-        if !isShared { headers.keepToClient() }
+        if !isShared { headers.markPrivate() }
         RegistryResponses.finish(&headers, namespace: namespace)
         let labels = DigestLabels(
             digest: digest, type: type, name: "\(digest)", access: access, isShared: isShared,

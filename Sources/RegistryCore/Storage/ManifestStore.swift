@@ -94,7 +94,7 @@ package struct ManifestStore: Sendable {
             try await store.setReference(reference)
         } catch {
             // The only consequence is that the content is linked again later.
-            coordinator.notKept(reference.name, because: error)
+            coordinator.logCacheFailure(reference.name, because: error)
         }
     }
 
@@ -149,7 +149,7 @@ package struct ManifestStore: Sendable {
         do {
             try await store.keep(bytes, expecting: manifest.blob, references: references, sync: false)
         } catch {
-            coordinator.notKept(references[0].name, because: error)
+            coordinator.logCacheFailure(references[0].name, because: error)
         }
         return (references[0], content)
     }

@@ -19,7 +19,7 @@ struct ChunkLocationDatabaseTests {
     /// The layer that the store gives as the closest to the other build.
     private func previous(in store: ChunkStore) async throws -> Digest? {
         let digest = try await store.publish(layers[1])
-        let recipe = try #require(try await store.travellingRecipe(of: digest))
+        let recipe = try #require(try await store.portableRecipe(of: digest))
         #expect(try await store.evict(digest))
         return try await store.closestLayer(to: recipe)
     }
@@ -48,7 +48,7 @@ struct ChunkLocationDatabaseTests {
             atPath: path + "/in/the/way", withIntermediateDirectories: true)
         let store = try await open()
         let digest = try await store.publish(layers[0])
-        let recipe = try #require(try await store.travellingRecipe(of: digest))
+        let recipe = try #require(try await store.portableRecipe(of: digest))
         #expect(recipe.compression != nil)
         #expect(try await previous(in: store) == nil)
         await #expect(throws: StoreError.self) { try await store.indexChunks(digest) }
@@ -164,10 +164,10 @@ struct ChunkLocationDatabaseTests {
         let other = digests[1]
         let indexingPool = Task { try await store.indexChunks(other) }
         try await disk.reached()
-        #expect(try await store.travellingRecipe(of: digests[0]) != nil)
+        #expect(try await store.portableRecipe(of: digests[0]) != nil)
         disk.release()
         #expect(try await indexingPool.value == .cut)
-        #expect(try await store.travellingRecipe(of: other) != nil)
+        #expect(try await store.portableRecipe(of: other) != nil)
         await store.close()
     }
 

@@ -25,7 +25,7 @@ struct InnerStreamTests {
         var digests: [Digest] = []
         for layer in layers { digests.append(try await store.publish(layer)) }
         await store.keepUp()
-        let settled = try #require(try await store.travellingRecipe(of: digests[0]))
+        let settled = try #require(try await store.portableRecipe(of: digests[0]))
         // The short one stays as it is.
         #expect(settled.opened.count == 3)
         time.advance(.seconds(2000))
@@ -93,7 +93,7 @@ struct InnerStreamTests {
         let store = try await directory.open(files: NoSyncFileSystem()) { $0.smallObjectLimit = 1024 }
         let layer = Self.layer(program)
         let digest = try await store.publish(layer)
-        #expect(try await store.travellingRecipe(of: digest)?.opened.count == opened)
+        #expect(try await store.portableRecipe(of: digest)?.opened.count == opened)
         guard case .deduplicated = try await store.deduplicate(digest) else {
             Issue.record("not folded")
             return
@@ -109,7 +109,7 @@ struct InnerStreamTests {
         let directory = TestDirectory()
         let store = try await directory.open(files: NoSyncFileSystem()) { $0.smallObjectLimit = 1024 }
         let digest = try await store.publish(layer)
-        let recipe = try #require(try await store.travellingRecipe(of: digest))
+        let recipe = try #require(try await store.portableRecipe(of: digest))
         #expect((1..<9).contains(recipe.opened.count))
         #expect(recipe.openSize <= Int64(layer.count + 64 << 10) * 128)
         _ = try await store.deduplicate(digest)
@@ -149,7 +149,7 @@ struct InnerStreamTests {
         let directory = TestDirectory()
         let store = try await directory.open(files: NoSyncFileSystem()) { $0.smallObjectLimit = 1024 }
         let digest = try await store.publish(Self.layer(TestProgram.builds(1)[0]))
-        let recipe = try #require(try await store.travellingRecipe(of: digest))
+        let recipe = try #require(try await store.portableRecipe(of: digest))
         let encoded = recipe.encoded()
         #expect(encoded[4] == 3)
         #expect(try Recipe(decoding: encoded) == recipe)
@@ -195,7 +195,7 @@ struct InnerStreamTests {
             digests.append(try await store.publish(layer))
             _ = try await store.indexChunks(digests[digests.count - 1])
         }
-        let recipe = try #require(try await store.travellingRecipe(of: digests[2]))
+        let recipe = try #require(try await store.portableRecipe(of: digests[2]))
         #expect(try await store.evict(digests[2]))
         #expect(try await store.closestLayer(to: recipe) == digests[0])
         await store.close()
@@ -210,7 +210,7 @@ struct InnerStreamTests {
         let store = try await directory.open(files: NoSyncFileSystem()) { $0.smallObjectLimit = 1024 }
         let layer = Self.layer(try await release.build(in: directory.path))
         let digest = try await store.publish(layer)
-        let recipe = try #require(try await store.travellingRecipe(of: digest))
+        let recipe = try #require(try await store.portableRecipe(of: digest))
         #expect(recipe.opened.count >= 4, "\(recipe.opened)")
         _ = try await store.deduplicate(digest)
         #expect(try await store.location(digest) == .recipe)

@@ -160,7 +160,7 @@ struct LayerTests {
         #expect(locations == [.recipe, .recipe, .file, .file])
 
         // The files of the next build are still found in them.
-        let recipe = try #require(try await store.travellingRecipe(of: new))
+        let recipe = try #require(try await store.portableRecipe(of: new))
         #expect(try await store.evict(new))
         #expect(try await store.closestLayer(to: recipe) == old[1])
         await store.close()
@@ -171,7 +171,7 @@ struct LayerTests {
         let store = try await directory.open { $0.smallObjectLimit = 1024 }
         let digest = try await store.publish(
             TestLayer.gzip(TestLayer.builds(1, files: 9, changed: 0, seed: 3)[0]))
-        let recipe = try #require(try await store.travellingRecipe(of: digest))
+        let recipe = try #require(try await store.portableRecipe(of: digest))
         await store.close()
         let encoded = recipe.encoded()
         #expect(encoded[4] == 2)

@@ -41,7 +41,7 @@ struct MemberLayerTests {
         }
         #expect(try await store.bytes(digest) == layer)
         try await store.expectRanges(of: digest, in: layer, upTo: 200_000)
-        let recipe = try #require(try await store.travellingRecipe(of: digest))
+        let recipe = try #require(try await store.portableRecipe(of: digest))
         #expect(try Recipe(decoding: recipe.encoded()) == recipe)
         #expect(recipe.compression?.uncompressedLength == Int64(uncompressed.count))
         await store.close()
@@ -59,7 +59,7 @@ struct MemberLayerTests {
         let store = try await directory.open { $0.smallObjectLimit = 1024 }
         let (layer, uncompressed) = Self.layer(.go(level: 9))
         let digest = try await store.publish(layer)
-        let recipe = try #require(try await store.travellingRecipe(of: digest))
+        let recipe = try #require(try await store.portableRecipe(of: digest))
         let compression = try #require(try Recipe(decoding: recipe.encoded()).compression)
         await store.close()
         let recompressor = LayerRecompressor(compression)

@@ -110,7 +110,7 @@ struct FamilyFigures {
         var cached: [Set<ChunkID>] = []
         for zip in zips {
             let digest = try await store.publish(zip)
-            guard let recipe = try await store.travellingRecipe(of: digest) else {
+            guard let recipe = try await store.portableRecipe(of: digest) else {
                 throw CocoaError(.featureUnsupported)
             }
             let lengths = try recipe.locations().mapValues(\.count)

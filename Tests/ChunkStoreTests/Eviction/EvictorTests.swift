@@ -127,9 +127,9 @@ struct EvictorTests {
         #expect(try await store.references(prefix: "").count == 20)
         var next = store.configuration
         next.lowWater = 2
-        #expect(throws: StoreError.self) { try store.takeLimits(of: next) }
+        #expect(throws: StoreError.self) { try store.applyLimits(of: next) }
         (next.lowWater, next.capacity, next.kept) = (0.6, 900_000, ["*@0"])
-        try store.takeLimits(of: next)
+        try store.applyLimits(of: next)
         await store.keepUp()
         #expect(store.usedBytes <= 900_000)
         #expect(try await store.bytes(kept) != nil)

@@ -12,7 +12,7 @@ import Upstream
             Self.nodes(Self.module),
             [
                 Line(.start(), .askNodes()), Line(.offered(size: 1000, digest: nil), .begin(size: 1000)),
-                Line(.done, .takeFromNodes),
+                Line(.done, .fetchFromNodes),
                 Line(.stopped(contiguousEnd: 1000, gained: true), .finish(size: 1000)),
             ])
         play(
@@ -23,7 +23,7 @@ import Upstream
     @Test func sourceResumesLayerButComparesModuleAfterPeers() {
         let taken = [
             Line(.start(), .askNodes()), Line(.offered(size: 1000, digest: nil), .begin(size: 1000)),
-            Line(.done, .takeFromNodes),
+            Line(.done, .fetchFromNodes),
         ]
         play(
             Self.nodes(Self.layer),
@@ -47,9 +47,9 @@ import Upstream
         let (one, other) = (Self.digest("one"), Self.digest("other"))
         let taken = [
             Line(.start(), .askNodes()), Line(.offered(size: 1000, digest: one), .begin(size: 1000)),
-            Line(.done, .takeFromNodes), Line(.stopped(contiguousEnd: 300, gained: true), .askNodes()),
+            Line(.done, .fetchFromNodes), Line(.stopped(contiguousEnd: 300, gained: true), .askNodes()),
         ]
-        play(Self.nodes(Self.module), taken + [Line(.offered(size: 1000, digest: one), .takeFromNodes)])
+        play(Self.nodes(Self.module), taken + [Line(.offered(size: 1000, digest: one), .fetchFromNodes)])
         play(Self.nodes(Self.module), taken + [Line(.offered(size: 1000, digest: other), .ask(.init(0)))])
         play(
             Self.nodes(Self.layer),
@@ -60,12 +60,12 @@ import Upstream
         func again(_ localZoneFailed: Bool) -> [Line] {
             [
                 Line(.stopped(contiguousEnd: 0, gained: false), .askNodes(localZoneFailed: localZoneFailed)),
-                Line(.offered(size: 9, digest: nil, isLeased: localZoneFailed), .takeFromNodes),
+                Line(.offered(size: 9, digest: nil, isLeased: localZoneFailed), .fetchFromNodes),
             ]
         }
         let first = [
             Line(.start(), .askNodes()), Line(.offered(size: 9, digest: nil), .begin(size: 9)),
-            Line(.done, .takeFromNodes),
+            Line(.done, .fetchFromNodes),
         ]
         #expect(!play(Self.nodes(Self.layer), first + again(false)).isFed)
         #expect(play(Self.nodes(Self.layer), first + again(false) + again(true)).isFed)
@@ -84,7 +84,7 @@ import Upstream
         play(
             Self.nodes(Self.layer),
             lines + [
-                Line(.failed(Self.cut), .askNodes()), Line(.offered(size: size, digest: nil), .takeFromNodes),
+                Line(.failed(Self.cut), .askNodes()), Line(.offered(size: size, digest: nil), .fetchFromNodes),
             ])
         play(Self.nodes(Self.module), lines + [Line(.failed(Self.cut), .ask(.init(0)))])
     }
@@ -116,13 +116,13 @@ import Upstream
     /// The node that fetches for all waits for the line, and those who follow it give up just when that is back.
     @Test func failedFollowerRetriesPeersBeforeFetchingAlone() {
         let size = 1000 * Self.mebi
-        let offered = Line(.offered(size: size, digest: nil), .takeFromNodes)
+        let offered = Line(.offered(size: size, digest: nil), .fetchFromNodes)
         func inVain(_ step: PullPlan.Step) -> Line { Line(.stopped(contiguousEnd: 1, gained: false), step) }
         let ask = PullPlan.Step.ask(.init(0, from: 1))
         let answered = PullPlan.Event.answered(offset: 1, total: size)
         let lines = [
             Line(.start(), .askNodes()), Line(.offered(size: size, digest: nil), .begin(size: size)),
-            Line(.done, .takeFromNodes), Line(.stopped(contiguousEnd: 1, gained: true), .askNodes()),
+            Line(.done, .fetchFromNodes), Line(.stopped(contiguousEnd: 1, gained: true), .askNodes()),
             offered, inVain(.askNodes()), offered, inVain(.askNodes(localZoneFailed: true)),
             offered, inVain(.askNodes(localZoneFailed: true)), offered, inVain(ask),
             Line(answered, .askNodes()), offered,
@@ -181,12 +181,12 @@ import Upstream
         func inVain(_ step: PullPlan.Step) -> Line {
             Line(.stopped(contiguousEnd: 0, gained: false, isBusy: true), step)
         }
-        let offered = Line(.offered(size: 9, digest: nil), .takeFromNodes)
+        let offered = Line(.offered(size: 9, digest: nil), .fetchFromNodes)
         play(
             Self.nodes(Self.layer),
             [
                 Line(.start(), .askNodes()), Line(.offered(size: 9, digest: nil), .begin(size: 9)),
-                Line(.done, .takeFromNodes), inVain(.askNodes()), offered,
+                Line(.done, .fetchFromNodes), inVain(.askNodes()), offered,
                 inVain(.askNodes(localZoneFailed: true)),
                 // Nobody else has it.
                 Line(.notOffered(isLeased: true), .ask(.init(0))),

@@ -14,7 +14,7 @@ import Upstream
 
     private static let standing = [
         Line(.start(), .ask(.init(0, from: 0, to: 1))),
-        Line(.answered(total: 1000 * mebi), .begin(size: 1000 * mebi)), Line(.done, .standBy(.seconds(600))),
+        Line(.answered(total: 1000 * mebi), .begin(size: 1000 * mebi)), Line(.done, .waitForDemand(.seconds(600))),
     ]
 
     @Test func fetchesRangesUntilHalfOfLargeBodyIsRequested() throws {
@@ -25,7 +25,7 @@ import Upstream
         var part = try #require(wanted)
         #expect(part.next(from: range.lowerBound, now: now) == .ask(.init(0, from: range.lowerBound)))
         #expect(plan.want(range.lowerBound + 1..<range.upperBound, now: now) == nil, "it is being fetched")
-        #expect(!plan.isDue && plan.next(.done, now: now) == .standBy(.seconds(600)))
+        #expect(!plan.isDue && plan.next(.done, now: now) == .waitForDemand(.seconds(600)))
         #expect(plan.want(600 * Self.mebi..<1000 * Self.mebi, now: now) != nil)
         #expect(plan.isDue && plan.next(.done, now: now) == .ask(.init(0)))
     }
@@ -33,7 +33,7 @@ import Upstream
     @Test func servesNewReaderRangeBeforeContinuingTransfer() {
         var plan = play(Self.large, Array(Self.standing.dropLast()))
         #expect(plan.want(500 * Self.mebi..<501 * Self.mebi, now: Self.start) != nil)
-        #expect(plan.next(.done, now: Self.start) == .standBy(.seconds(600)))
+        #expect(plan.next(.done, now: Self.start) == .waitForDemand(.seconds(600)))
     }
 
     @Test func aSmallerBodyIsFetchedWhole() {

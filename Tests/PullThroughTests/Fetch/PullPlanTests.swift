@@ -126,18 +126,18 @@ import Upstream
         ]
         let left = PullPlan.Event.received(end: received)
         let next = PullPlan.Step.read(received..<total)
-        play(Self.module, lines + [Line(left, continues ? next : .standBy(.seconds(600)), isWanted: false)])
+        play(Self.module, lines + [Line(left, continues ? next : .waitForDemand(.seconds(600)), isWanted: false)])
         // What is named by its digest is kept on disk.
         play(Self.layer, lines + [Line(left, continues ? next : .giveUp(.unwanted), isWanted: false)])
         play(Self.with(Self.layer) { $0.isForNobody = true }, lines + [Line(left, next, isWanted: false)])
     }
 
     @Test func aModuleWaitsForAReaderForAWhile() {
-        let lines = reading("v") + [Line(.received(end: 2), .standBy(.seconds(600)), isWanted: false)]
+        let lines = reading("v") + [Line(.received(end: 2), .waitForDemand(.seconds(600)), isWanted: false)]
         play(Self.module, lines + [Line(.done, .ask(.init(0, from: 2, validator: "v")))])
         play(Self.module, lines + [Line(.timedOut, .giveUp(.unwanted), isWanted: false)])
         // Whoever came has gone again, or came in the last moment.
-        play(Self.module, lines + [Line(.done, .standBy(.seconds(600)), isWanted: false)])
+        play(Self.module, lines + [Line(.done, .waitForDemand(.seconds(600)), isWanted: false)])
         play(Self.module, lines + [Line(.timedOut, .ask(.init(0, from: 2, validator: "v")))])
     }
 
@@ -150,7 +150,7 @@ import Upstream
             [Line(.start(), .askNodes()), Line(.notOffered(isLeased: false), .ask(.init(0)))]
                 + reading().dropFirst()
                 + [
-                    Line(.refused, .passOn(from: 1)), Line(.done, .read(1..<size)),
+                    Line(.refused, .switchToRelay(from: 1)), Line(.done, .read(1..<size)),
                     Line(.received(end: 2), .read(2..<size)),
                     Line(.failed(Self.cut), .ask(.init(0, from: 2))),
                     Line(.answered(offset: 2, total: size), .read(2..<size)),
@@ -160,7 +160,7 @@ import Upstream
         play(
             Self.module,
             reading() + [
-                Line(.refused, .passOn(from: 1)), Line(.done, .read(1..<size)),
+                Line(.refused, .switchToRelay(from: 1)), Line(.done, .read(1..<size)),
                 Line(.failed(Self.cut), .giveUp(.failed(Self.cut))),
             ])
     }
@@ -171,7 +171,7 @@ import Upstream
             [
                 Line(.start(), .askNodes()), Line(.offered(size: 1000, digest: nil), .begin(size: 1000)),
                 Line(.refused, .ask(.init(0))), Line(.answered(total: 1000), .begin(size: 1000)),
-                Line(.refused, .passOn(from: 0)), Line(.done, .read(0..<1000)),
+                Line(.refused, .switchToRelay(from: 0)), Line(.done, .read(0..<1000)),
             ])
     }
 
@@ -190,7 +190,7 @@ import Upstream
             Self.nodes(Self.module),
             [
                 Line(.start(), .askNodes()), Line(.offered(size: 9, digest: nil), .begin(size: 9)),
-                Line(.done, .takeFromNodes), Line(.stopped(contiguousEnd: 9, gained: true), .finish(size: 9)),
+                Line(.done, .fetchFromNodes), Line(.stopped(contiguousEnd: 9, gained: true), .finish(size: 9)),
             ])
         #expect(nodes.restarts(after: wrong))
     }

@@ -74,14 +74,14 @@ private struct PullWalk {
             if happens(1, in: 10) { want(at: now) }
             switch plan.next(event, isWanted: !happens(1, in: 20), now: now) {
             case .askNodes: event = askNodes()
-            case .takeFromNodes: event = takeFromNodes()
+            case .fetchFromNodes: event = fetchFromNodes()
             case .ask(let ask): event = open(ask)
             case .begin: event = happens(1, in: 20) ? .refused : .done
             case .compare(let end): event = compare(upTo: Int(end / Self.part))
             case .read(let range): event = read(at: range.lowerBound)
-            case .passOn: (isPassedOn, event) = (true, .done)
+            case .switchToRelay: (isPassedOn, event) = (true, .done)
             case .wait, .waitForSlot, .drop: event = .done
-            case .standBy: event = happens(1, in: 3) ? .timedOut : .done
+            case .waitForDemand: event = happens(1, in: 3) ? .timedOut : .done
             case .finish(let size):
                 #expect(size == Self.size && !parts.contains(nil), "a part is missing: seed \(seed)")
                 #expect(Set(parts).count == 1, "it is of two builds: seed \(seed)")
@@ -111,7 +111,7 @@ private struct PullWalk {
         return .offered(size: Self.size, digest: happens(1, in: 2) ? Digest(of: [UInt8(node)]) : nil)
     }
 
-    private mutating func takeFromNodes() -> PullPlan.Event {
+    private mutating func fetchFromNodes() -> PullPlan.Event {
         let missing = parts.indices.filter { parts[$0] == nil }.shuffled(using: &random)
         let brought = missing.prefix(max(0, .random(in: -20...Self.count, using: &random)))
         for part in brought { parts[part] = node }

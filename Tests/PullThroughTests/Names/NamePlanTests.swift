@@ -57,7 +57,7 @@ struct NamePlanTests {
     func choosesFallbackAfterUpstreamFails(
         plan: NamePlan, verdict: NamePlan.Verdict, asNode: Bool, resorts: [NamePlan.FallbackSource]
     ) {
-        #expect(plan.resorts(after: verdict, asNode: asNode) == resorts)
+        #expect(plan.fallbackSources(after: verdict, asNode: asNode) == resorts)
     }
 
     @Test(arguments: [

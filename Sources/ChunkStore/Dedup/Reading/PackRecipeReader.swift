@@ -98,7 +98,7 @@ final class PackRecipeReader: RecipeReader {
     }
 
     /// Returns the recipe in the form sent to peers, with every chunk named by its hash.
-    func travelling() throws(RecipeError) -> Recipe {
+    func portableRecipe() throws(RecipeError) -> Recipe {
         try Recipe(
             blob: recipe.blob, size: recipe.size,
             chunks: zip(recipe.chunks, open.ids).map { ChunkReference(name: .id($1), length: $0.length) },

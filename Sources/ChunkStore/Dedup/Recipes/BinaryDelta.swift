@@ -96,7 +96,7 @@ package struct BinaryDelta {
             runs.append((count, word & 1 == 1 ? shift : nil))
             offset += count
         }
-        guard reader.remaining == length, var bytes = (try? reader.take(length)).map(Array.init) else {
+        guard reader.remaining == length, var bytes = (try? reader.readBytes(length)).map(Array.init) else {
             return nil
         }
         offset = 0

@@ -49,7 +49,7 @@ struct BoundedReader {
         return bytes[position]
     }
 
-    mutating func take(_ count: Int) throws(RecipeError) -> ArraySlice<UInt8> {
+    mutating func readBytes(_ count: Int) throws(RecipeError) -> ArraySlice<UInt8> {
         guard count >= 0, count <= remaining else { throw .truncated(at: position) }
         defer { position += count }
         return bytes[position..<position + count]
@@ -93,7 +93,7 @@ struct BoundedReader {
     }
 
     mutating func uint32() throws(RecipeError) -> UInt32 {
-        LittleEndian.uint32(try take(4), at: 0)
+        LittleEndian.uint32(try readBytes(4), at: 0)
     }
 }
 

@@ -55,7 +55,7 @@ enum ChunkTableCodec {
                 chunks.append(ChunkReference(name: .number(number), length: 0))
                 expected = number + 1
             case .id:
-                guard let id = ChunkID(try reader.take(ChunkID.byteCount)) else {
+                guard let id = ChunkID(try reader.readBytes(ChunkID.byteCount)) else {
                     throw .malformed("invalid chunk ID")
                 }
                 chunks.append(ChunkReference(name: .id(id), length: 0))

@@ -179,13 +179,13 @@ enum CompressionParametersCodec {
         let isForLiterals = try reader.byte() == 1
         return DeflateCheckpoint.Codes(
             headerSize: Int(size), isForLiterals: isForLiterals,
-            literals: Array(try reader.take(DeflateTables.literalSymbols)),
-            distances: Array(try reader.take(DeflateTables.distanceSymbols)))
+            literals: Array(try reader.readBytes(DeflateTables.literalSymbols)),
+            distances: Array(try reader.readBytes(DeflateTables.distanceSymbols)))
     }
 
     private static func part(
         from reader: inout BoundedReader, _ what: String, longest: Int
     ) throws(RecipeError) -> [UInt8] {
-        Array(try reader.take(Int(try reader.varint(in: 0...Int64(longest), what))))
+        Array(try reader.readBytes(Int(try reader.varint(in: 0...Int64(longest), what))))
     }
 }

@@ -67,9 +67,9 @@ extension Recipe {
         let packedLength = Int(try reader.varint(in: 0...Self.maximumBodyLength, "the compressed length"))
         let body: [UInt8]
         if packedLength == 0 {
-            body = Array(try reader.take(bodyLength))
+            body = Array(try reader.readBytes(bodyLength))
         } else {
-            let packed = try reader.take(packedLength)
+            let packed = try reader.readBytes(packedLength)
             let unpacked =
                 version == Self.plainVersion
                 ? LZ4Block.unpack(packed, length: bodyLength)
@@ -106,7 +106,7 @@ extension Recipe {
         guard let algorithm = DigestAlgorithm(code: code) else {
             throw .malformed("unknown digest algorithm \(code)")
         }
-        let hash = Array(try reader.take(algorithm.byteCount))
+        let hash = Array(try reader.readBytes(algorithm.byteCount))
         do { return try Digest(algorithm, bytes: hash) } catch { throw .malformed("\(error)") }
     }
 
@@ -152,7 +152,7 @@ extension Recipe {
             switch kind {
             case .stored:
                 let length = try reader.count(bytesEach: 1, of: "stored bytes")
-                segments.append(.stored(Array(try reader.take(length))))
+                segments.append(.stored(Array(try reader.readBytes(length))))
             case .chunks:
                 segments.append(
                     .chunks(count: Int(try reader.varint(in: 1...Int64(Int32.max), "a chunk run"))))

@@ -40,7 +40,7 @@ enum ZipHeadersCodec {
             let room = Int64(ZipEntryHeader.maximumNameLength - shared)
             let rest = Int(try reader.varint(in: 0...room, "a name's length"))
             var name = Array(previous[..<shared])
-            name.append(contentsOf: try reader.take(rest))
+            name.append(contentsOf: try reader.readBytes(rest))
             total += Int64(name.count)
             guard total <= Recipe.maximumBodyLength else { throw .malformed("its zip names are too long") }
             previous = name
@@ -52,7 +52,7 @@ enum ZipHeadersCodec {
             entries[index].utf8 = mark & 1 == 1
             if mark >> 1 == 0 {
                 let length = try reader.count(bytesEach: 1, of: "stored bytes")
-                entries[index].data = .stored(Array(try reader.take(length)))
+                entries[index].data = .stored(Array(try reader.readBytes(length)))
             } else {
                 guard mark >> 1 <= Int64(Int32.max) else {
                     throw .malformed("a zip entry has too many chunks")
