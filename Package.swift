@@ -116,7 +116,7 @@ let package = Package(
             "PullThrough",
             [
                 "Support", "Bandwidth", "Deflate", "HTTPFront", "Upstream", "Gossip", "ChunkStore",
-                "PeerExchange", "CLinux", "DequeModule", "Logging", "NIOCore", "NIOPosix",
+                "PeerExchange", "DequeModule", "Logging", "NIOCore", "NIOPosix",
             ]),
         library(
             "AutoTLS",

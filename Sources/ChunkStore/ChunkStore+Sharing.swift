@@ -25,7 +25,9 @@ extension ChunkStore {
     /// - Throws: disk and index errors.
     package func portableRecipe(of digest: Digest) async throws -> Recipe? {
         guard let object = try await peekObject(digest) else { return nil }
-        if case .recipe(let reader) = object.body { return try (reader as? PackRecipeReader)?.portableRecipe() }
+        if case .recipe(let reader) = object.body {
+            return try (reader as? PackRecipeReader)?.portableRecipe()
+        }
         guard case .file(let file) = object.body, try await holding(digest)?.staysWhole == false else {
             return nil
         }

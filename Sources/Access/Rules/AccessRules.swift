@@ -210,7 +210,9 @@ public final class AccessRules: AccessControl {
         String, AccessDenial
     >? {
         let header = request.headers["Authorization"] ?? ""
-        guard header.isEmpty || request.mayCarrySecrets else { return .failure(Self.plaintextDenial(request)) }
+        guard header.isEmpty || request.mayCarrySecrets else {
+            return .failure(Self.plaintextDenial(request))
+        }
         // Other nodes have the key, and must not learn the secret of this node's own commands.
         if case .bearer(let token) = ClientCredential(parsing: header),
             token.hasPrefix(SessionTokenIssuer.prefix) || Digest(of: token.utf8) == commandToken?.digest

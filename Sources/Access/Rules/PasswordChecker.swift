@@ -119,7 +119,9 @@ package final class PasswordChecker: Sendable {
             if let known = verdict(key, state, now) { return .known(known) }
             if let running = state.checks[key] { return .join(running) }
             guard state.checks.count < configuration.queue else { return .known(.busy) }
-            if let wait = state.guesses.consumeAttempt(address, now: now) { return .known(.tooManyGuesses(wait)) }
+            if let wait = state.guesses.consumeAttempt(address, now: now) {
+                return .known(.tooManyGuesses(wait))
+            }
             let check = OneShot<Bool>()
             state.checks[key] = check
             return .check(check)

@@ -130,6 +130,8 @@ private struct Likeness {
             standaloneSize += size
             deltaSize += min(size, deflate.pack(made)?.count ?? size)
         }
-        share = Double(covered) / Double(max(1, recipe.openSize)) * (1 - Double(deltaSize) / Double(standaloneSize))
+        share =
+            Double(covered) / Double(max(1, recipe.openSize))
+            * (1 - Double(deltaSize) / Double(standaloneSize))
     }
 }

@@ -61,10 +61,6 @@ package struct EvictionPolicy: Sendable {
         metadata.raise(key, to: frequency)
     }
 
-    package mutating func resize(_ key: Int64, to size: Int64) {
-        if bulk.contains(key) { bulk.resize(key, to: size) } else { metadata.resize(key, to: size) }
-    }
-
     package mutating func remove(_ key: Int64) {
         bulk.remove(key)
         metadata.remove(key)

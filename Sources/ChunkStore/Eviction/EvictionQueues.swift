@@ -67,10 +67,4 @@ struct FIFOList: Sendable {
         count -= 1
         bytes -= entry.size
     }
-
-    /// Updates the size of an entry in this list.
-    mutating func resize(_ index: Int32, to size: Int64, in slab: inout EvictionSlab) {
-        bytes += size - slab[index].size
-        slab[index].size = size
-    }
 }

@@ -143,7 +143,9 @@ final class Evictor: SpaceReclaimer {
         var pins: PinnedContent?
         var evictsSmallObjects = false
         state.withLock { $0.policy.reconsider() }
-        while try await excess(incoming) > (try await packRewriter.compactionCandidates().reduce(0) { $0 + $1.dead }) {
+        while try await excess(incoming)
+            > (try await packRewriter.compactionCandidates().reduce(0) { $0 + $1.dead })
+        {
             let now = try await self.pins(since: pins)
             pins = now
             switch try await chooseVictim(pins: now) {

@@ -57,12 +57,6 @@ package struct S3FIFO: Sendable {
         push(index, to: ghost.remove(fingerprint) || hits > 1 ? .main : .small)
     }
 
-    /// Updates an object's size on disk after deduplication or rehydration.
-    package mutating func resize(_ key: Int64, to size: Int64) {
-        guard let index = locations[key] else { return }
-        queues[Int(slab[index].queue.rawValue)].resize(index, to: size, in: &slab)
-    }
-
     /// Removes an object that was deleted for a reason other than eviction.
     package mutating func remove(_ key: Int64) {
         guard let index = locations.removeValue(forKey: key) else { return }

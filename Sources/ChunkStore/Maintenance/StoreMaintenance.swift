@@ -122,7 +122,8 @@ final class StoreMaintenance: Sendable {
         evictor = Evictor(
             environment: environment, index: index, blobReader: blobReader, blobWriter: blobWriter,
             ingests: ingests, usage: usage, pinResolver: pinResolver, packRewriter: packRewriter,
-            deduplicator: deduplicator, chunkIndexer: chunkIndexer, throttle: indexingRateLimit, faults: faults)
+            deduplicator: deduplicator, chunkIndexer: chunkIndexer, throttle: indexingRateLimit,
+            faults: faults)
     }
 
     /// Returns a scrubber that reads on `thread`.

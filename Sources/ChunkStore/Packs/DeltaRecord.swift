@@ -42,7 +42,9 @@ package enum DeltaRecord {
         guard let count = try? Int(reader.byte()), (1...mostBases).contains(count) else { return nil }
         var bases: [ChunkID] = []
         for _ in 0..<count {
-            guard let id = (try? reader.readBytes(ChunkID.byteCount)).flatMap({ ChunkID($0) }) else { return nil }
+            guard let id = (try? reader.readBytes(ChunkID.byteCount)).flatMap({ ChunkID($0) }) else {
+                return nil
+            }
             bases.append(id)
         }
         return bases

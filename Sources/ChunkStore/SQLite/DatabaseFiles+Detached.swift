@@ -38,7 +38,7 @@ extension DatabaseFiles {
     /// Moves the log of the database at `path` into memory. No writes may be in progress.
     func detach(_ path: String) throws(FileError) {
         let log = path + "-wal"
-        guard let memory = OpenFile.inMemory() else {
+        guard let memory = OpenFile.inMemory(named: "database") else {
             throw FileError("open", "an in-memory file", code: errno)
         }
         if try files.size(at: log) != nil {

@@ -56,7 +56,8 @@ package final class SpaceAccount: Sendable {
     package func reserve(_ bytes: Int64) async throws(StoreError) {
         if try tryReserve(bytes) { return }
         let reclaimer = state.withLock { $0.reclaimer }
-        if let reclaimer, try couldFit(bytes), await reclaimer.reclaimSpace(for: bytes), try tryReserve(bytes) {
+        if let reclaimer, try couldFit(bytes), await reclaimer.reclaimSpace(for: bytes), try tryReserve(bytes)
+        {
             return
         }
         throw .noSpace

@@ -19,7 +19,9 @@ public final class UnverifiedContent: Sendable {
         /// The backoff also ends if the clock was set back.
         func isDue(_ now: Date) -> Bool { pause?.contains(now) != true }
 
-        mutating func postpone(_ now: Date) { pause = now..<now.addingTimeInterval(backoff.next() / .seconds(1)) }
+        mutating func postpone(_ now: Date) {
+            pause = now..<now.addingTimeInterval(backoff.next() / .seconds(1))
+        }
     }
 
     private let store: ChunkStore

@@ -33,7 +33,9 @@ struct RequestedFile: NamedResource {
     /// A shorter outage may be just a restart.
     var isLongUnreachable: Bool { outage.map { $0 > .seconds(2) } ?? false }
 
-    var isSilent: Bool { sources.authoritativeUpstreams(about: resource.module).allSatisfy(sources.pool.isSilent) }
+    var isSilent: Bool {
+        sources.authoritativeUpstreams(about: resource.module).allSatisfy(sources.pool.isSilent)
+    }
 
     func isSilent(since start: ContinuousClock.Instant) async -> Bool {
         for upstream in sources.authoritativeUpstreams(about: resource.module) {

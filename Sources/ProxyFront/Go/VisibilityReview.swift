@@ -96,7 +96,7 @@ final class VisibilityReview: Sendable {
     private func questionable(of files: [Reference]) -> [Reference] {
         let suspected = files.filter { $0.access == .public && isOfLogin($0) }
         guard !suspected.isEmpty else { return [] }
-        let proven = Set(files.filter(isKnownToAll).map(\.name.versionPart))
+        let proven = Set(files.filter(isKnownPublic).map(\.name.versionPart))
         let isOpen =
             !proven.isEmpty
             && suspected.allSatisfy { !$0.name.isCode || proven.contains($0.name.versionPart) }

@@ -224,7 +224,8 @@ public final class RegistryResponder: Responder {
         }
         guard !admitted.lacksCertificateAccess else {
             return .now(
-                withRegistryHeaders(refused(admitted.privacyError, admitted), namespace: admitted.target.namespace))
+                withRegistryHeaders(
+                    refused(admitted.privacyError, admitted), namespace: admitted.target.namespace))
         }
         if let response = hot(admitted) { return .now(response) }
         return Answer.later {
@@ -253,7 +254,8 @@ public final class RegistryResponder: Responder {
                 let requester: DeltaRequester =
                     admission.user == nil ? .anonymous(address: request.client) : .authenticated
                 let response = await deltas.answer(route, in: repository, request, for: requester)
-                return self.withRegistryHeaders(response, namespace: route.namespace ?? repository.registry.text)
+                return self.withRegistryHeaders(
+                    response, namespace: route.namespace ?? repository.registry.text)
             }.asked(by: request, at: self.source.localHop) {
                 self.withRegistryHeaders(
                     RegistryError(Status(508), .unavailable, $0),
@@ -275,7 +277,9 @@ public final class RegistryResponder: Responder {
             return .now(withRegistryHeaders(RegistryError(error), namespace: asked.namespace))
         }
         guard let registry = upstream.taking else {
-            if case .status = asked.action { return .now(withRegistryHeaders(.noUpload, namespace: asked.namespace)) }
+            if case .status = asked.action {
+                return .now(withRegistryHeaders(.noUpload, namespace: asked.namespace))
+            }
             return .now(withRegistryHeaders(.readOnly, namespace: asked.namespace))
         }
         return admitted(request, to: .repository(repository), asked.namespace) { admission in
@@ -287,7 +291,9 @@ public final class RegistryResponder: Responder {
                     AuditEvent(.deny, "\(repository)", client: request.client, reason: refusal.message))
                 return .now(self.withRegistryHeaders(refusal, namespace: asked.namespace))
             }
-            return .later { self.withRegistryHeaders(await hosted.answer(admitted), namespace: asked.namespace) }
+            return .later {
+                self.withRegistryHeaders(await hosted.answer(admitted), namespace: asked.namespace)
+            }
         }
     }
 

@@ -95,7 +95,9 @@ extension PeerClient {
         await whole(request, limit: limit, waits: true)
     }
 
-    package func fetchThroughParent(_ request: ContentRequest, _ file: ParentMembers.File) async -> (any PeerBody)? {
+    package func fetchThroughParent(_ request: ContentRequest, _ file: ParentMembers.File) async -> (
+        any PeerBody
+    )? {
         nil
     }
 }

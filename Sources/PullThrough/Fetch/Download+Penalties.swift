@@ -9,7 +9,8 @@ extension Download {
     ///   - signer: the peer that vouched for the bytes received from peers.
     ///   - ingest: the received bytes; nil if they were not stored.
     func wrong(_ found: Digest, signer: PeerName?, in ingest: Ingest?) async -> FetchFailure {
-        await penalizeSigner(signer, "digest mismatch for \(request.name): the peer sent data with digest \(found)")
+        await penalizeSigner(
+            signer, "digest mismatch for \(request.name): the peer sent data with digest \(found)")
         suspect()
         request.sources.first { contributors.names == [$0.member.name] }?.member.sentBadData()
         if let ingest { await clearSuspected(by: ingest) }

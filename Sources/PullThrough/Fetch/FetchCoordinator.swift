@@ -196,7 +196,9 @@ public final class FetchCoordinator: Sendable {
     }
 
     /// Logs, counts and audits a digest mismatch in data from `sources`, and returns the failure.
-    package func reportDigestMismatch(_ sources: [String], about name: ReferenceName, found: Digest) -> FetchFailure {
+    package func reportDigestMismatch(_ sources: [String], about name: ReferenceName, found: Digest)
+        -> FetchFailure
+    {
         let who = sources.joined(separator: ", ")
         let what =
             "digest mismatch for \(name): \(who) sent data with digest \(found); the data was discarded"

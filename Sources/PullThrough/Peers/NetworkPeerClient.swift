@@ -35,7 +35,9 @@ package final class NetworkPeerClient: PeerClient {
         }
     }
 
-    package func fetchThroughParent(_ request: ContentRequest, _ file: ParentMembers.File) async -> (any PeerBody)? {
+    package func fetchThroughParent(_ request: ContentRequest, _ file: ParentMembers.File) async -> (
+        any PeerBody
+    )? {
         guard case .reference(let name) = request.subject, let relatives = names.relatives(of: name),
             let cached = try? await relatives(store), !cached.isEmpty
         else { return nil }

@@ -79,13 +79,12 @@ struct EvictionPolicyTests {
         #expect(victims == [1, 2, 4, 5, 6, 7, 8, 9, 10, 3])
     }
 
-    @Test func weightsFollowDeduplicationAndRemoval() {
+    @Test func weightsFollowRemoval() {
         var policy = EvictionPolicy()
         for key in 1...4 { policy.insert(candidate(Int64(key))) }
-        policy.resize(2, to: 100)
         policy.remove(3)
         policy.remove(99)
-        #expect(policy.bytes == 2100 && policy.count == 3)
+        #expect(policy.bytes == 3000 && policy.count == 3)
         policy.remove { $0 == 4 }
         #expect(order(&policy) == [1, 2] && policy.bytes == 0)
     }

@@ -25,8 +25,7 @@ extension ChunkStore {
     }
 
     /// Returns the locations of a chunk within whole blobs.
-    func locations(of chunk: ChunkID) async throws -> [(digest: Digest, offset: Int64, length: Int64)]
-    {
+    func locations(of chunk: ChunkID) async throws -> [(digest: Digest, offset: Int64, length: Int64)] {
         try await maintenance.chunkIndexer.locations(of: chunk)
     }
 

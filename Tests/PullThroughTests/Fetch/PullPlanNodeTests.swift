@@ -84,7 +84,8 @@ import Upstream
         play(
             Self.nodes(Self.layer),
             lines + [
-                Line(.failed(Self.cut), .askNodes()), Line(.offered(size: size, digest: nil), .fetchFromNodes),
+                Line(.failed(Self.cut), .askNodes()),
+                Line(.offered(size: size, digest: nil), .fetchFromNodes),
             ])
         play(Self.nodes(Self.module), lines + [Line(.failed(Self.cut), .ask(.init(0)))])
     }

@@ -14,7 +14,8 @@ import Upstream
 
     private static let standing = [
         Line(.start(), .ask(.init(0, from: 0, to: 1))),
-        Line(.answered(total: 1000 * mebi), .begin(size: 1000 * mebi)), Line(.done, .waitForDemand(.seconds(600))),
+        Line(.answered(total: 1000 * mebi), .begin(size: 1000 * mebi)),
+        Line(.done, .waitForDemand(.seconds(600))),
     ]
 
     @Test func fetchesRangesUntilHalfOfLargeBodyIsRequested() throws {

@@ -126,7 +126,9 @@ import Upstream
         ]
         let left = PullPlan.Event.received(end: received)
         let next = PullPlan.Step.read(received..<total)
-        play(Self.module, lines + [Line(left, continues ? next : .waitForDemand(.seconds(600)), isWanted: false)])
+        play(
+            Self.module,
+            lines + [Line(left, continues ? next : .waitForDemand(.seconds(600)), isWanted: false)])
         // What is named by its digest is kept on disk.
         play(Self.layer, lines + [Line(left, continues ? next : .giveUp(.unwanted), isWanted: false)])
         play(Self.with(Self.layer) { $0.isForNobody = true }, lines + [Line(left, next, isWanted: false)])
@@ -190,7 +192,8 @@ import Upstream
             Self.nodes(Self.module),
             [
                 Line(.start(), .askNodes()), Line(.offered(size: 9, digest: nil), .begin(size: 9)),
-                Line(.done, .fetchFromNodes), Line(.stopped(contiguousEnd: 9, gained: true), .finish(size: 9)),
+                Line(.done, .fetchFromNodes),
+                Line(.stopped(contiguousEnd: 9, gained: true), .finish(size: 9)),
             ])
         #expect(nodes.restarts(after: wrong))
     }
