@@ -139,11 +139,6 @@ extension ChunkStore {
         }
     }
 
-    /// Records an access to a name or blob that was served without one of this store's hot lookups. Accesses
-    /// are counted in memory and written to the index in batches.
-    public func touch(_ name: ReferenceName) { cache.touch(name) }
-    public func touch(_ digest: Digest) { cache.touch(digest) }
-
     /// Writes the accesses counted in memory to the index, for decisions that depend on them.
     package func flushTouches() async { await usage.flushTouches() }
 

@@ -8,10 +8,6 @@ package struct PresenceMap: Sendable, Equatable {
 
     package init() {}
 
-    package init(_ ranges: some Sequence<Range<Int64>>) {
-        for range in ranges { insert(range) }
-    }
-
     /// The end of the last range.
     package var end: Int64 { ranges.last?.upperBound ?? 0 }
 
@@ -30,18 +26,6 @@ package struct PresenceMap: Sendable, Equatable {
         }
         ranges.replaceSubrange(first..<last, with: CollectionOfOne(merged))
         count += merged.length
-    }
-
-    package mutating func remove(_ range: Range<Int64>) {
-        guard !range.isEmpty else { return }
-        let kept = ranges.flatMap { old in
-            [
-                old.lowerBound..<max(old.lowerBound, min(old.upperBound, range.lowerBound)),
-                min(old.upperBound, max(old.lowerBound, range.upperBound))..<old.upperBound,
-            ]
-        }
-        ranges = kept.filter { !$0.isEmpty }
-        count = ranges.reduce(0) { $0 + $1.length }
     }
 
     /// Returns the end of the contiguous run that starts at `offset`, or `offset` if that byte is missing.

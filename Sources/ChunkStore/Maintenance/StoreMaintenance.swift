@@ -90,7 +90,7 @@ final class StoreMaintenance: Sendable {
             environment: environment, index: index, packFiles: blobReader.packFiles, blobWriter: blobWriter
         )
         chunkReader = ChunkReader(
-            environment: environment, index: index, packFiles: blobReader.packFiles,
+            environment: environment, packFiles: blobReader.packFiles,
             recipes: blobReader.recipes)
         sweeper = OrphanSweeper(environment: environment, index: index)
         recovery = IndexRecovery(

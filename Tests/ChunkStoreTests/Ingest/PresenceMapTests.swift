@@ -4,7 +4,7 @@ import Testing
 @testable import StoreTestSupport
 
 @Suite struct PresenceMapTests {
-    /// Against a plain array of booleans, over random insertions and removals.
+    /// Against a plain array of booleans, over random insertions.
     @Test(arguments: UInt64(1)...20)
     func itAgreesWithABitmap(seed: UInt64) {
         var chance = SplitMix(seed: seed)
@@ -14,9 +14,12 @@ import Testing
             let start = Int.random(in: 0..<200, using: &chance)
             let end = Int.random(in: start...min(200, start + 30), using: &chance)
             let range = Int64(start)..<Int64(end)
-            let adds = step % 4 != 3
-            if adds { map.insert(range) } else { map.remove(range) }
-            for index in start..<end { bits[index] = adds }
+            // Start over before the map is full.
+            if step % 25 == 0 { (map, bits) = (PresenceMap(), bits.map { _ in false }) }
+            #expect(map.contains(range) == bits[start..<end].allSatisfy { $0 })
+            #expect(map.end(from: range.lowerBound) == Int64(bits[start...].firstIndex(of: false) ?? 200))
+            map.insert(range)
+            for index in start..<end { bits[index] = true }
 
             #expect(map.count == Int64(bits.count { $0 }), "seed \(seed)")
             #expect(zip(map.ranges, map.ranges.dropFirst()).allSatisfy { $0.upperBound < $1.lowerBound })
@@ -30,7 +33,9 @@ import Testing
     }
 
     @Test func mergesAdjacentRanges() {
-        var map = PresenceMap([0..<10, 20..<30])
+        var map = PresenceMap()
+        map.insert(0..<10)
+        map.insert(20..<30)
         map.insert(10..<20)
         #expect(map.ranges == [0..<30])
         #expect(map.count == 30 && map.end == 30)

@@ -3,6 +3,11 @@ import Support
 @testable import ChunkStore
 
 extension ChunkStore {
+    /// Records an access to a name or blob that was served without one of this store's hot lookups. Accesses
+    /// are counted in memory and written to the index in batches.
+    func touch(_ name: ReferenceName) { cache.touch(name) }
+    func touch(_ digest: Digest) { cache.touch(digest) }
+
     /// Returns the object if it is in memory or its file is open. Counts as an access. Never blocks, so it is
     /// safe to call on an event loop.
     func hotObject(_ digest: Digest) -> StoredObject? {

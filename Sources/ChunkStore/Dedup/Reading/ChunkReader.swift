@@ -3,14 +3,12 @@ import Support
 /// Reads recipes and chunks from packs.
 final class ChunkReader: Sendable {
     let environment: StoreEnvironment
-    private let index: StoreIndex
     let packFiles: PackFiles
     let recipes: RecipeHook
     let runs = RecompressedRunCache()
 
-    init(environment: StoreEnvironment, index: StoreIndex, packFiles: PackFiles, recipes: RecipeHook) {
+    init(environment: StoreEnvironment, packFiles: PackFiles, recipes: RecipeHook) {
         self.environment = environment
-        self.index = index
         self.packFiles = packFiles
         self.recipes = recipes
     }
@@ -52,17 +50,6 @@ final class ChunkReader: Sendable {
         try recipe(of: blob, with: connection).map {
             try PackRecipeReader($0.recipe, in: $0.runs, with: connection, self)
         }
-    }
-
-    /// Returns a chunk's bytes, resolving its bases if it is a delta, or nil if they are unavailable. Blocks.
-    func chunk(at location: RecordLocation) throws -> [UInt8]? {
-        guard let record = try packFiles.bytesIfThere(location) else { return nil }
-        return try DeltaRecord.decode(record) { id in
-            guard let base = try self.index.readers.readHere({ try $0.chunk(id) }),
-                let record = try self.packFiles.bytesIfThere(base.record)
-            else { return nil }
-            return PackRecord.decode(record)?.bytes
-        }?.bytes
     }
 
     /// Returns a stored chunk's delta bases and its length, or nil if the record is corrupt. Blocks.
