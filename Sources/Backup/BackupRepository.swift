@@ -103,9 +103,7 @@ package struct BackupRepository: Sendable {
     package func snapshotNumbers() async throws -> [Int] { try await snapshotFiles().keys.sorted() }
 
     private static func name(ofSnapshot number: Int, _ bytes: [UInt8]) -> String {
-        let digits = String(number)
-        return String(repeating: "0", count: max(0, 6 - digits.count))
-            + "\(digits)-\(Digest(of: bytes).hex.prefix(hashLength)).json"
+        "\(number.zeroPadded(to: 6))-\(Digest(of: bytes).hex.prefix(hashLength)).json"
     }
 
     /// Reads and verifies a snapshot and its log.
@@ -155,8 +153,7 @@ package struct BackupRepository: Sendable {
         let document = Snapshot.Document(
             time: time, log: try await add(contents.log).description, files: digests,
             local: contents.local, missing: missing.map(\.description).sorted())
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.sortedKeys, .prettyPrinted, .withoutEscapingSlashes]
+        let encoder = JSONEncoder(formatting: [.sortedKeys, .prettyPrinted, .withoutEscapingSlashes])
         let text = Array(try encoder.encode(document)) + [UInt8(ascii: "\n")]
         let number = (try await snapshotNumbers().last ?? 0) + 1
         try await storage.write(text, to: "\(Self.snapshots)/\(Self.name(ofSnapshot: number, text))")

@@ -68,17 +68,3 @@ extension FileSlice {
         }
     }
 }
-
-extension UnsafeRawBufferPointer {
-    /// - Returns: false if a write failed, with the cause in `errno`.
-    func writeAll(to descriptor: Int32) -> Bool {
-        var written = 0
-        while written < count {
-            let result = write(descriptor, baseAddress?.advanced(by: written), count - written)
-            if result < 0, errno == EINTR { continue }
-            guard result > 0 else { return false }
-            written += result
-        }
-        return true
-    }
-}

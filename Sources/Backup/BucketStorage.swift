@@ -196,7 +196,7 @@ private struct SpoolFile {
     var slice: FileSlice { FileSlice(file: file, range: 0..<size) }
 
     mutating func append(_ bytes: UnsafeRawBufferPointer) throws {
-        guard bytes.writeAll(to: file.descriptor) else { throw Self.failure() }
+        guard writeAll(bytes, to: file.descriptor) == 0 else { throw Self.failure() }
         size += Int64(bytes.count)
     }
 

@@ -66,7 +66,7 @@ package struct DirectoryStorage: BackupStorage {
         let target = "\(path)/\(name)"
         let file = try Self.writing { try AtomicFile(target) }
         let isComplete = try await fill { bytes in
-            guard bytes.writeAll(to: file.descriptor) else { throw Self.failure("write", target) }
+            guard writeAll(bytes, to: file.descriptor) == 0 else { throw Self.failure("write", target) }
         }
         if isComplete { try Self.writing { try file.commit() } }
         return isComplete

@@ -1,6 +1,4 @@
-#if canImport(Glibc)
-    import Glibc
-#endif
+import Glibc
 
 /// A time of the week in this machine's local time.
 public struct WeekTime: Sendable, Equatable {

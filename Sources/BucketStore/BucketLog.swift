@@ -98,7 +98,7 @@ package final class BucketLog: Sendable {
     private static func hash(_ bytes: [UInt8]) -> Substring { Digest(of: bytes).hex.prefix(32) }
 
     private static func key(_ bytes: [UInt8], time: Int64) -> String {
-        "\(prefix)\(String(repeating: "0", count: max(0, 12 - "\(time)".count)))\(time)-\(hash(bytes))"
+        "\(prefix)\(time.zeroPadded(to: 12))-\(hash(bytes))"
     }
 
     /// Calls `merge` with the records of each new segment, the newest first.

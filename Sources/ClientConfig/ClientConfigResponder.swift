@@ -53,9 +53,7 @@ package struct ClientConfigResponder: Responder {
     private func json(_ metadata: ClientSetupInfo) -> Response {
         do {
             let body = Array(try JSONEncoder().encode(metadata))
-            return Response(
-                status: .ok, headers: ["Content-Type": "application/json", "Cache-Control": "no-store"],
-                body: .array(body))
+            return .json(body)
         } catch {
             return .text(.internalServerError, "Failed to encode the settings as JSON: \(error)")
         }

@@ -96,9 +96,7 @@ package struct ContentsResponder: Responder {
     }
 
     private static func json(_ value: some Encodable, status: Status = .ok) throws -> Response {
-        Response(
-            status: status, headers: ["Content-Type": "application/json", "Cache-Control": "no-store"],
-            body: .array(Array(try ContentsJSON.encoder().encode(value)) + [UInt8(ascii: "\n")]))
+        .json(Array(try ContentsJSON.encoder().encode(value)) + [UInt8(ascii: "\n")], status: status)
     }
 }
 

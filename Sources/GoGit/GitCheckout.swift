@@ -1,11 +1,8 @@
+import Glibc
 import GoModule
 import Support
 
 import class FoundationEssentials.FileManager
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// A module's directory in a git working tree, and the commit that a version is packed from: the version's
 /// tag if it exists, otherwise `HEAD`. All methods block.

@@ -1,11 +1,8 @@
+import Glibc
 import GoModule
 import Support
 
 import class FoundationEssentials.FileManager
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// A bare repository that this program created, read without the machine's git configuration. All methods block.
 struct GitRepository: Sendable {

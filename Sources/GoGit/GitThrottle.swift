@@ -1,12 +1,9 @@
 import Bandwidth
+import Glibc
 import Support
 import Synchronization
 
 import class FoundationEssentials.FileManager
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// Limits a git fetch to its share of the bandwidth by pausing the process while other flows use the link.
 final class GitThrottle: Sendable {

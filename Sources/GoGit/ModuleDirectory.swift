@@ -1,12 +1,9 @@
+import Glibc
 import GoModule
 import PullThrough
 import Support
 
 import class FoundationEssentials.FileManager
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// An unpublished module in a local directory.
 package struct ModuleDirectory: Sendable {

@@ -1,10 +1,7 @@
+import Glibc
 import GoModule
 import Support
 import Upstream
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// The zip of a version, built completely before any of it is served. Its file is unlinked and disappears
 /// with its last reader.

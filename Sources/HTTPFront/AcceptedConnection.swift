@@ -1,8 +1,5 @@
+import Glibc
 import NIOCore
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// A connection owned by an acceptor, with the state that an event loop needs to take it over.
 package struct AcceptedConnection: Sendable {

@@ -1,11 +1,8 @@
 import CLinux
+import Glibc
 import NIOCore
 import NIOPosix
 import Support
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// Accepts connections on a dedicated thread and serves the first request of each if that needs no waiting.
 /// Health checks, curl and scripts send only one request. Longer-lived connections move to an event loop,

@@ -1,12 +1,9 @@
 import CLinux
+import Glibc
 import NIOCore
 import NIOPosix
 import NIOSSL
 import Synchronization
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// The threads that accept a server's connections. The kernel wakes one of them per connection.
 final class Acceptors: Sendable {

@@ -1,6 +1,4 @@
-#if canImport(Glibc)
-    import Glibc
-#endif
+import Glibc
 
 /// Byte searches and comparisons that use the C library's vectorized functions.
 enum ByteSearch {

@@ -1,10 +1,7 @@
+import Glibc
 import NIOCore
 import NIOSSL
 import Support
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// The buffer sizes for reading from clients.
 enum ReadSize {

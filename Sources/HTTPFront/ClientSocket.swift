@@ -1,9 +1,6 @@
+import Glibc
 import NIOCore
 import Support
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// Direct access to the socket of a non-TLS connection, for data that fits in the socket buffer. A direct
 /// write is one system call. The channel pipeline would add 50% to the cost of a small response, and 30,000

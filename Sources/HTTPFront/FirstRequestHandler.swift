@@ -1,9 +1,6 @@
+import Glibc
 import NIOCore
 import Support
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// Serves the first request of each of an acceptor's connections if that needs no waiting.
 final class FirstRequestHandler {

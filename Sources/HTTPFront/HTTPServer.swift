@@ -3,10 +3,6 @@ import NIOCore
 import NIOPosix
 import NIOSSL
 
-#if canImport(Glibc)
-    import Glibc
-#endif
-
 /// An HTTP/1.1 server that distributes connections among its event loops and supports graceful shutdown.
 public final class HTTPServer: Sendable {
     public struct Configuration: Sendable {

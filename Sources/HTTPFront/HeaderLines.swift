@@ -1,6 +1,4 @@
-#if canImport(Glibc)
-    import Glibc
-#endif
+import Glibc
 
 /// The parsed header lines of a request, kept so that a later request with identical bytes need not be parsed
 /// again.

@@ -1,10 +1,7 @@
+import Glibc
 import NIOCore
 import NIOSSL
 import Support
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// The state shared by the connections of one event loop. It must be used only on that loop.
 ///

@@ -1,10 +1,7 @@
 import CLinux
+import Glibc
 import NIOCore
 import Support
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// Queries and fills the kernel's page cache.
 package enum PageCache {

@@ -1,8 +1,5 @@
+import Glibc
 import NIOCore
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// A strict incremental parser for HTTP/1.x requests (RFC 9112). It is a pure value that performs no I/O.
 ///

@@ -49,6 +49,13 @@ public struct Response: Sendable {
         self.servedFrom = servedFrom
     }
 
+    /// Returns a JSON response that must not be cached.
+    package static func json(_ bytes: [UInt8], status: Status = .ok) -> Response {
+        Response(
+            status: status, headers: ["Content-Type": "application/json", "Cache-Control": "no-store"],
+            body: .array(bytes))
+    }
+
     /// Returns a short human-readable `text/plain` response that ends in a newline.
     public static func text(_ status: Status, _ text: String, headers: Headers = [:]) -> Response {
         var headers = headers

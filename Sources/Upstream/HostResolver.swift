@@ -1,8 +1,5 @@
+import Glibc
 import NIOPosix
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// Resolves host names on a thread that may block.
 package protocol HostResolver: Sendable {

@@ -1,6 +1,4 @@
-#if canImport(Glibc)
-    import Glibc
-#endif
+import Glibc
 
 /// An IP address that can be classified as public or not. The node must not give access to its own network,
 /// so redirects are followed only to public addresses.

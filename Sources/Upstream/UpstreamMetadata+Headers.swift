@@ -1,12 +1,9 @@
 import AsyncHTTPClient
+import Glibc
 import NIOCore
 import NIOHTTP1
 import NIOPosix
 import NIOSSL
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 extension UpstreamMetadata {
     /// Parses the headers of a response.

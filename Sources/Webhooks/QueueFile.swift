@@ -42,12 +42,9 @@ struct QueueFile: Sendable {
     func append(adding: [WebhookMessage], removing: [WebhookMessage]) throws(Failure) {
         let file = OpenFile(owning: try check(open(path, O_WRONLY | O_APPEND | O_CLOEXEC)))
         defer { withExtendedLifetime(file) {} }
-        var rest = (adding.flatMap(Self.line(adding:)) + removing.flatMap { Array("- \($0.id)\n".utf8) })[...]
-        while !rest.isEmpty {
-            let count = rest.withUnsafeBytes { write(file.descriptor, $0.baseAddress, $0.count) }
-            if count < 0, errno == EINTR { continue }
-            rest = rest.dropFirst(try check(count))
-        }
+        let bytes = adding.flatMap(Self.line(adding:)) + removing.flatMap { Array("- \($0.id)\n".utf8) }
+let code = bytes.withUnsafeBytes { writeAll($0, to: file.descriptor) }
+guard code == 0 else { throw Failure(path: path, code: code) }
         if !adding.isEmpty { try check(fdatasync(file.descriptor)) }
     }
 

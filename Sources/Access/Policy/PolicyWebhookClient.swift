@@ -3,6 +3,7 @@ import Logging
 import NIOCore
 import NIOHTTP1
 import NIOSSL
+import Support
 import Upstream
 
 import struct FoundationEssentials.Data
@@ -54,8 +55,7 @@ final class PolicyWebhookClient: Sendable {
             if let token = webhook.token {
                 request.headers.add(name: "Authorization", value: "Bearer \(token)")
             }
-            let encoder = JSONEncoder()
-            encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+            let encoder = JSONEncoder(formatting: [.sortedKeys, .withoutEscapingSlashes])
             request.body = .bytes(try encoder.encode(PolicyWebhookRequest(subject)))
             return try await answer(to: request, within: webhook.timeout)
         } catch let error as HTTPClientError where Self.isTimeout(error) {

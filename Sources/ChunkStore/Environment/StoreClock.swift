@@ -1,8 +1,6 @@
-import struct FoundationEssentials.Date
+import Glibc
 
-#if canImport(Glibc)
-    import Glibc
-#endif
+import struct FoundationEssentials.Date
 
 /// The store's time source, which tests can replace.
 public struct StoreClock: Sendable {

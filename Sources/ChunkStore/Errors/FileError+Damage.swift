@@ -1,6 +1,4 @@
-#if canImport(Glibc)
-    import Glibc
-#endif
+import Glibc
 
 extension FileError {
     /// Whether the disk cannot read the data back, as with a bad sector. This is treated as corruption.

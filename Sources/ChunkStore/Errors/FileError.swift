@@ -1,8 +1,5 @@
+import Glibc
 import Support
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// A failed file operation, with its path and error code.
 public struct FileError: Error, Equatable, CustomStringConvertible {

@@ -1,9 +1,6 @@
 import CLinux
+import Glibc
 import Support
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// The real file system, accessed through POSIX calls.
 public struct PosixFileSystem: FileSystem {

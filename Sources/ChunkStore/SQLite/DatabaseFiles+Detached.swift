@@ -1,8 +1,5 @@
+import Glibc
 import Support
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// Where the content of a database file currently is.
 enum DatabaseLocation: Sendable {

@@ -1,10 +1,7 @@
 import CSQLite
+import Glibc
 import Support
 import Synchronization
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// A SQLite VFS on top of the store's `FileSystem`, so that a test can also record, drop and tear the
 /// databases' writes and syncs.

@@ -37,7 +37,7 @@ struct OperatorResponder: Responder {
                 let viewer = try await StatusViewer(request, access)
                 try viewer.admission.demand(.operator, "for pins and peers", request)
                 guard isRead else { return try await change(request) }
-                guard isPins else { return try Self.json(AdminProtocol.peers.line(cluster?.report)) }
+                guard isPins else { return try .json(AdminProtocol.peers.line(cluster?.report)) }
                 var visible: [String] = []
                 for pin in try await administration.pins() {
                     let reference = try? await administration.hosting.content.store.peekReference(
@@ -45,7 +45,7 @@ struct OperatorResponder: Responder {
                     let isPrivate = reference.map { $0.access != .public } ?? false
                     if await viewer.sees(name: pin, isPrivate: isPrivate) { visible.append(pin) }
                 }
-                return try Self.json(AdminProtocol.pins.line(visible))
+                return try .json(AdminProtocol.pins.line(visible))
             } catch let denial as AccessDenial {
                 return .text(denial.status, denial.reason, headers: denial.headers)
             } catch {
@@ -73,12 +73,6 @@ struct OperatorResponder: Responder {
         if isChanged {
             audit.record(AuditEvent(request.method == .post ? .pin : .unpin, pattern, client: request.client))
         }
-        return try Self.json(AdminProtocol.pin.line(isChanged))
-    }
-
-    private static func json(_ line: [UInt8]) -> Response {
-        Response(
-            status: .ok, headers: ["Content-Type": "application/json", "Cache-Control": "no-store"],
-            body: .array(line))
+        return try .json(AdminProtocol.pin.line(isChanged))
     }
 }

@@ -165,8 +165,7 @@ struct DoctorCommand: AsyncParsableCommand {
 
     private func show(_ findings: [Finding]) throws {
         if json {
-            let encoder = JSONEncoder(formatting: [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes])
-            Terminal.show(String(decoding: try encoder.encode(findings), as: UTF8.self))
+            try Terminal.show(json: findings)
         } else {
             for line in Finding.lines(findings) { Terminal.show(line) }
         }

@@ -143,8 +143,6 @@ package struct FleetResponder: Responder {
     }
 
     private static func json(_ value: some Encodable) throws -> Response {
-        Response(
-            status: .ok, headers: ["Content-Type": "application/json", "Cache-Control": "no-store"],
-            body: .array(Array(try encoder().encode(value)) + [UInt8(ascii: "\n")]))
+        .json(Array(try encoder().encode(value)) + [UInt8(ascii: "\n")])
     }
 }

@@ -1,9 +1,6 @@
 import Deflate
+import Glibc
 import Support
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// Writes a module zip in the format that module proxies use, so that the store can split it into chunks. The
 /// zip's h1 depends only on file names and contents (golang.org/x/mod/sumdb/dirhash).
@@ -166,12 +163,8 @@ package struct ModuleZipWriter: ~Copyable {
     }
 
     private mutating func flush() throws(Failure) {
-        var rest = pending[...]
-        while !rest.isEmpty {
-            let count = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
-            guard count > 0 || errno == EINTR else { throw .unwritable(errno) }
-            rest = rest.dropFirst(max(0, count))
-        }
+        let code = pending.withUnsafeBytes { writeAll($0, to: descriptor) }
+guard code == 0 else { throw .unwritable(code) }
         pending.removeAll(keepingCapacity: true)
     }
 }

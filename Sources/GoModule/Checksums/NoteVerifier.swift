@@ -67,8 +67,7 @@ public struct NoteVerifier: Hashable, Sendable, CustomStringConvertible {
 
     /// The key as it is written in configurations.
     public var description: String {
-        let digits = String(keyHash, radix: 16)
-        let hash = String(repeating: "0", count: 8 - digits.count) + digits
+        let hash = keyHash.zeroPadded(to: 8, radix: 16)
         return "\(name)+\(hash)+\(Base64.encode([Self.ed25519] + publicKey))"
     }
 

@@ -1,3 +1,5 @@
+import Support
+
 /// The coordinates of a tile, which is a run of adjacent hashes on one level of a checksum database's tree,
 /// or a run of records (golang.org/x/mod/sumdb/tlog, `Tile`; research.swtch.com/tlog, "Tiling a log").
 public struct Tile: Hashable, Sendable, CustomStringConvertible {
@@ -64,10 +66,7 @@ public struct Tile: Hashable, Sendable, CustomStringConvertible {
 
     /// `tile/8/0/x001/x234/067.p/5`, the path under a database's base.
     public var path: String {
-        func padded(_ number: Int64) -> String {
-            let digits = String(number % 1000)
-            return String(repeating: "0", count: 3 - digits.count) + digits
-        }
+        func padded(_ number: Int64) -> String { (number % 1000).zeroPadded(to: 3) }
         var name = padded(number)
         var rest = number / 1000
         while rest > 0 {

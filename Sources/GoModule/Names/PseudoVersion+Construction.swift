@@ -1,8 +1,5 @@
+import Glibc
 import Support
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 extension PseudoVersion {
     /// Returns the pseudo-version of a commit (golang.org/ref/mod, "Pseudo-versions").
@@ -53,10 +50,7 @@ package struct CommitTime {
     package init(_ seconds: Int64) {
         var (time, parts) = (time_t(seconds), tm())
         gmtime_r(&time, &parts)
-        func digits(_ number: Int32, _ count: Int) -> String {
-            let text = String(number)
-            return String(repeating: "0", count: max(0, count - text.utf8.count)) + text
-        }
+        func digits(_ number: Int32, _ count: Int) -> String { number.zeroPadded(to: count) }
         text =
             "\(digits(parts.tm_year + 1900, 4))-\(digits(parts.tm_mon + 1, 2))-\(digits(parts.tm_mday, 2))"
             + "T\(digits(parts.tm_hour, 2)):\(digits(parts.tm_min, 2)):\(digits(parts.tm_sec, 2))Z"

@@ -92,8 +92,5 @@ public struct NodeTag: Hashable, Comparable, Sendable, CustomStringConvertible {
 
     public static func < (left: NodeTag, right: NodeTag) -> Bool { left.rawValue < right.rawValue }
 
-    public var description: String {
-        let digits = String(rawValue, radix: 16)
-        return String(repeating: "0", count: 16 - digits.count) + digits
-    }
+    public var description: String { rawValue.zeroPadded(to: 16, radix: 16) }
 }

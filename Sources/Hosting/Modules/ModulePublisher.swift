@@ -1,5 +1,6 @@
 import ChunkStore
 import Deflate
+import Glibc
 import GoGit
 import GoModule
 import GoProxyCore
@@ -9,10 +10,6 @@ import Replication
 import Support
 
 import struct FoundationEssentials.Date
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// Stores the zips of modules that are published to this node. Versions are immutable: publishing the same
 /// contents again succeeds, and different contents are rejected.

@@ -35,9 +35,7 @@ package struct NamesResponder: Responder {
                 if let next = await successor(for: request) {
                     return await next.respond(to: request).response()
                 }
-                return Response(
-                    status: .ok, headers: ["Content-Type": "application/json", "Cache-Control": "no-store"],
-                    body: .array(table(for: scope).encoded))
+                return .json(table(for: scope).encoded)
             }
         }
     }

@@ -1,5 +1,6 @@
 import Glibc
 import NodeEnvironment
+import Support
 
 /// An error in opening or writing an audit file.
 package struct RotatingFileError: Error, CustomStringConvertible {
@@ -81,20 +82,13 @@ struct RotatingFile: ~Copyable {
     }
 
     private mutating func write(_ bytes: ArraySlice<UInt8>) throws(RotatingFileError) {
-        let start = size
-        var rest = bytes
-        while !rest.isEmpty {
-            let count = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
-            if count < 0, errno == EINTR { continue }
-            guard count > 0 else {
-                let reason = String(cString: strerror(errno))
-                // Remove the partial line, or the next line would be appended to it.
-                if ftruncate(descriptor, off_t(start)) == 0 { size = start }
-                throw RotatingFileError(path: path, reason: reason)
-            }
-            size += Int64(count)
-            rest = rest.dropFirst(count)
-        }
+        let code = bytes.withUnsafeBytes { writeAll($0, to: descriptor) }
+guard code == 0 else {
+// Remove the partial line, or the next line would be appended to it.
+if ftruncate(descriptor, off_t(size)) != 0 { size = max(size, Int64(lseek(descriptor, 0, SEEK_END))) }
+throw RotatingFileError(path: path, reason: ErrorMessage.system(code))
+}
+size += Int64(bytes.count)
     }
 
     private mutating func rotate() throws(RotatingFileError) {

@@ -1,11 +1,12 @@
+import Support
+
 import struct FoundationEssentials.Data
 import class FoundationEssentials.JSONEncoder
 
 /// Encodes JSON in the format that the registry endpoints send.
 package enum RegistryJSON {
     package static func encode(_ value: some Encodable) -> [UInt8] {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        let encoder = JSONEncoder(formatting: [.sortedKeys, .withoutEscapingSlashes])
         do {
             return Array(try encoder.encode(value))
         } catch {

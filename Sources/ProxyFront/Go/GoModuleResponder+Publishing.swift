@@ -1,5 +1,6 @@
 import Access
 import ChunkStore
+import Glibc
 import GoModule
 import GoProxyCore
 import HTTPFront
@@ -8,10 +9,6 @@ import Hosting
 import PullThrough
 import Replication
 import Support
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// `PUT /<module>/@v/<version>.zip`, for modules of a `[[go.hosted]]` (docs/hosting.md).
 extension GoModuleResponder {

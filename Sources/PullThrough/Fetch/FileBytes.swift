@@ -1,9 +1,6 @@
+import Glibc
 import NIOPosix
 import Support
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// Reads ranges of a file that may still be growing, on a thread that may block.
 package enum FileBytes {

@@ -47,8 +47,7 @@ package struct PendingPush: Hashable, Sendable {
         _ number: Int64, _ repository: Repository, _ reference: ManifestReference, to digest: Digest,
         size: Int64, type: String, login: String?, at now: Date
     ) -> Reference? {
-        let count = String(number)
-        let digits = String(repeating: "0", count: max(0, 16 - count.count)) + count
+        let digits = number.zeroPadded(to: 16)
         let rest = repository.referenceName(of: reference).text.dropFirst(Repository.prefix.count)
         return (try? ReferenceName("\(prefix)\(digits)/\(rest)")).map {
             Reference(

@@ -15,12 +15,7 @@ public final class FleetMetricsFamily: Metric {
     public func render(into text: inout String) {
         let (fleet, keep) = state.withLock { $0 }
         func gauge(_ name: String, _ help: String, _ series: [(labels: [(String, String)], value: Int64?)]) {
-            guard series.contains(where: { $0.value != nil }) else { return }
-            MetricText.head("edgenode_\(name)", help, kind: "gauge", into: &text)
-            for case (let labels, let value?) in series {
-                let pairs = labels.map { "\($0)=\"\(MetricText.escaped($1))\"" }.joined(separator: ",")
-                text += "edgenode_\(name)\(pairs.isEmpty ? "" : "{\(pairs)}") \(value)\n"
-            }
+            MetricText.family("edgenode_\(name)", help, series, into: &text)
         }
         func bySite(_ name: String, _ help: String, _ value: (FleetStatus.Site) -> Int64?) {
             gauge("site_\(name)", help, fleet.sites.map { ([("site", $0.name)], value($0)) })

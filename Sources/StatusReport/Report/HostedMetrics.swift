@@ -13,9 +13,7 @@ public final class HostedMetricsFamily: Metric {
     public func render(into text: inout String) {
         guard let status = status.withLock({ $0 }) else { return }
         func gauge(_ name: String, _ help: String, _ value: Int?) {
-            guard let value else { return }
-            MetricText.head(name, help, kind: "gauge", into: &text)
-            text += "\(name) \(value)\n"
+            MetricText.family(name, help, [([], value)], into: &text)
         }
         gauge(
             "edgenode_hosted_health_known",

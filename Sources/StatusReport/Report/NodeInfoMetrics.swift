@@ -14,18 +14,11 @@ public final class NodeInfoMetricsFamily: Metric {
 
     public func render(into text: inout String) {
         let (version, certificates) = metadata.withLock { $0 }
-        MetricText.head(
-            "edgenode_build_info", "Always 1; the labels identify the running version.", kind: "gauge",
-            into: &text)
-        text += "edgenode_build_info{version=\"\(MetricText.escaped(version))\"} 1\n"
-        guard !certificates.isEmpty else { return }
-        let name = "edgenode_certificate_expiry_timestamp_seconds"
-        MetricText.head(
-            name,
+        MetricText.family(
+"edgenode_build_info", "Always 1; the labels identify the running version.", [([("version", version)], 1)], into: &text)
+MetricText.family(
+"edgenode_certificate_expiry_timestamp_seconds",
             "Certificate expiry as a Unix timestamp, for the server certificate (tls) and the membership certificate (cluster).",
-            kind: "gauge", into: &text)
-        for certificate in certificates {
-            text += "\(name){certificate=\"\(certificate.name)\"} \(certificate.expires)\n"
-        }
+            certificates.map { ([("certificate", $0.name)], $0.expires) }, into: &text)
     }
 }

@@ -20,28 +20,28 @@ public final class RegistryMetrics: Sendable {
         "edgenode_registry_pushes_refused", "Queued manifests that the upstream registry refused.")
     package let delivered = Counter(
         "edgenode_registry_pushes_total", "Pushed manifests that the upstream registry accepted.")
-    private let isTold = Atomic<Bool>(false)
-    private let takesPushes = Atomic<Bool>(false)
+    private let sawRateLimit = Atomic<Bool>(false)
+    private let sawPush = Atomic<Bool>(false)
 
     init() {}
 
     /// Whether the registry has ever reported a rate limit.
-    var tells: Bool { isTold.load(ordering: .relaxed) }
+    var hasRateLimit: Bool { sawRateLimit.load(ordering: .relaxed) }
 
     /// Whether anything was ever pushed to this node for the registry.
-    var tellsOfPushes: Bool { takesPushes.load(ordering: .relaxed) }
+    var hasPushes: Bool { sawPush.load(ordering: .relaxed) }
 
     package func notePushes(waiting: Int, refused: Int, delivered: Int = 0) {
         self.waiting.set(waiting)
         self.refused.set(refused)
         self.delivered.add(delivered)
-        takesPushes.store(true, ordering: .relaxed)
+        sawPush.store(true, ordering: .relaxed)
     }
 
-    package func note(_ told: UpstreamRateLimit) {
-        if let limit = told.limit { self.limit.set(limit) }
-        if let remaining = told.remaining { self.remaining.set(remaining) }
-        isTold.store(true, ordering: .relaxed)
+    package func note(_ reported: UpstreamRateLimit) {
+        if let limit = reported.limit { self.limit.set(limit) }
+        if let remaining = reported.remaining { self.remaining.set(remaining) }
+        sawRateLimit.store(true, ordering: .relaxed)
     }
 }
 
@@ -64,33 +64,21 @@ public final class RegistryMetricsFamily: Metric {
 
     public func render(into text: inout String) {
         let members = members.withLock { $0 }.sorted { $0.key < $1.key }
-        let telling = members.filter(\.value.tells)
-        func label(_ name: String) -> String { "registry=\"\(MetricText.escaped(name))\"" }
-        for gauge in [\RegistryMetrics.limit, \RegistryMetrics.remaining] {
-            guard let first = telling.first?.value[keyPath: gauge] else { continue }
-            MetricText.head(first.name, first.help, kind: "gauge", into: &text)
-            for (name, metrics) in telling {
-                text += "\(first.name){\(label(name))} \(metrics[keyPath: gauge].value)\n"
-            }
-        }
-        let pushed = members.filter(\.value.tellsOfPushes)
-        if let first = pushed.first?.value {
-            for gauge in [\RegistryMetrics.waiting, \RegistryMetrics.refused] {
-                MetricText.head(
-                    first[keyPath: gauge].name, first[keyPath: gauge].help, kind: "gauge", into: &text)
-                for (name, metrics) in pushed {
-                    text += "\(first[keyPath: gauge].name){\(label(name))} \(metrics[keyPath: gauge].value)\n"
-                }
-            }
-            MetricText.head(first.delivered.name, first.delivered.help, kind: "counter", into: &text)
-            for (name, metrics) in pushed {
-                text += "\(first.delivered.name){\(label(name))} \(metrics.delivered.value)\n"
-            }
-        }
-        guard let first = members.first?.value.limited else { return }
-        MetricText.head(first.name, first.help, kind: "counter", into: &text)
-        for (name, metrics) in members {
-            text += "\(first.name){\(label(name))} \(metrics.limited.value)\n"
-        }
+        func gauge(_ path: KeyPath<RegistryMetrics, Gauge>, where isShown: (RegistryMetrics) -> Bool) {
+guard let first = members.first?.value[keyPath: path] else { return }
+let series = members.map { ([("registry", $0)], isShown($1) ? $1[keyPath: path].value : nil) }
+MetricText.family(first.name, first.help, series, into: &text)
+}
+func counter(_ path: KeyPath<RegistryMetrics, Counter>, where isShown: (RegistryMetrics) -> Bool) {
+guard let first = members.first?.value[keyPath: path] else { return }
+let series = members.map { ([("registry", $0)], isShown($1) ? $1[keyPath: path].value : nil) }
+MetricText.family(first.name, first.help, kind: "counter", series, into: &text)
+}
+gauge(\.limit, where: \.hasRateLimit)
+gauge(\.remaining, where: \.hasRateLimit)
+gauge(\.waiting, where: \.hasPushes)
+gauge(\.refused, where: \.hasPushes)
+counter(\.delivered, where: \.hasPushes)
+counter(\.limited) { _ in true }
     }
 }

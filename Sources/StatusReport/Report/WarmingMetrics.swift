@@ -12,12 +12,7 @@ public final class WarmingMetricsFamily: Metric {
     public func render(into text: inout String) {
         let lists = lists.withLock { $0 }
         func series(_ name: String, _ help: String, _ value: (NodeStatus.Warming) -> Int?) {
-            let values = lists.compactMap { list in value(list).map { (list.name, $0) } }
-            guard !values.isEmpty else { return }
-            MetricText.head(name, help, kind: "gauge", into: &text)
-            for (list, value) in values {
-                text += "\(name){list=\"\(MetricText.escaped(list))\"} \(value)\n"
-            }
+            MetricText.family(name, help, lists.map { ([("list", $0.name)], value($0)) }, into: &text)
         }
         series("edgenode_warming_active", "1 while a list is being prefetched, by list.") {
             $0.progress == nil ? 0 : 1

@@ -34,13 +34,8 @@ public final class WebhookMetricsFamily: Metric {
 
     public func render(into text: inout String) {
         let webhooks = source.withLock { $0.counts }()
-        guard !webhooks.isEmpty else { return }
         func series(_ name: String, _ kind: String, _ help: String, _ value: KeyPath<Counts, Int>) {
-            MetricText.head(name, help, kind: kind, into: &text)
-            for webhook in webhooks {
-                text +=
-                    "\(name){webhook=\"\(MetricText.escaped(webhook.name))\"} \(webhook[keyPath: value])\n"
-            }
+            MetricText.family(name, help, kind: kind, webhooks.map { ([("webhook", $0.name)], $0[keyPath: value]) }, into: &text)
         }
         series("edgenode_webhook_queued_events", "gauge", "Events that await delivery.", \.queued)
         series(

@@ -21,10 +21,7 @@ package struct ScanResponder: Responder {
             do {
                 let report = try await scan(viewer)
                 guard request.target == Self.pagePath else {
-                    return Response(
-                        status: .ok,
-                        headers: ["Content-Type": "application/json", "Cache-Control": "no-store"],
-                        body: .array(Array(try JSONEncoder().encode(report))))
+                    return .json(Array(try JSONEncoder().encode(report)))
                 }
                 return StatusPageResponder.page(
                     html(report, sort: QueryFields(request.query).values("sort").last ?? ""))

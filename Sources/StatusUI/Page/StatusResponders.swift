@@ -137,9 +137,7 @@ struct StatusAPIResponder: Responder {
         StatusResponders.answer(request, access) { viewer in
             let report = await StatusResponders.report(of: source, metrics, for: viewer)
             do {
-                return Response(
-                    status: .ok, headers: ["Content-Type": "application/json", "Cache-Control": "no-store"],
-                    body: .array(try report.json()))
+                return .json(try report.json())
             } catch {
                 return .text(.internalServerError, "failed to encode the status as JSON: \(error)")
             }

@@ -4,6 +4,20 @@ package enum MetricText {
         text += "# HELP \(name) \(escaped(help, quotes: false))\n# TYPE \(name) \(kind)\n"
     }
 
+    /// Appends a metric with one line for each series. A series whose value is unknown is omitted, and so is a
+    /// metric without any series.
+    package static func family<Value: BinaryInteger>(
+        _ name: String, _ help: String, kind: String = "gauge",
+        _ series: [(labels: [(String, String)], value: Value?)], into text: inout String
+    ) {
+        guard series.contains(where: { $0.value != nil }) else { return }
+        head(name, help, kind: kind, into: &text)
+        for case (let labels, let value?) in series {
+            let pairs = labels.map { "\($0)=\"\(escaped($1))\"" }.joined(separator: ",")
+            text += "\(name)\(pairs.isEmpty ? "" : "{\(pairs)}") \(value)\n"
+        }
+    }
+
     /// Escapes the three characters that are reserved in a label value.
     package static func escaped(_ value: String) -> String { escaped(value, quotes: true) }
 

@@ -19,8 +19,8 @@ public struct HTTPDate: Sendable, Hashable, Comparable {
         let (year, month, monthDay) = Self.civil(day: day)
         let weekday = Int(((day % 7) + 7) % 7)
         return
-            "\(Self.days[weekday]), \(Self.pad(monthDay, 2)) \(Self.months[month - 1]) \(Self.pad(Int(year), 4)) "
-            + "\(Self.pad(second / 3600, 2)):\(Self.pad(second / 60 % 60, 2)):\(Self.pad(second % 60, 2)) GMT"
+            "\(Self.days[weekday]), \(monthDay.zeroPadded(to: 2)) \(Self.months[month - 1]) \(year.zeroPadded(to: 4)) "
+            + "\((second / 3600).zeroPadded(to: 2)):\((second / 60 % 60).zeroPadded(to: 2)):\((second % 60).zeroPadded(to: 2)) GMT"
     }
 
     /// Parses the preferred form and the two obsolete ones (RFC 850, asctime). Returns nil for anything else,
@@ -68,11 +68,6 @@ public struct HTTPDate: Sendable, Hashable, Comparable {
     private static func number(_ text: Substring) -> Int? {
         guard (1...4).contains(text.utf8.count), text.utf8.allSatisfy(ASCII.isDigit) else { return nil }
         return Int(text)
-    }
-
-    private static func pad(_ number: Int, _ width: Int) -> String {
-        let digits = String(number)
-        return String(repeating: "0", count: max(0, width - digits.utf8.count)) + digits
     }
 
     /// Days since 1970-01-01 of a date of the Gregorian calendar, by eras of 400 years that start in March.
