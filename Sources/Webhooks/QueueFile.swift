@@ -43,8 +43,8 @@ struct QueueFile: Sendable {
         let file = OpenFile(owning: try check(open(path, O_WRONLY | O_APPEND | O_CLOEXEC)))
         defer { withExtendedLifetime(file) {} }
         let bytes = adding.flatMap(Self.line(adding:)) + removing.flatMap { Array("- \($0.id)\n".utf8) }
-let code = bytes.withUnsafeBytes { writeAll($0, to: file.descriptor) }
-guard code == 0 else { throw Failure(path: path, code: code) }
+        let code = bytes.withUnsafeBytes { writeAll($0, to: file.descriptor) }
+        guard code == 0 else { throw Failure(path: path, code: code) }
         if !adding.isEmpty { try check(fdatasync(file.descriptor)) }
     }
 

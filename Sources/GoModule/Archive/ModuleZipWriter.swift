@@ -164,7 +164,7 @@ package struct ModuleZipWriter: ~Copyable {
 
     private mutating func flush() throws(Failure) {
         let code = pending.withUnsafeBytes { writeAll($0, to: descriptor) }
-guard code == 0 else { throw .unwritable(code) }
+        guard code == 0 else { throw .unwritable(code) }
         pending.removeAll(keepingCapacity: true)
     }
 }

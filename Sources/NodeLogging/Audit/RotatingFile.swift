@@ -83,12 +83,14 @@ struct RotatingFile: ~Copyable {
 
     private mutating func write(_ bytes: ArraySlice<UInt8>) throws(RotatingFileError) {
         let code = bytes.withUnsafeBytes { writeAll($0, to: descriptor) }
-guard code == 0 else {
-// Remove the partial line, or the next line would be appended to it.
-if ftruncate(descriptor, off_t(size)) != 0 { size = max(size, Int64(lseek(descriptor, 0, SEEK_END))) }
-throw RotatingFileError(path: path, reason: ErrorMessage.system(code))
-}
-size += Int64(bytes.count)
+        guard code == 0 else {
+            // Remove the partial line, or the next line would be appended to it.
+            if ftruncate(descriptor, off_t(size)) != 0 {
+                size = max(size, Int64(lseek(descriptor, 0, SEEK_END)))
+            }
+            throw RotatingFileError(path: path, reason: ErrorMessage.system(code))
+        }
+        size += Int64(bytes.count)
     }
 
     private mutating func rotate() throws(RotatingFileError) {

@@ -15,9 +15,10 @@ public final class NodeInfoMetricsFamily: Metric {
     public func render(into text: inout String) {
         let (version, certificates) = metadata.withLock { $0 }
         MetricText.family(
-"edgenode_build_info", "Always 1; the labels identify the running version.", [([("version", version)], 1)], into: &text)
-MetricText.family(
-"edgenode_certificate_expiry_timestamp_seconds",
+            "edgenode_build_info", "Always 1; the labels identify the running version.",
+            [([("version", version)], 1)], into: &text)
+        MetricText.family(
+            "edgenode_certificate_expiry_timestamp_seconds",
             "Certificate expiry as a Unix timestamp, for the server certificate (tls) and the membership certificate (cluster).",
             certificates.map { ([("certificate", $0.name)], $0.expires) }, into: &text)
     }

@@ -65,20 +65,20 @@ public final class RegistryMetricsFamily: Metric {
     public func render(into text: inout String) {
         let members = members.withLock { $0 }.sorted { $0.key < $1.key }
         func gauge(_ path: KeyPath<RegistryMetrics, Gauge>, where isShown: (RegistryMetrics) -> Bool) {
-guard let first = members.first?.value[keyPath: path] else { return }
-let series = members.map { ([("registry", $0)], isShown($1) ? $1[keyPath: path].value : nil) }
-MetricText.family(first.name, first.help, series, into: &text)
-}
-func counter(_ path: KeyPath<RegistryMetrics, Counter>, where isShown: (RegistryMetrics) -> Bool) {
-guard let first = members.first?.value[keyPath: path] else { return }
-let series = members.map { ([("registry", $0)], isShown($1) ? $1[keyPath: path].value : nil) }
-MetricText.family(first.name, first.help, kind: "counter", series, into: &text)
-}
-gauge(\.limit, where: \.hasRateLimit)
-gauge(\.remaining, where: \.hasRateLimit)
-gauge(\.waiting, where: \.hasPushes)
-gauge(\.refused, where: \.hasPushes)
-counter(\.delivered, where: \.hasPushes)
-counter(\.limited) { _ in true }
+            guard let first = members.first?.value[keyPath: path] else { return }
+            let series = members.map { ([("registry", $0)], isShown($1) ? $1[keyPath: path].value : nil) }
+            MetricText.family(first.name, first.help, series, into: &text)
+        }
+        func counter(_ path: KeyPath<RegistryMetrics, Counter>, where isShown: (RegistryMetrics) -> Bool) {
+            guard let first = members.first?.value[keyPath: path] else { return }
+            let series = members.map { ([("registry", $0)], isShown($1) ? $1[keyPath: path].value : nil) }
+            MetricText.family(first.name, first.help, kind: "counter", series, into: &text)
+        }
+        gauge(\.limit, where: \.hasRateLimit)
+        gauge(\.remaining, where: \.hasRateLimit)
+        gauge(\.waiting, where: \.hasPushes)
+        gauge(\.refused, where: \.hasPushes)
+        counter(\.delivered, where: \.hasPushes)
+        counter(\.limited) { _ in true }
     }
 }

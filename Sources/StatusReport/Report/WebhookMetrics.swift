@@ -35,7 +35,9 @@ public final class WebhookMetricsFamily: Metric {
     public func render(into text: inout String) {
         let webhooks = source.withLock { $0.counts }()
         func series(_ name: String, _ kind: String, _ help: String, _ value: KeyPath<Counts, Int>) {
-            MetricText.family(name, help, kind: kind, webhooks.map { ([("webhook", $0.name)], $0[keyPath: value]) }, into: &text)
+            MetricText.family(
+                name, help, kind: kind, webhooks.map { ([("webhook", $0.name)], $0[keyPath: value]) },
+                into: &text)
         }
         series("edgenode_webhook_queued_events", "gauge", "Events that await delivery.", \.queued)
         series(
