@@ -1,14 +1,11 @@
 import FeatureSettings
+import Glibc
 import GoModule
 import Logging
 import Support
 import Synchronization
 
 import class FoundationEssentials.FileManager
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// The node's bare clone of one repository, with all branches and tags and their history. All versions of all
 /// modules in the repository share it. `contents` fetches the files.

@@ -1,13 +1,10 @@
 import FeatureSettings
+import Glibc
 import Logging
 import Support
 import Synchronization
 
 import class FoundationEssentials.FileManager
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// The clones in one directory, one for each repository. The least recently used clones are evicted when the
 /// total size exceeds the capacity.

@@ -1,4 +1,5 @@
 import FeatureSettings
+import Glibc
 import GoModule
 import Logging
 import NIOCore
@@ -6,10 +7,6 @@ import PullThrough
 import Support
 import Synchronization
 import Upstream
-
-#if canImport(Glibc)
-    import Glibc
-#endif
 
 /// An upstream transport that serves the module proxy protocol from git repositories. As for any upstream,
 /// the Go proxy handles freshness, policy, pins and peers.
