@@ -76,10 +76,10 @@ package struct WebhookEvent: Sendable, Equatable {
     /// Gives the event its ID and its request body.
     func message(at time: Date) throws -> WebhookMessage {
         let id = "evt_" + Hex.encode((0..<16).map { _ in UInt8.random(in: 0...255) })
-        let encoder = JSONEncoder(formatting: [.sortedKeys, .withoutEscapingSlashes])
         let timestamp = Date.ISO8601FormatStyle(includingFractionalSeconds: true).format(time)
-        let body = try encoder.encode(Body(id: id, type: kind.rawValue, timestamp: timestamp, data: details))
-        return WebhookMessage(id: id, body: Array(body))
+        let body = try JSONCoding.encode(
+            Body(id: id, type: kind.rawValue, timestamp: timestamp, data: details))
+        return WebhookMessage(id: id, body: body)
     }
 }
 

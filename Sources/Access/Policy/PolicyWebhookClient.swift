@@ -55,8 +55,7 @@ final class PolicyWebhookClient: Sendable {
             if let token = webhook.token {
                 request.headers.add(name: "Authorization", value: "Bearer \(token)")
             }
-            let encoder = JSONEncoder(formatting: [.sortedKeys, .withoutEscapingSlashes])
-            request.body = .bytes(try encoder.encode(PolicyWebhookRequest(subject)))
+            request.body = .bytes(try JSONCoding.encode(PolicyWebhookRequest(subject)))
             return try await answer(to: request, within: webhook.timeout)
         } catch let error as HTTPClientError where Self.isTimeout(error) {
             throw PolicyWebhookFailure("no response within \(webhook.timeout)")

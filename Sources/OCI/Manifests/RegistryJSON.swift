@@ -6,9 +6,8 @@ import class FoundationEssentials.JSONEncoder
 /// Encodes JSON in the format that the registry endpoints send.
 package enum RegistryJSON {
     package static func encode(_ value: some Encodable) -> [UInt8] {
-        let encoder = JSONEncoder(formatting: [.sortedKeys, .withoutEscapingSlashes])
         do {
-            return Array(try encoder.encode(value))
+            return try JSONCoding.encode(value)
         } catch {
             preconditionFailure("text and numbers always encode: \(error)")
         }

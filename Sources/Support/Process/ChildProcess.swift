@@ -57,7 +57,6 @@ package enum ChildProcess {
             self.isUnwanted = isUnwanted
             self.isPaused = isPaused
         }
-
     }
 
     /// The outcome of a program that has exited.
