@@ -46,6 +46,18 @@ class Attachments(Scenario):
             self.expect(node.push("site/app", reference, pushed), 201)
         self.assertEqual(listed(node), {"site/app:v1": 1, f"site/app:{own}": 0})
 
+    def test_pinned_attachments_are_listed_on_their_own_until_their_image_is_pinned(self) -> None:
+        node, image = self.node(self.text), Image("app")
+        sbom, tag = referrer("sbom", image), signature_tag(image)
+        for reference, pulled in ("v1", image), (tag, Image("signature")), (sbom.digest, sbom):
+            self.pull(node, reference, pulled)
+        attachments = {f"{APP}:{tag}": 0, f"{APP}@{sbom.digest}": 0}
+        node.command("pin", *attachments)
+        self.assertEqual(listed(node), {f"{APP}:v1": 2})
+        self.assertEqual(listed(node, "--pinned"), attachments)
+        node.command("pin", f"{APP}:v1")
+        self.assertEqual(listed(node, "--pinned"), {f"{APP}:v1": 2})
+
     def test_referrers_stay_until_the_last_tag_is_removed(self) -> None:
         node, image = self.node(self.text), Image("app")
         sbom = referrer("sbom", image)

@@ -70,10 +70,22 @@ package struct ContentEnumerator: Sendable {
             let attachments =
                 try listings[location.repository] ?? location.value.map { try AttachmentListing($0, view) }
             listings[location.repository] = attachments
-            if location.isTag {
-                if !wanted.includesParts, try attachments?.isAttached(tag: row, &reader) == true { continue }
-            } else if try attachments?.isAttached(manifest: row.digest, &reader) == true {
-                continue
+            let isAttached =
+                try location.isTag
+                ? !wanted.includesParts && attachments?.isAttached(tag: row, &reader) == true
+                : attachments?.isAttached(manifest: row.digest, &reader) == true
+            if isAttached {
+                guard wanted.query.onlyPinned else { continue }
+                // A list of pinned content omits an unpinned image, so its pinned attachment needs its own row.
+                let tag =
+                    location.isTag ? name.split(separator: ":").last.flatMap { try? Tag(String($0)) } : nil
+                guard let subject = try tag?.subject ?? reader.manifest(row.digest)?.subject?.digest else {
+                    continue
+                }
+                let isImagePinned = try view.names(of: subject).contains {
+                    RepositoryKey($0)?.repository == location.repository && wanted.isPinned($0)
+                }
+                if isImagePinned { continue }
             }
             let image = try reader.image(row.digest)
             items.append(
@@ -161,7 +173,7 @@ struct ContentFilter: Sendable {
     private let parts: [[UInt8]]
     private let patterns: [TextPattern]
     private let pins: [TextPattern]
-    private let query: ContentQuery
+    fileprivate let query: ContentQuery
     private let unusedSince: Date?
 
     init(_ query: ContentQuery, pins: [TextPattern], now: Date = Date()) {
