@@ -104,9 +104,8 @@ struct OCILayoutImport: Sendable {
                 "\(plan.image): the image has too many manifests and layers, or its indexes are nested too deeply"
             )
         }
-        let skipped = Set(plan.skipped.map(\.digest))
-        for entries in manifests.values.map(\.manifests)
-        where !entries.isEmpty && skipped.isSuperset(of: entries.map(\.digest)) {
+        // A layout may omit any platforms, at any depth, but must have more than indexes.
+        if blobs.isEmpty, manifests.values.allSatisfy({ !$0.manifests.isEmpty }) {
             plan.missing = ["every manifest of its index"]
         }
         var seen = Set(manifests.keys)

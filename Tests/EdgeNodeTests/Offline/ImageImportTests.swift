@@ -112,6 +112,37 @@ struct ImageImportTests {
         #expect(known.count == 1 && known[0].contains("edgenode warm --platform linux/arm64 "), "\(known)")
     }
 
+    @Test(arguments: [true, false])
+    func importsNestedIndexWithoutManifestsOnlyIfAnotherPlatformIsPresent(isPresent: Bool) async throws {
+        let image = try TestImage()
+        func index(of parts: [TestImage.Part]) -> TestImage.Part {
+            let entries = parts.map {
+                #"{"mediaType":"\#($0.type)","digest":"\#($0.digest)","size":\#($0.bytes.count)}"#
+            }.joined(separator: ",")
+            let text = #"{"schemaVersion":2,"mediaType":"\#(MediaType.index)","manifests":[\#(entries)]}"#
+            return TestImage.Part(
+                bytes: Array(text.utf8), type: MediaType.index, digest: Digest(of: text.utf8))
+        }
+        let (amd, arm) = (image.manifests[0].part, image.manifests[1].part)
+        let nested = index(of: [arm])
+        let root = index(of: [amd, nested])
+        var files = image.layout(annotations: [:])
+        files["index.json"] = index(of: [root]).bytes
+        for part in [nested, root] { files["blobs/sha256/\(part.digest.hex)"] = part.bytes }
+        for part in isPresent ? [arm] : [amd, arm] { files["blobs/sha256/\(part.digest.hex)"] = nil }
+
+        let (node, name) = (try await OfflineNode(Self.settings), "registry.example.com/team/app:1.0")
+        let summary = try await node.importPath(try folder(files, in: node), as: name)
+        let tag = try await node.reference("oci/" + name)
+        if isPresent {
+            #expect(summary.refused == [] && tag?.digest == root.digest)
+            #expect(summary.notes.contains { $0.contains("skipped \(arm.digest)") })
+        } else {
+            #expect(tag == nil)
+            #expect(summary.refused.contains { $0.contains("every manifest of its index") })
+        }
+    }
+
     @Test func rejectsCorruptOrIncompleteImages() async throws {
         let image = try TestImage()
         let layer = image.manifests[0].children[1]
