@@ -66,12 +66,12 @@ package final class ModulePublisher: Sendable {
         let claim = ModuleClaim(from: .imported, at: now, access: .private)
         do {
             // A conflicting zip is rejected before anything is stored.
-            _ = try await intake.take(
+            _ = try await intake.importFile(
                 try ModuleFile(module, .zip), from: zip,
                 claim: ModuleClaim(from: .imported, at: now, h1: sum, access: .private), progress: { _ in },
                 beforehand: {
-                    _ = try await intake.take(try ModuleFile(module, .mod), goMod, claim: claim)
-                    _ = try await intake.take(try ModuleFile(module, .info), info, claim: claim)
+                    _ = try await intake.importFile(try ModuleFile(module, .mod), goMod, claim: claim)
+                    _ = try await intake.importFile(try ModuleFile(module, .info), info, claim: claim)
                 })
         } catch let refusal as ModuleImportError {
             throw Refusal.taken("\(refusal)")
