@@ -1,7 +1,8 @@
-import EdgeNode
 import Foundation
 import StatusReport
 import Testing
+
+@testable import EdgeNode
 
 @Suite("edgenode top")
 struct TopTableTests {
