@@ -96,6 +96,25 @@ class Outages(BucketScenario):
         self.assertIn(b"unavailable", self.expect(node.push(APP, "v2", Image("b")), 503).body)
         self.assertLess(time.monotonic() - start, 25)
 
+    def test_the_status_does_not_claim_that_all_is_saved_before_the_log_is_read(self):
+        gateway, requested, released = self.serve(Gateway(self.s3)), threading.Event(), threading.Event()
+        self.addCleanup(released.set)
+        node = self.office(port=gateway.port)
+        self.push(node, "v1", Image("v1"))
+        node.stop()
+
+        def delay(request):
+            if request.command == "GET" and "/log/records-" in request.path:
+                requested.set()
+                released.wait(60)
+
+        gateway.hook = delay
+        node.start()
+        self.assertTrue(requested.wait(30))
+        self.assertIn("waiting for its log", check(node)["summary"])
+        released.set()
+        await_saved(node)
+
     def test_queued_changes_survive_a_restart_and_a_full_store(self):
         relay = self.serve(Relay(self.s3.port))
         node = self.office(QUEUE, relay.port, SMALL)

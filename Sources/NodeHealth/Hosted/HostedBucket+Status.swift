@@ -8,7 +8,8 @@ extension HostedBucket {
         let state = remote.failure != nil ? "unavailable" : remote.isOpen ? "available" : "not reached yet"
         let notes = [
             state, role == .reader ? "read-only" : nil,
-            queued > 0 ? "\(pluralize(queued, "name")) waiting to be saved" : nil,
+            queued.flatMap { $0 > 0 ? "\(pluralize($0, "name")) waiting to be saved" : nil },
+            queued == nil ? "waiting for its log" : nil,
             remote.bucket.clockWarning == nil ? nil : "this machine's clock is wrong",
         ]
         return [

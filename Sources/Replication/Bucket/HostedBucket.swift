@@ -61,14 +61,18 @@ package final class HostedBucket: Sendable {
     }
 
     /// The number of names that are not in the bucket yet, and what is wrong, if anything. Neither names content.
-    package var status: (queued: Int, problem: String?) {
-        let queued = contents(\.unsaved.count)
+    /// The number is unknown until the log has been read.
+    package var status: (queued: Int?, problem: String?) {
+        let (queued, isRead) = contents { ($0.unsaved.count, $0.isRead) }
         let problems = [
             logProblem, role == nil ? nil : deletionRefusal,
             queued > 0 && ownership.mayWrite ? writeFailure.withLock { $0 } : nil,
             findings.withLock { $0.lifecycleProblem },
         ].compactMap(\.self)
-        return (queued, remote.failure ?? (problems.isEmpty ? nil : problems.joined(separator: ". ")))
+        return (
+            isRead || queued > 0 || hosted.tables.isEmpty ? queued : nil,
+            remote.failure ?? (problems.isEmpty ? nil : problems.joined(separator: ". "))
+        )
     }
 
     /// Nil if it is not known yet, or if the node hosts nothing.
