@@ -95,7 +95,7 @@ package struct ClusterView: Sendable {
         set(member.status, of: members.count - 1)
     }
 
-    /// Changes a member's status. Components with per-member state learn of the change through `handleChanges`.
+    /// Changes a member's status. Components with per-member state learn of the change through `drainChanges`.
     mutating func set(_ status: MemberView.State, of position: Int) {
         members[position].status = status
         if status != .suspect {
