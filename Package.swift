@@ -143,7 +143,8 @@ let package = Package(
             ], compact),
         library(
             "Routing", ["Support", "ObjectStorage", "HTTPFront", "Upstream", "OCI", "GoModule", "Access"]),
-        library("Fleet", ["Support", "Bandwidth", "Gossip", "OCI"], compact),
+        library("SiteInventory", ["Support", "Gossip"], compact),
+        library("Fleet", ["Support", "Bandwidth", "Gossip", "OCI", "SiteInventory"], compact),
         library(
             "StatusReport",
             [
@@ -203,7 +204,7 @@ let package = Package(
                 "Support", "ContentAPI", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore",
                 "PeerExchange",
                 "PullThrough", "OCI", "GoModule", "Access", "Fleet", "StatusReport", "Prefetch", "Workloads",
-                "Logging", "NIOCore",
+                "Logging", "NIOCore", "SiteInventory",
             ], compact),
         library("Vulnerabilities", ["Support", "Deflate", "GoModule"], compact),
         library(
@@ -341,7 +342,7 @@ let package = Package(
         program(
             "EdgeNode",
             [
-                "ContentAdmin",
+                "ContentAdmin", "SiteInventory",
                 "Support", "ContentAPI", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore",
                 "NodeEnvironment", "NodeLogging", "NodeCluster", "NodeHealth", "ClientConfig",
                 "PeerExchange",

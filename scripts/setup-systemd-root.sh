@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Creates .cache/systemd-root: a minimal Debian 12 with systemd, docker and the package's dependencies, which the tests
+# Creates .cache/systemd-root: a minimal Debian 12 with systemd, docker, podman and the package's dependencies, which the tests
 # of the package boot. Needs root.
 # shellcheck source=common.sh
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
-packages=systemd,systemd-sysv,dbus,sudo,curl,ca-certificates,iproute2,docker.io,libisal2,libpsl5,libsodium23,libsqlite3-0
+packages=systemd,systemd-sysv,dbus,sudo,curl,ca-certificates,iproute2,docker.io,podman,crun,libisal2,libpsl5,libsodium23,libsqlite3-0
 target=$cache/systemd-root
 is_current "$target" "$packages" && exit
 say "bootstrapping a Debian root with systemd"

@@ -4,6 +4,7 @@ import Gossip
 import OCI
 import PeerExchange
 import Prefetch
+import SiteInventory
 import Upstream
 
 /// What the fleet's components need from one version of the node's configuration.
@@ -43,6 +44,17 @@ package struct FleetEnvironment: Sendable {
     package var trustedKeys: [NodeID] = []
     package var interval = Duration.seconds(30)
     package var hostedRepositories: @Sendable () -> [Repository] = { [] }
+    /// Returns the head office's inventory.
+    package var inventory: @Sendable () -> SiteDirectory = { SiteDirectory() }
+    /// At the head office: records the cluster address that an enrolled node reports, and returns the hash of the
+    /// node's current profile.
+    package var checkIn: @Sendable (NodeID, _ address: String?) async -> [UInt8]? = { _, _ in nil }
+    /// At a site: receives the hash of this node's current profile from each reply that has one.
+    package var profileOffered: @Sendable ([UInt8]) -> Void = { _ in }
+    /// At a site: returns where its other nodes reach this one.
+    package var clusterAddress: @Sendable () -> String? = { nil }
+    /// The IANA time zone that the inventory assigns to this node's site.
+    package var timeZone: String?
     package var reports = true
     package var requiresLogin = false
     package var acceptsSettings = true

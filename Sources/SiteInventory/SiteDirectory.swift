@@ -1,0 +1,19 @@
+/// A snapshot of the inventory for lookups. It contains no secrets.
+package struct SiteDirectory: Sendable {
+    /// The current sites by name.
+    package let sites: [String: SiteRecord]
+    /// The keys of replaced nodes and of the nodes of removed sites.
+    package let revokedKeys: Set<String>
+    /// Why the inventory could not be read. If set, the sites are unknown rather than absent.
+    package var failure: String?
+    private let siteNames: [String: String]
+
+    package init(_ records: [SiteRecord] = [], revokedKeys: Set<String> = []) {
+        sites = Dictionary(records.map { ($0.name, $0) }) { first, _ in first }
+        siteNames = Dictionary(
+            sites.values.flatMap { site in site.nodes.map { ($0.key, site.name) } }, uniquingKeysWith: min)
+        self.revokedKeys = revokedKeys
+    }
+
+    package func site(ofNode key: String) -> SiteRecord? { siteNames[key].flatMap { sites[$0] } }
+}

@@ -1,0 +1,20 @@
+/// What an enrolled node learns from the head office. The node derives its default settings from it.
+package struct SiteProfile: Codable, Sendable, Equatable {
+    package static let path = "/api/v1/sites/self"
+
+    package var site: SiteRecord
+    /// 32 bytes in base64url, from which the site's nodes derive their cluster secret and CA key.
+    package var secret: String
+    /// The base URLs of the head office.
+    package var parents: [String]
+    /// The keys whose rollouts the site accepts.
+    package var signers: [String]
+    /// The DNS names of the head office's hosted registries, as `host:port`.
+    package var registryHosts: [String] = []
+    /// The head office's hosted content, as patterns of access rules, such as `oci/site` and `go/corp.example`.
+    package var hostedContent: [String] = []
+
+    package init(site: SiteRecord, secret: String, parents: [String], signers: [String]) {
+        (self.site, self.secret, self.parents, self.signers) = (site, secret, parents, signers)
+    }
+}
