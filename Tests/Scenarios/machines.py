@@ -23,7 +23,7 @@ mkdir dev/pts && mount -t devpts -o newinstance,ptmxmode=666 none dev/pts && ln 
 for path in $shared; do mkdir -p ".$path" && mount --bind -o ro "$path" ".$path"; done
 echo "$name" >etc/hostname && printf "%b" "$hosts" >etc/hosts && : >etc/machine-id && : >etc/resolv.conf
 mkdir -p etc/docker && echo "$docker" >etc/docker/daemon.json
-rm -f etc/systemd/system/*.wants/docker.service etc/systemd/system/*.wants/containerd.service
+rm -f etc/systemd/system/*.wants/docker.service etc/systemd/system/*.wants/containerd.service etc/systemd/system/*.wants/podman*
 mkdir old && pivot_root . old && umount -l /old
 exec env -i container=other setpriv --bounding-set=-sys_module,-sys_time,-sys_rawio,-sys_boot,-syslog /lib/systemd/systemd'
 """
@@ -43,10 +43,11 @@ def build_package(case, source=ROOT, program=PROGRAM):
 
 
 class Machine:
-    """Its name is one of NAMES, which all resolve below corp.example."""
+    """NAMES resolve below corp.example. A machine with another name gets its address from a `Network`."""
 
-    def __init__(self, case, name):
-        self.address = f"10.48.0.{NAMES.index(name) + 1}"
+    def __init__(self, case, name, shared=()):
+        """The directories in `shared` are mounted read-only."""
+        self.address = f"10.48.0.{NAMES.index(name) + 1}" if name in NAMES else None
         unified = next(line.split()[1] for line in Path("/proc/mounts").read_text().splitlines() if line.split()[2] == "cgroup2")
         own = Path("/proc/self/cgroup").read_text().rpartition("0::")[2].strip()
         self.group = Path(unified + own) / f"edgenode-test-{uuid.uuid4().hex}"
@@ -58,7 +59,7 @@ class Machine:
             "folder": case.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-")),
             "image": str(ROOT / ".cache/systemd-root"),
             # A debug build needs the toolchain's libraries.
-            "shared": " ".join(re.findall(r"=> (\S+)/libswiftCore", libraries)),
+            "shared": " ".join([*re.findall(r"=> (\S+)/libswiftCore", libraries), *map(str, shared)]),
             "name": name,
             "hosts": "127.0.0.1 localhost\\n" + "".join(f"10.48.0.{n} {h}.corp.example {h}\\n" for n, h in enumerate(NAMES, 1)),
             "docker": '{"storage-driver": "vfs", "iptables": false, "ip-forward": false, "bridge": "none"}',

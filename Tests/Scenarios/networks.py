@@ -1,0 +1,47 @@
+"""Switched networks and NAT routers for the machines of machines.py, in namespaces with no route to any other host."""
+
+import itertools
+import subprocess
+
+
+class Network:
+    """The network PREFIX.0/24, whose router has the address PREFIX.254."""
+
+    def __init__(self, case, prefix):
+        self.prefix, self.numbers = prefix, itertools.count(10)
+        holder = subprocess.Popen(["unshare", "--net", "sh", "-c", "echo; exec cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        case.enterContext(holder)
+        assert holder.stdout.readline(), "no network namespace was created"
+        self.pid = str(holder.pid)
+        self.run(f"ip link add lan type bridge && ip address add {prefix}.254/24 dev lan && ip link set lan up")
+
+    def run(self, script):
+        subprocess.run(["nsenter", "-t", self.pid, "-n", "sh", "-ec", script], check=True, timeout=60)
+
+    def attach(self, host):
+        """Connects a machine, or another network's router, and gives it the next address."""
+        number = next(self.numbers)
+        host.address = f"{self.prefix}.{number}"
+        self.run(f"ip link add port{number} type veth peer eth0 netns {host.pid} && ip link set port{number} master lan up")
+        host.run(f"ip address add {host.address}/24 dev eth0 && ip link set eth0 up && ip route add default via {self.prefix}.254")
+
+
+class ShopNetwork(Network):
+    """A network behind NAT. All shops use the same addresses, and the WAN has no route to them."""
+
+    def __init__(self, case, wan):
+        super().__init__(case, "192.168.1")
+        wan.attach(self)
+        self.run("""
+            echo 1 >/proc/sys/net/ipv4/ip_forward
+            nft 'add table ip shop
+                 add chain ip shop outgoing { type nat hook postrouting priority 100; }
+                 add rule ip shop outgoing oifname eth0 masquerade
+                 add chain ip shop link { type filter hook forward priority 0; }'""")
+
+    def cut_link(self):
+        """Drops all packets to the WAN without an error, as a dead line does."""
+        self.run("nft add rule ip shop link oifname eth0 drop")
+
+    def restore_link(self):
+        self.run("nft flush chain ip shop link")
