@@ -22,6 +22,8 @@ package struct RegistrySettings: Sendable, Equatable {
     package var entries = PublicRegistries.all
     /// The registries that this node hosts, which accept pushes.
     package var hosted: [HostedRegistry] = []
+    /// The DNS names of the hosted registries. If empty, `tls.names` provides one.
+    package var hosts: [RegistryHost] = []
     /// Whether images of unlisted registries are requested from the parents.
     package var takesOthers = true
 }
@@ -62,6 +64,15 @@ extension RegistrySettings: RebuiltSection {
             checkAliases(of: entry.upstream, table)
         }
         readHosted(section.list("hosted"))
+        hosts = section.read("hosts", .registryHosts, or: [])
+        for host in hosts {
+            if host.isShort {
+                section.refuse(
+                    "hosts", "clients read \"\(host)\" as a Docker Hub user; add the domain or the port")
+            } else if entries.contains(where: { ([$0.upstream.host] + $0.upstream.aliases).contains(host) }) {
+                section.refuse("hosts", "\"\(host)\" is an upstream registry; use a DNS name of this node")
+            }
+        }
         chooseDefault(wanted, section)
         section.finish()
     }

@@ -14,6 +14,8 @@ package struct NameTable: Sendable, Equatable {
         package var addsLibrary: Bool
         /// Whether the entry is visible only to callers that may access the registry's private content.
         package var isPrivate: Bool
+        /// Whether the node or one of its parents hosts the registry.
+        package var isHosted = false
 
         package init(
             host: RegistryHost, aliases: [RegistryHost] = [], rewrites: RewriteChain = RewriteChain(),
@@ -38,6 +40,8 @@ package struct NameTable: Sendable, Equatable {
     package static let byteLimit = 1 << 20
 
     package var registries: [Registry] = []
+    /// The DNS names that precede hosted registries in image names, as in `hq.example:4890/site/app`.
+    package var hosts: [RegistryHost] = []
     /// The registry for image names that specify none, or nil if there is no default.
     package var defaultRegistry: Default?
     /// Modules that the node or its parents host.
@@ -71,6 +75,7 @@ extension NameTable: Codable {
             var rewrites: [[Rewrite]]
             var library: Bool
             var `private`: Bool
+            var hosted: Bool?
         }
 
         var version: Int
@@ -80,6 +85,7 @@ extension NameTable: Codable {
         var registries: [Entry]
         var modules: [String]
         var hashed: [HashedNames]
+        var hosts: [String]?
     }
 
     private static let version = 1
@@ -121,7 +127,9 @@ extension NameTable: Codable {
                     host: try RegistryHost(entry.name),
                     aliases: try bounded(entry.aliases).map { try RegistryHost($0) },
                     rewrites: RewriteChain(stages), addsLibrary: entry.library, isPrivate: entry.private))
+            registries[registries.count - 1].isHosted = entry.hosted ?? false
         }
+        hosts = try bounded(wire.hosts ?? []).map { try RegistryHost($0) }.filter { !$0.isShort }
         for glob in try bounded(wire.modules) {
             guard !glob.hasPrefix("re:") else { throw WireError.malformed("pattern is not a glob") }
             modules.append(try ModulePattern(try text(glob)))
@@ -134,7 +142,8 @@ extension NameTable: Codable {
             Wire.Entry(
                 name: registry.host.text, aliases: registry.aliases.map(\.text),
                 rewrites: registry.rewrites.stages.map { $0.map { Wire.Rewrite(from: $0.from, to: $0.to) } },
-                library: registry.addsLibrary, private: registry.isPrivate)
+                library: registry.addsLibrary, private: registry.isPrivate,
+                hosted: registry.isHosted ? true : nil)
         }
         let name: String? =
             switch defaultRegistry {
@@ -144,7 +153,7 @@ extension NameTable: Codable {
             }
         try Wire(
             version: Self.version, complete: isComplete, default: name, registries: entries,
-            modules: modules.map(\.text), hashed: hashed
+            modules: modules.map(\.text), hashed: hashed, hosts: hosts.isEmpty ? nil : hosts.map(\.text)
         ).encode(to: encoder)
     }
 }

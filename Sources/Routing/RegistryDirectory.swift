@@ -19,6 +19,10 @@ public struct RegistryDirectory: Sendable {
     private let freshFor: Duration
     /// The short registry names of this node, its parents and the members of its cluster.
     package let shortNames: ShortNames
+    /// The DNS names of the hosted registries: `HOST/site/app` is the repository `site/app`.
+    package let hosts: [RegistryHost]
+    /// The registries that this node or a parent hosts.
+    private let hosted: Set<RegistryHost>
 
     /// - Throws: `RegistryDirectoryError.taken` if two registries share a name or an alias, or `.noDefault`
     ///   if the default is not among them.
@@ -31,11 +35,13 @@ public struct RegistryDirectory: Sendable {
         if let defaultHost, positions[defaultHost] == nil { throw .noDefault(defaultHost) }
     }
 
-    /// - Parameter inherited: the names from other nodes. A name in `upstreams` takes precedence.
+    /// - Parameters:
+    ///   - inherited: the names from other nodes. A name in `upstreams` takes precedence.
+    ///   - hosts: the DNS names of the hosted registries. A registry with the same name takes precedence.
     /// - Throws: `RegistryDirectoryError.taken` if two of `upstreams` share a name or an alias.
     package init(
         _ upstreams: [RegistryUpstream], defaultHost: RegistryHost?, parents: [Upstream],
-        inherited: NameTable,
+        inherited: NameTable, hosts: [RegistryHost] = [],
         freshFor: Duration
     ) throws(RegistryDirectoryError) {
         var positions: [RegistryHost: Int] = [:]
@@ -67,6 +73,9 @@ public struct RegistryDirectory: Sendable {
         for position in all.indices where all[position].host == .dockerHub {
             all[position].ambiguousNames = shortNames
         }
+        self.hosts = hosts.filter { positions[$0] == nil }
+        hosted = Set(
+            upstreams.compactMap(\.hosted?.host) + inherited.registries.filter(\.isHosted).map(\.host))
         self.upstreams = Array(all.prefix(upstreams.count))
         (self.all, self.positions, self.shortNames) = (all, positions, shortNames)
         (self.parents, self.defaultHost, self.freshFor) = (parents, defaultHost, freshFor)
@@ -85,10 +94,11 @@ public struct RegistryDirectory: Sendable {
             let isPrivate =
                 upstream.hosted != nil || upstream.push != nil || upstream.wantsCertificate
                 || needsCredentials(upstream.host)
-            let entry = NameTable.Registry(
+            var entry = NameTable.Registry(
                 host: upstream.host, aliases: upstream.aliases,
                 rewrites: RewriteChain([upstream.rewrites] + upstream.parentRewrites.stages),
                 addsLibrary: upstream.addsLibrary, isPrivate: isPrivate)
+            entry.isHosted = hosted.contains(upstream.host)
             let isPlain = entry == NameTable.Registry(host: upstream.host, isPrivate: isPrivate)
             return isPlain && !upstream.host.isShort && upstream.host != defaultHost ? nil : entry
         }
@@ -101,7 +111,8 @@ public struct RegistryDirectory: Sendable {
     ///
     /// The `ns` query parameter takes precedence. Next comes the path's first segment, if it has the form of
     /// a host or names a known registry, and then the default registry. If `ns` and the segment name the same
-    /// registry, the segment is not part of the repository name.
+    /// registry, the segment is not part of the repository name. One of `hosts`, in either place, leaves the
+    /// registry to the rest of the path.
     /// - Parameters:
     ///   - path: the percent-decoded text between `/v2/` and `/manifests/`, `/blobs/` or `/tags/`.
     ///   - namespace: the value of `ns`, if there is one.
@@ -111,6 +122,10 @@ public struct RegistryDirectory: Sendable {
         path: String, namespace: String?
     ) throws(RegistryDirectoryError) -> (repository: Repository, upstream: RegistryUpstream) {
         let (named, rest) = split(path)
+        if let host = dnsName(namespace ?? named) {
+            let path = try hostedPath(dnsName(named) == host ? String(rest) : path, at: host)
+            return try resolve(path: path, namespace: nil)
+        }
         let upstream: RegistryUpstream
         var name = rest
         if let namespace {
@@ -144,10 +159,12 @@ public struct RegistryDirectory: Sendable {
     }
 
     /// Parses an image name from a user without applying aliases or rewrites. `site/app` refers to the
-    /// registry `site` if one exists; `docker.io/site/app` always refers to Docker Hub.
+    /// registry `site` if one exists; `docker.io/site/app` always refers to Docker Hub. One of `hosts` is
+    /// dropped.
     package func image(parsing text: String) throws(RegistryNameError) -> ImageReference {
         let image = try ImageReference(parsing: text)
-        return text.firstSegment.map { ImageReference.isHost($0) } == false ? qualified(image) : image
+        return text.firstSegment.map { ImageReference.isHost($0) } == false
+            ? qualified(image) : (try? withoutHost(image)) ?? image
     }
 
     /// Applies aliases and rewrites to an image.
@@ -155,9 +172,44 @@ public struct RegistryDirectory: Sendable {
     package func canonical(
         _ image: ImageReference
     ) throws(RegistryDirectoryError) -> (image: ImageReference, upstream: RegistryUpstream) {
+        let image = try withoutHost(image)
         let upstream = try known(image.repository.registry.text)
         let repository = try repository(image.repository.name.text, of: upstream)
         return (ImageReference(repository, tag: image.tag, digest: image.digest), upstream)
+    }
+
+    /// Returns a name or a pattern without its first segment if that is one of `hosts`, and otherwise nil.
+    /// - Throws: `RegistryDirectoryError.notHosted`.
+    package func removingHost(from text: String) throws(RegistryDirectoryError) -> String? {
+        let (named, rest) = split(text)
+        guard let host = dnsName(named) else { return nil }
+        return try hostedPath(String(rest), at: host)
+    }
+
+    private func withoutHost(_ image: ImageReference) throws(RegistryDirectoryError) -> ImageReference {
+        guard let path = try removingHost(from: "\(image.repository)") else { return image }
+        let (registry, name) = split(path)
+        do throws(RegistryNameError) {
+            let repository = try Repository(RegistryHost(registry ?? ""), RepositoryName(name))
+            return ImageReference(repository, tag: image.tag, digest: image.digest)
+        } catch {
+            throw .name(error)
+        }
+    }
+
+    private func dnsName(_ text: String?) -> RegistryHost? {
+        hosts.first { $0.text.utf8.count == text?.utf8.count && $0.text == text?.lowercased() }
+    }
+
+    /// Returns the path after one of `hosts` in a form that starts with its registry. A public default registry
+    /// does not apply, or a misspelled or new registry would resolve to a stranger's image.
+    private func hostedPath(_ path: String, at host: RegistryHost) throws(RegistryDirectoryError) -> String {
+        if let named = split(path).host {
+            if dnsName(named) == nil { return path }
+        } else if let defaultHost, hosted.contains(defaultHost) {
+            return "\(defaultHost)/\(path)"
+        }
+        throw .notHosted(host, path: String(path.prefix(300)))
     }
 
     private func qualified(_ image: ImageReference) -> ImageReference {
@@ -178,7 +230,8 @@ public struct RegistryDirectory: Sendable {
         do throws(RegistryNameError) { host = try RegistryHost(text) } catch { throw .name(error) }
         if let upstream = upstream(host) { return upstream }
         guard !parents.isEmpty else {
-            throw shortNames.contains(host.text[...]) ? .elsewhere(host) : .unknown(host)
+            throw shortNames.contains(host.text[...]) || hosted.contains(host)
+                ? .elsewhere(host) : .unknown(host)
         }
         return RegistryUpstream(host, through: parents, freshFor: freshFor)
     }
@@ -204,7 +257,7 @@ public struct RegistryDirectory: Sendable {
         // `corp.example:5000`.
         if let mark = segment.lastIndex(of: "_") {
             let host = "\(segment[..<mark]):\(segment[segment.index(after: mark)...])"
-            if positions[RegistryHost(trusted: host)] != nil
+            if positions[RegistryHost(trusted: host)] != nil || dnsName(host) != nil
                 || !parents.isEmpty && ImageReference.isHost(segment[..<mark])
                     && (try? RegistryHost(host)) != nil
             {
@@ -267,6 +320,8 @@ public enum RegistryDirectoryError: Error, Equatable, CustomStringConvertible {
     case elsewhere(RegistryHost)
     /// The path names no registry, and there is no default.
     case noRegistry(String)
+    /// The path after the DNS name of the hosted registries starts with none of them.
+    case notHosted(RegistryHost, path: String)
     case taken(RegistryHost)
     case noDefault(RegistryHost)
 
@@ -282,6 +337,8 @@ public enum RegistryDirectoryError: Error, Equatable, CustomStringConvertible {
                 + "registry.public = false, a [[registry.upstream]] of that name)"
         case .noRegistry(let path):
             "\(QuotedText(path)) does not include a registry, and this node has no default registry; prefix the name with its registry"
+        case .notHosted(let host, let path):
+            "\(QuotedText(path)) does not start with a registry of \(host); write \(host)/REGISTRY/NAME, as the image was pushed"
         case .taken(let host): "\(host) is the name or alias of two registries; use it for only one"
         case .noDefault(let host): "the default registry \(host) is not configured"
         }
@@ -295,7 +352,7 @@ extension RegistryDirectory {
     package func stored(_ image: ImageReference) throws(RegistryDirectoryError) -> ImageReference {
         do throws(RegistryDirectoryError) { return try resolve(image).image } catch {
             switch error {
-            case .unknown: return image
+            case .unknown, .notHosted: return image
             default: throw error
             }
         }

@@ -35,7 +35,10 @@ package struct PinPattern: Sendable {
 
     package func subject(_ text: String) -> ContentSelector {
         // xargs passes on the carriage returns of a list written on Windows.
-        ContentSelector(TextDecoding.word(text), registries: registries)
+        let name = TextDecoding.word(text)
+        // On port 443, a hosted image without a tag has the form of a module path.
+        if !name.contains("@"), (try? directory.removingHost(from: name)) != nil { return .image(name) }
+        return ContentSelector(name, registries: registries)
     }
 
     package func parse(_ subjects: [String]) throws(CommandFailure) -> [String] {
@@ -106,8 +109,36 @@ package struct PinPattern: Sendable {
         do throws(RegistryDirectoryError) { return try directory.canonical(image).image } catch {
             // Leave it to the node to explain why it does not serve the image.
             if case .elsewhere = error { return image }
+            if case .unknown = error, let name = clientName(for: String(text.drop { $0 != "/" }.dropFirst()))
+            {
+                throw CommandFailure(.usage, "\(error). For the hosted image, write \(name)")
+            }
             throw CommandFailure(.usage, "\(error)")
         }
+    }
+
+    /// Checks that container clients resolve a name from a manifest as this node does.
+    /// - Parameter isStrict: whether a mismatch is an error if there is a name to use instead.
+    /// - Returns: a warning if they do not.
+    package func checkClientName(_ text: String, isStrict: Bool) throws(CommandFailure) -> String? {
+        guard let registry = text.firstSegment, directory.shortNames.contains(registry) else { return nil }
+        let problem =
+            "clients read \(text) as the Docker Hub image docker.io/\(text), not as an image of the registry \"\(registry)\""
+        guard let name = clientName(for: text) else {
+            return
+                "\(problem); set registry.hosts = [\"HOST:PORT\"] on the node that has this registry, and write HOST:PORT/\(text)"
+        }
+        if isStrict { throw CommandFailure(.badData, "\(problem); write \(name)") }
+        return "\(problem); write \(name)"
+    }
+
+    /// Returns the name that clients need for an image whose registry has a short name, if there is one.
+    private func clientName(for text: String) -> String? {
+        guard let first = text.firstSegment, directory.shortNames.contains(first) else { return nil }
+        if let host = try? directory.known(String(first)).host, !host.isShort {
+            return host.text + text.dropFirst(first.count)
+        }
+        return directory.hosts.first.map { "\($0)/\(text)" }
     }
 
     /// Returns a pattern over the store's reference names, which consist of registry, full repository and
@@ -122,6 +153,10 @@ package struct PinPattern: Sendable {
             throw CommandFailure(
                 .usage, "\(text): a pattern must begin with a registry, such as docker.io/library/*")
         }
-        return "oci/\(text)"
+        do throws(RegistryDirectoryError) {
+            return "oci/\(try directory.removingHost(from: text) ?? text)"
+        } catch {
+            throw CommandFailure(.usage, "\(error)")
+        }
     }
 }

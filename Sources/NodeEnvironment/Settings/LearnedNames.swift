@@ -61,6 +61,8 @@ package struct LearnedNames: Codable, Sendable, Equatable {
                     NameTable.Registry(host: $0, isPrivate: registry.isPrivate)
                 }
             }
+            let hosts = merged.hosts
+            merged.hosts += table.hosts.filter { !hosts.contains($0) }
             let modules = merged.modules
             merged.modules += table.modules.filter { !modules.contains($0) }
         }

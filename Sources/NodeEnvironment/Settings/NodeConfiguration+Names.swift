@@ -13,6 +13,24 @@ extension NodeConfiguration {
         return (registry.hosted.map(\.host) + mirrored).filter(\.isShort)
     }
 
+    /// The DNS names of the registries that this node and its parents host, as they appear in image names:
+    /// `host:port`, or `host` for port 443.
+    package var registryHosts: [String] { dnsNames.map(\.text) }
+
+    private var dnsNames: [RegistryHost] {
+        let own = registry.hosts.isEmpty ? [defaultDNSName].compactMap(\.self) : registry.hosts
+        return own + inherited.hosts.filter { !own.contains($0) }
+    }
+
+    private var defaultDNSName: RegistryHost? {
+        let address = node.listen.first { !$0.isLoopback } ?? node.listen.first
+        guard !registry.hosted.isEmpty, let name = https.names.first?.description, let port = address?.port,
+            port != 0
+        else { return nil }
+        let host = name.contains(":") ? "[\(name)]" : name
+        return try? RegistryHost(port == 443 && ImageReference.isHost(host) ? host : "\(host):\(port)")
+    }
+
     /// `go.private`, and the modules that parents host.
     package var privateModules: ModulePatterns {
         let own = go.private.patterns
@@ -37,6 +55,7 @@ extension NodeConfiguration {
             return try RegistryDirectory(
                 registryUpstreams(credentials) + registry.hosted.map { RegistryUpstream(hosting: $0) },
                 defaultHost: defaultRegistry, parents: parentsForOthers, inherited: inherited,
+                hosts: dnsNames,
                 freshFor: registry.freshFor)
         } catch {
             throw CommandFailure(.configuration, "registry: \(error)")
@@ -50,10 +69,14 @@ extension NodeConfiguration {
             paths.map { path in String(path.prefix { $0 != "/" }) })
     }
 
-    /// One warning for each short name in a rule that is not a registry of this node or of its parents.
+    /// One warning for each short name or DNS name in a rule that is not a registry of this node or of its parents.
     package var unknownNameWarnings: [String] {
         guard inherited.isComplete, let directory = try? registryDirectory() else { return [] }
         return registriesInRules.sorted().compactMap { name in
+            if directory.hosts.contains(where: { $0.text == name }) {
+                return
+                    "an access or policy rule for \(name)/... matches nothing; remove \"\(name)/\" from its pattern"
+            }
             guard let host = try? RegistryHost(name), host.isShort, !directory.namesRegistry("\(name)/")
             else { return nil }
             return
@@ -96,6 +119,7 @@ extension NodeConfiguration {
         let closed = logins.union(inherited.registries.filter(\.isPrivate).map(\.host))
         let entries = directory.entries { closed.contains($0) }
         table.registries = entries + inherited.registries.filter { directory.upstream($0.host) == nil }
+        table.hosts = dnsNames
         let isHidden = registry.inheritsDefault && inherited.defaultRegistry == .hidden
         table.defaultRegistry = isHidden ? .hidden : defaultRegistry.map { .registry($0) }
         let own = go.hosted.flatMap(\.modules.patterns)

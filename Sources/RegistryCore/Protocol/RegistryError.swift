@@ -81,7 +81,7 @@ extension RegistryError {
         case .name: self.init(.badRequest, .nameInvalid, "\(error)")
         // `Retry-After` marks the 404 as not authoritative, so a node that mirrors this one may fetch the
         // image elsewhere.
-        case .unknown, .elsewhere:
+        case .unknown, .elsewhere, .notHosted:
             self.init(.notFound, .nameUnknown, "\(error)", headers: ["Retry-After": "60"])
         case .noRegistry, .taken, .noDefault: self.init(.notFound, .nameUnknown, "\(error)")
         }
