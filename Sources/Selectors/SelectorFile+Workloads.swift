@@ -7,7 +7,8 @@ extension SelectorFile {
     private static let fileLimit = 10_000
 
     /// Returns the images of a Kubernetes manifest, a compose file or a Dockerfile.
-    static func images(in text: String, _ kind: WorkloadFile.Kind, path: String) throws(CommandFailure)
+    static func images(in text: String, _ kind: WorkloadFile.Kind, path: String, warnings: inout [String])
+        throws(CommandFailure)
         -> [Line]
     {
         let name = path == "-" ? "standard input" : path
@@ -18,16 +19,24 @@ extension SelectorFile {
                 own
             }
         }
-        return try WorkloadFile(text, kind: kind, named: name, variables: variables).images.map {
-            Line(name: "oci:\($0.name)", location: "\(name):\($0.line)")
+        let file = try WorkloadFile(text, kind: kind, named: name, variables: variables)
+        warnings += file.warnings
+        return file.images.map {
+            Line(name: "oci:\($0.name)", location: "\(name):\($0.line)", isInferred: $0.isInferred)
         }
     }
 
-    /// Returns the images of all such files in a directory and below it. Hidden entries are skipped.
-    static func images(below directory: String) throws(CommandFailure) -> [Line] {
+    /// Returns the images of all such files in a directory and below it. Hidden entries are skipped,
+    /// and symbolic links are followed.
+    static func images(below directory: String, warnings: inout [String]) throws(CommandFailure) -> [Line] {
         var (lines, failures, count) = ([Line](), [String](), 0)
         var waiting = [directory.hasSuffix("/") ? directory : directory + "/"]
+        var visited: Set<[UInt]> = []
         while let folder = waiting.popLast() {
+            var status = stat()
+            if stat(folder, &status) == 0, !visited.insert([status.st_dev, status.st_ino]).inserted {
+                continue
+            }
             guard let names = try? FileManager.default.contentsOfDirectory(atPath: folder) else {
                 throw CommandFailure(.noInput, "\(folder): the directory cannot be read")
             }
@@ -37,15 +46,17 @@ extension SelectorFile {
                     .usage, "\(directory) has more than \(fileLimit) entries; name a smaller directory")
             }
             for name in names.sorted() where !name.hasPrefix(".") {
-                var status = stat()
-                if lstat(folder + name, &status) == 0, status.st_mode & S_IFMT == S_IFDIR {
+                if isDirectory(folder + name) {
                     waiting.append(folder + name + "/")
                 } else if let kind = name.hasSuffix(".json") ? .yaml : WorkloadFile.kind(named: name) {
                     do throws(CommandFailure) {
                         let text = try text(of: folder + name)
                         guard !name.hasSuffix(".json") || text.contains("\"apiVersion\"") else { continue }
-                        lines += try images(in: text, kind, path: folder + name)
+                        lines += try images(in: text, kind, path: folder + name, warnings: &warnings)
                     } catch { failures.append(error.message) }
+                } else if access(folder + name, F_OK) != 0 {
+                    warnings.append(
+                        "\(folder + name): skipped a symbolic link whose target is missing or inaccessible")
                 }
             }
         }

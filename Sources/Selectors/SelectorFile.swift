@@ -17,7 +17,12 @@ package enum SelectorFile {
         /// The file name and line number; nil for an argument.
         package let location: String?
 
-        package init(name: String, location: String?) { (self.name, self.location) = (name, location) }
+        /// Whether the name is only presumed to be an image, so that a node that cannot serve it skips it.
+        package let isInferred: Bool
+
+        package init(name: String, location: String?, isInferred: Bool = false) {
+            (self.name, self.location, self.isInferred) = (name, location, isInferred)
+        }
 
         /// Prefixes a failure that concerns this name with the name's location.
         package func failure(_ failure: CommandFailure) -> CommandFailure {
@@ -26,8 +31,9 @@ package enum SelectorFile {
     }
 
     /// Returns nil if the argument is itself the name of a module or an image.
+    /// - Parameter warnings: receives the places that may name an image and were skipped.
     /// - Throws: `CommandFailure` naming the file and the line that cannot be parsed.
-    package init?(_ argument: String) throws(CommandFailure) {
+    package init?(_ argument: String, warnings: inout [String]) throws(CommandFailure) {
         let argument = Self.program(in: argument) ?? argument
         guard !["http://", "https://"].contains(where: argument.hasPrefix) else {
             throw CommandFailure(
@@ -44,15 +50,18 @@ package enum SelectorFile {
         }
         guard let text, kind == nil else {
             let lines =
-                if let text, let kind { try Self.images(in: text, kind, path: argument) } else {
-                    try Self.images(below: argument)
+                if let text, let kind {
+                    try Self.images(in: text, kind, path: argument, warnings: &warnings)
+                } else {
+                    try Self.images(below: argument, warnings: &warnings)
                 }
             guard !lines.isEmpty else {
                 throw CommandFailure(
                     text == nil ? .noInput : .badData,
-                    text == nil
-                        ? "\(name) has no go.mod, and no Kubernetes manifest, compose file or Dockerfile that names an image"
-                        : "\(name) names no image of a container or a compose service")
+                    warnings.map { $0 + "\n" }.joined()
+                        + (text == nil
+                            ? "\(name) has no go.mod, and no Kubernetes manifest, compose file or Dockerfile that names an image"
+                            : "\(name) names no image of a container or a compose service"))
             }
             self = .list(lines)
             return

@@ -5,9 +5,10 @@ import Workloads
 
 extension KeepSettings {
     /// Reads the sources and returns the images that they name. Blocks.
-    package func images(_ parser: PinPattern) throws(CommandFailure) -> [String] {
+    package func images(_ parser: PinPattern, warn: (String) -> Void) throws(CommandFailure) -> [String] {
         var request = WarmRequest()
         for source in sources { try request.add(source, parser) }
+        request.warnings.forEach(warn)
         guard request.modules.items.isEmpty else {
             throw CommandFailure(
                 .usage, "\(request.modules.items[0]) is a module; list modules in a [[warm]] with pin = true")

@@ -167,6 +167,7 @@ package final class ScheduledWarming: Sendable {
 
     private func fetch(_ list: WarmSettings, _ plan: WarmPlan) async throws -> PrefetchPlan.Summary {
         var request = try list.request(plan.parser)
+        for warning in request.warnings { logger.warning("warming \(list.name): \(warning)") }
         try await request.selectTags(from: plan.content, plan.parser) {
             logger.info("warming \(list.name): \($0)")
         }

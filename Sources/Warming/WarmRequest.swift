@@ -16,13 +16,15 @@ package struct WarmRequest {
     package private(set) var pins: [ImageReference: String] = [:]
     /// The images and tag selectors as they were written.
     package private(set) var imageNames: [SelectorFile.Line] = []
+    /// The places in the sources that may name an image and were skipped.
+    package private(set) var warnings: [String] = []
 
     /// - Parameter platforms: empty for all platforms.
     package init(platforms: [Platform] = []) { images = ImageList(platforms) }
 
     /// Adds a module, an image, or a file that lists them.
     package mutating func add(_ subject: String, _ parser: PinPattern) throws(CommandFailure) {
-        switch try SelectorFile(subject) {
+        switch try SelectorFile(subject, warnings: &warnings) {
         case nil: try add(SelectorFile.Line(name: subject, location: nil), parser)
         case .sums(let sums): modules.add(sums)
         case .module(let file):
@@ -35,7 +37,11 @@ package struct WarmRequest {
             var failures: [CommandFailure] = []
             for line in lines where failures.count < 20 {
                 do throws(CommandFailure) { try add(line, parser) } catch {
-                    failures.append(line.failure(error))
+                    if line.isInferred {
+                        warnings.append("\(line.location ?? subject): skipped: \(error.message)")
+                    } else {
+                        failures.append(line.failure(error))
+                    }
                 }
             }
             if let first = failures.first {

@@ -59,17 +59,20 @@ struct ConfigCommand: ParsableCommand {
         private static func checkSources(_ configuration: NodeConfiguration) -> [CommandFailure] {
             guard let parser = try? PinPattern(configuration) else { return [] }
             var failures: [(key: String, failure: CommandFailure)] = []
+            func warn(_ text: String) { Terminal.printError("edgenode: warning: \(text)") }
             for list in configuration.warm {
-                do { _ = try list.request(parser) } catch {
+                do { for warning in try list.request(parser).warnings { warn(warning) } } catch {
                     failures.append(("warm.what of \(list.name)", error))
                 }
             }
-            do { _ = try configuration.keep.images(parser) } catch { failures.append(("keep.images", error)) }
+            do { _ = try configuration.keep.images(parser, warn: warn) } catch {
+                failures.append(("keep.images", error))
+            }
             return failures.compactMap { key, failure in
                 guard [.noInput, .unavailable].contains(failure.status) else {
                     return CommandFailure(.configuration, "\(key): \(failure)")
                 }
-                Terminal.printError("edgenode: warning: \(key): \(failure)")
+                warn("\(key): \(failure)")
                 return nil
             }
         }

@@ -143,7 +143,10 @@ struct ExportCommand: AsyncParsableCommand {
     private static func add(
         _ subject: String, to request: inout ExportRequest, _ parser: PinPattern
     ) throws(CommandFailure) {
-        switch try SelectorFile(subject) {
+        var warnings: [String] = []
+        let file = try SelectorFile(subject, warnings: &warnings)
+        for warning in warnings { Terminal.printError("warning: \(warning)") }
+        switch file {
         case nil: try add(named: subject, to: &request, parser)
         case .sums(let sums): add(sums, to: &request)
         case .module, .workspace:

@@ -87,7 +87,8 @@ struct RolloutCreateCommand: AsyncParsableCommand {
         }
         draft.images = request.imageNames.map { RolloutDraft.Image(name: $0.name, location: $0.location) }
         draft.files = try await moduleFiles(request.modules, client)
-        let change = try await client.changeRollout(name, draft: draft)
+        var change = try await client.changeRollout(name, draft: draft)
+        change.notes += request.warnings
         let fleet = try await client.fleet()
         let sites = RolloutStatus(name, in: fleet)?.rollout.sites ?? 0
         for (option, selectors) in [("--to", to), ("--canary", canary)] {

@@ -70,6 +70,7 @@ struct WarmCommand: AsyncParsableCommand {
         var request = WarmRequest(
             platforms: allPlatforms ? [] : platform.isEmpty ? [.ofThisMachine] : platform)
         for subject in subjects { try request.add(subject, parser) }
+        for warning in request.warnings { Terminal.printError("warning: \(warning)") }
         if toolchains {
             for platform in platform.isEmpty ? [.ofThisMachine] : platform {
                 request.addToolchains(for: platform)

@@ -13,6 +13,7 @@ import PullThrough
 import Replication
 import StatusReport
 import Support
+import Synchronization
 import Warming
 import Workloads
 
@@ -110,9 +111,16 @@ struct FleetComponents: Sendable {
             transport: serving.transport, pins: pins)
         async let sharing: Void = sharePins(
             persistent.hosting.content, logger: persistent.output.logger("hosting"))
+        let logger = persistent.output.logger("keep")
+        // The files are read at every interval.
+        let logged = Mutex(Set<String>())
         await keeper.run(
             ImageKeeper.Plan(settings, prefetcher: Self.prefetcher(serving, persistent)) {
-                try settings.images(names)
+                try settings.images(names) { warning in
+                    if logged.withLock({ $0.insert(warning).inserted }) {
+                        logger.warning("keep.images: \(warning)")
+                    }
+                }
             })
         await database
         await sharing

@@ -8,12 +8,13 @@ package enum Variables {
 
     private static let lengthLimit = 4096
 
-    /// Parses the `NAME=value` lines of a compose project's .env file.
+    /// Parses the `NAME=value` and `NAME: value` lines of a compose project's .env file.
     package static func parse(environmentFile text: String) -> [String: String] {
         var values: [String: String] = [:]
         for line in text.split(whereSeparator: \.isNewline).map({ TextDecoding.trimmed($0) })
         where !line.hasPrefix("#") {
-            guard let equals = line.firstIndex(of: "="), let name = line[..<equals].split(separator: " ").last
+            guard let equals = line.firstIndex(where: "=:".contains),
+                let name = line[..<equals].split(separator: " ").last
             else { continue }
             let value = TextDecoding.trimmed(line[equals...].dropFirst())
             let bare = value.first.flatMap { "\"'".contains($0) ? $0 : nil }.map { quote in

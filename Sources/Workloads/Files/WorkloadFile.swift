@@ -4,29 +4,36 @@ import Support
 package struct WorkloadFile: Sendable, Equatable {
     package enum Kind: Sendable { case yaml, dockerfile }
 
-    package struct Image: Sendable, Equatable {
+    package struct Image: Sendable, Hashable {
         package let name: String
         package let line: Int
+        /// Whether the image was recognized by the name of its key, in a document whose schema is unknown.
+        package var isInferred = false
     }
 
     /// Something that prevents the file, or one of its images, from being read.
-    struct Problem: Error {
+    struct Problem: Error, Hashable {
         let line: Int
         let reason: String
     }
 
     package let images: [Image]
+    /// The places that may name an image and were skipped, each with the file's name and the line.
+    package let warnings: [String]
 
     /// - Parameter variables: the values for `${NAME}` in a compose file.
     /// - Throws: `CommandFailure.badData` that names each problem with its line.
     package init(_ text: String, kind: Kind, named name: String, variables: [String: String] = [:])
         throws(CommandFailure)
     {
-        var problems: [Problem] = []
+        var (problems, skipped) = ([Problem](), [Problem]())
         images =
             kind == .yaml
-            ? YAMLImages.read(text, variables: variables, problems: &problems)
+            ? YAMLImages.read(text, variables: variables, problems: &problems, warnings: &skipped)
             : DockerfileImages.read(text, problems: &problems)
+        warnings = Set(skipped).sorted { ($0.line, $0.reason) < ($1.line, $1.reason) }.map {
+            "\(name):\($0.line): \($0.reason)"
+        }
         guard problems.isEmpty else {
             throw CommandFailure(
                 .badData,

@@ -17,6 +17,19 @@ struct YAMLNode {
     var sequence: [YAMLNode]? { if case .sequence(let items) = value { items } else { nil } }
     var mapping: [Entry]? { if case .mapping(let entries) = value { entries } else { nil } }
 
+    /// The entries of a mapping, followed by those that are merged into it with `<<` and not overridden.
+    var mergedEntries: [Entry] {
+        let own = mapping ?? []
+        var found = own.filter { !$0.key.hasSuffix("<<") }
+        var keys = Set(found.map(\.key))
+        for (key, merged) in own where key.hasSuffix("<<") {
+            for base in merged.sequence ?? [merged] {
+                found += base.mergedEntries.filter { keys.insert($0.key).inserted }
+            }
+        }
+        return found
+    }
+
     /// Does not follow merge keys.
     subscript(key: String) -> YAMLNode? { mapping?.last { $0.key == key }?.value }
 }
