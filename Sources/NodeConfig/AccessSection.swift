@@ -72,7 +72,7 @@ extension AccessSection: RebuiltSection {
             }
         }
         readLoginRegistries(section, registry)
-        for label in settings.labels where !label.hasPrefix("network:") && !label.hasPrefix("cert:") {
+        for label in settings.labels where !["network:", "cert:", "site:"].contains(where: label.hasPrefix) {
             let name = label.drop { $0 != ":" }.dropFirst().prefix { $0 != "/" }
             if !identity.providers.contains(where: { $0.name == name }) {
                 section.warn(

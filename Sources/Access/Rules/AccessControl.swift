@@ -15,14 +15,20 @@ public enum AccessResource: Hashable, Sendable {
     case node
 }
 
-/// The role of a user or token, which rules can refer to. Each role includes the lower ones. A role alone
-/// grants nothing.
+/// The role of a user or token, which rules can refer to. A role alone grants no content.
 public enum AccessRole: Int, Sendable, CaseIterable, Comparable {
     case viewer
+    /// A viewer that may also create, promote and roll back rollouts.
+    case deployer
     case `operator`
     case admin
 
     public static func < (a: AccessRole, b: AccessRole) -> Bool { a.rawValue < b.rawValue }
+
+    /// Each role includes the lower ones, except that an operator is not a deployer.
+    package func includes(_ other: AccessRole) -> Bool {
+        self >= other && (self, other) != (.operator, .deployer)
+    }
 }
 
 /// The identity and permissions of an admitted client.

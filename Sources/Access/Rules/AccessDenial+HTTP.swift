@@ -43,7 +43,7 @@ extension Admission {
     /// - Parameter why: the purpose for which the role is needed, such as `to clear alarms`.
     /// - Throws: the denial for a client without the role.
     package func demand(_ role: AccessRole, _ why: String, _ request: Request) throws(AccessDenial) {
-        if let own = self.role, own >= role { return }
+        if self.role?.includes(role) == true { return }
         if let rejectionReason { throw rejectionReason }
         let words = "a user or token of this node with the role \(role.name) is required \(why)"
         if let user { throw .forbidden(reason: "\(words); \(user) does not have that role") }

@@ -56,7 +56,7 @@ extension AccessRule.Audience {
                 self = .role(role)
             case "user": self = .user(name)
             case "token": self = .token(name)
-            case "oidc", "cert": self = .label(text)
+            case "oidc", "cert", "site": self = .label(text)
             case "group" where name.contains("/"), "claim" where name.contains("/") && name.contains("="):
                 self = .label(text)
             case "network" where IPNetwork(name) != nil: self = .label(text)
@@ -81,7 +81,7 @@ extension AccessRule.Audience {
 }
 
 extension AccessRole {
-    /// The spelling used in the configuration: `viewer`, `operator` or `admin`.
+    /// The spelling used in the configuration: `viewer`, `deployer`, `operator` or `admin`.
     public var name: String { "\(self)" }
 
     public init?(name: String) {
@@ -100,6 +100,8 @@ package struct Principal: Hashable, Sendable {
         case certificate
         /// Known only by its network.
         case client
+        /// A node of an enrolled site.
+        case site
     }
 
     let kind: Kind
@@ -113,7 +115,7 @@ package struct Principal: Hashable, Sendable {
     /// The name used in logs and responses.
     package var description: String { "\(kind.rawValue) \(name)" }
 
-    func has(_ least: AccessRole) -> Bool { role.map { $0 >= least } ?? false }
+    func has(_ least: AccessRole) -> Bool { role?.includes(least) == true }
 }
 
 extension Principal {

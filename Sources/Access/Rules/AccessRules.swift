@@ -19,10 +19,17 @@ public final class AccessRules: AccessControl {
         case command
     }
 
+    private struct RolloutSource {
+        let resources: @Sendable (_ site: String) -> [RolloutResources]
+    }
+
     private let settings: AccessSettings
     private let users: [String: AccessUser]
     private let tokens: [Digest: AccessToken]
     private let authorizer: Authorizer
+    private let siteAuthorizer: Authorizer
+    private let sites = Mutex<(any SiteLogins)?>(nil)
+    private let rollouts = Mutex(RolloutSource { _ in [] })
     /// The names of the users and tokens that were revoked after these rules were created.
     private let revoked = Mutex<Set<String>>([])
     private let commandToken: AccessToken?
@@ -75,6 +82,7 @@ public final class AccessRules: AccessControl {
         users = Dictionary(settings.users.map { ($0.name, $0) }) { first, _ in first }
         tokens = Dictionary(settings.tokens.map { ($0.digest, $0) }) { _, last in last }
         authorizer = Authorizer(rules: settings.rules, lists: settings.lists)
+        siteAuthorizer = Authorizer(rules: settings.rules, lists: settings.lists.map(\.forSites))
         commandToken = commandSecret.map {
             AccessToken(secret: $0, name: "command", role: .admin)
         }
@@ -89,6 +97,27 @@ public final class AccessRules: AccessControl {
     /// Stops the password-checking thread once the pending checks are done.
     public func stop() async { await checker?.stop() }
 
+    /// Starts accepting the tokens of enrolled sites.
+    package func connect(sites logins: any SiteLogins) { sites.withLock { $0 = logins } }
+
+    /// Lets each enrolled site pull the content of its rollouts. `resources` is called on the event loop.
+    package func connect(rollouts resources: @escaping @Sendable (_ site: String) -> [RolloutResources]) {
+        rollouts.withLock { $0 = RolloutSource(resources: resources) }
+    }
+
+    /// Returns the enrolled site and the key of the node whose token a request carries.
+    package func site(of request: Request) -> (site: String, node: String)? {
+        guard request.mayCarrySecrets, let header = request.headers["Authorization"] else { return nil }
+        switch ClientCredential(parsing: header) {
+        case .bearer(let token), .basic(_, let token): return site(forToken: token)
+        case .empty, .unusable: return nil
+        }
+    }
+
+    private func site(forToken token: String) -> (site: String, node: String)? {
+        token.hasPrefix(AccessToken.sitePrefix) ? sites.withLock { $0 }?.site(forToken: token) : nil
+    }
+
     public var isOpen: Bool { settings.rules.isEmpty && settings.lists.isEmpty }
 
     /// Revokes every user and token that is not listed with the same secret and at least its role. A later call can
@@ -99,10 +128,10 @@ public final class AccessRules: AccessControl {
             Dictionary(grouping: users, by: \.name), Dictionary(grouping: tokens, by: \.name)
         )
         let removedUsers = settings.users.filter { old in
-            users[old.name]?.contains { $0.password == old.password && $0.role >= old.role } != true
+            users[old.name]?.contains { $0.password == old.password && $0.role.includes(old.role) } != true
         }
         let removedTokens = settings.tokens.filter { old in
-            tokens[old.name]?.contains { $0.digest == old.digest && $0.role >= old.role } != true
+            tokens[old.name]?.contains { $0.digest == old.digest && $0.role.includes(old.role) } != true
         }
         let names = Set(removedUsers.map(\.name) + removedTokens.map(\.name))
         return revoked.withLock { revoked in
@@ -164,6 +193,11 @@ public final class AccessRules: AccessControl {
                 .unauthorized(reason: "the supplied credentials match no user or token of this node"))
         case .anybody(nil, nil): break
         }
+        if let site = principal, site.kind == .site {
+            var scope = AccessScope(siteAuthorizer.summary, for: located(site, request))
+            scope.rollouts = { [source = rollouts.withLock { $0 }] in source.resources(site.name) }
+            return .success(scope)
+        }
         let scope = AccessScope(authorizer.summary, for: located(principal, request))
         guard scope.givesAnything else {
             return .failure(
@@ -189,6 +223,24 @@ public final class AccessRules: AccessControl {
         }
         if access == .public { audience.append(audience.isEmpty ? "everybody" : "everybody else") }
         return audience
+    }
+
+    /// Returns whether some client may pull the content: an anonymous one, an existing user or token, or one with a
+    /// label that the rules name.
+    package func servesAnyClient(_ resource: AccessResource, isPrivate: Bool) -> Bool {
+        func serves(_ principal: Principal?) -> Bool {
+            let rights = authorizer.rights(of: principal, on: resource)
+            return rights.mayPull && (rights.includesPrivate || !isPrivate)
+        }
+        if serves(nil) { return true }
+        let gone = revoked.withLock { $0 }
+        var clients = settings.labels.map { Principal(kind: .client, name: "", role: nil, labels: [$0]) }
+        clients += settings.users.map { Principal(kind: .user, name: $0.name, role: $0.role) }
+        clients += settings.tokens.map { Principal(kind: .token, name: $0.name, role: $0.role) }
+        if external != nil {
+            clients += AccessRole.allCases.map { Principal(external: "", role: $0, labels: []) }
+        }
+        return clients.contains { !gone.contains($0.name) && serves($0) }
     }
 
     private enum Identification {
@@ -319,11 +371,22 @@ public final class AccessRules: AccessControl {
         if digest == commandToken?.digest { return .command }
         guard secret.hasPrefix(AccessToken.prefix) else { return .anybody(foreign: .bearer(token: secret)) }
         guard let token = tokens[digest] else {
+            if secret.hasPrefix(AccessToken.sitePrefix) { return identity(siteToken: secret) }
             return .anybody(
                 rejectionReason: .unauthorized(
                     reason: "the token is invalid or no longer accepted by this node"))
         }
         return identity(Principal(kind: .token, name: token.name, role: token.role))
+    }
+
+    private func identity(siteToken secret: String) -> Identity {
+        guard let name = site(forToken: secret)?.site else {
+            return .anybody(
+                rejectionReason: .unauthorized(
+                    reason: "the node is not in the head office's inventory; if it was removed or replaced, "
+                        + "run edgenode join with a new site token"))
+        }
+        return .known(Principal(kind: .site, name: name, role: nil, labels: ["site:\(name)"]))
     }
 
     private func identity(_ principal: Principal) -> Identity {
@@ -381,7 +444,7 @@ public final class AccessRules: AccessControl {
             }
         case .module, .repository:
             principal = located(principal, request)
-            let rights = authorizer.rights(of: principal, on: resource)
+            let rights = rights(of: principal, on: resource)
             if let label = rights.assumedLabel, admission.rejectionReason == nil {
                 admission.rejectionReason = Self.refusal(assuming: label, admission, resource)
             }
@@ -395,6 +458,18 @@ public final class AccessRules: AccessControl {
             (admission.mayDelete, admission.mayAdminister) = (rights.mayDelete, rights.mayAdminister)
         }
         return .success(admission)
+    }
+
+    private func rights(of principal: Principal?, on resource: AccessResource) -> Authorizer.Rights {
+        guard let site = principal, site.kind == .site else {
+            return authorizer.rights(of: principal, on: resource)
+        }
+        let rights = siteAuthorizer.rights(of: site, on: resource)
+        if rights.includesPrivate { return rights }
+        let found = rollouts.withLock { $0 }.resources(site.name).compactMap { $0[resource] }
+        if found.isEmpty { return rights }
+        return siteAuthorizer.rights(
+            of: site, on: resource, rolledOut: found.contains(true) ? .private : .public)
     }
 
     private static func refusal(assuming label: String, _ admission: Admission, _ resource: AccessResource)

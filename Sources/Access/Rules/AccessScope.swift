@@ -6,6 +6,8 @@ import Support
 package struct AccessScope: Sendable {
     /// The rules that apply to the client, or might because some of its labels are unknown.
     private var matches: [(rule: AccessRule, isCertain: Bool)] = []
+    /// For a site: the content of the rollouts that target it.
+    var rollouts: @Sendable () -> [RolloutResources] = { [] }
 
     /// - Parameter principal: nil for an anonymous client.
     init(_ rules: [AccessRule], for principal: Principal?) {
@@ -30,11 +32,23 @@ package struct AccessScope: Sendable {
     package func gives(_ wanted: AccessRule.Grant, of registry: RegistryHost) -> Bool {
         let location = PathPattern(path: registry.text)
         return gives(wanted) { $0.coverage(ofRegistry: location) }
+            || isRolledOut(wanted) {
+                if case .repository(let repository) = $0 { repository.registry == registry } else { false }
+            }
     }
 
     /// Returns whether the client has the wanted access to some of the modules that a pattern matches.
     package func gives(_ wanted: AccessRule.Grant, of modules: ModulePattern) -> Bool {
         gives(wanted) { $0.coverage(of: modules) }
+            || isRolledOut(wanted) {
+                if case .module(let path) = $0 { modules.pattern.matches(path.text) } else { false }
+            }
+    }
+
+    private func isRolledOut(_ wanted: AccessRule.Grant, where matches: (AccessResource) -> Bool) -> Bool {
+        rollouts().joined().contains { resource, isPrivate in
+            (isPrivate ? AccessRule.Grant.private : .public).includes(wanted) && matches(resource)
+        }
     }
 
     /// Whether the client may read anything.

@@ -41,8 +41,11 @@ struct Authorizer: Sendable {
 
     /// A caller with unknown labels gets only the rights that it would have both with and without them.
     /// - Parameter principal: nil for a caller that is neither a user nor a token of this node.
-    func rights(of principal: Principal?, on resource: AccessResource) -> Rights {
-        var rights = rightsByKnownLabels(of: principal, on: resource)
+    /// - Parameter rolledOut: for a site, the access to the resource that its rollouts need.
+    func rights(of principal: Principal?, on resource: AccessResource, rolledOut: AccessRule.Grant = .nothing)
+        -> Rights
+    {
+        var rights = rightsByKnownLabels(of: principal, on: resource, rolledOut)
         guard let principal, !principal.unknownLabels.isEmpty, let content = CompiledAccess.Content(resource)
         else { return rights }
         for label in compiled.locations(speakingOf: content).flatMap({ rules[$0].who }).compactMap(\.label)
@@ -50,7 +53,7 @@ struct Authorizer: Sendable {
             // Every pattern matches its own text.
             var assumed = principal
             assumed.labels.append(label)
-            let reduced = rights.intersection(rightsByKnownLabels(of: assumed, on: resource))
+            let reduced = rights.intersection(rightsByKnownLabels(of: assumed, on: resource, rolledOut))
             guard reduced != rights else { continue }
             rights = reduced
             rights.assumedLabel = label
@@ -58,9 +61,13 @@ struct Authorizer: Sendable {
         return rights
     }
 
-    private func rightsByKnownLabels(of principal: Principal?, on resource: AccessResource) -> Rights {
+    private func rightsByKnownLabels(
+        of principal: Principal?, on resource: AccessResource, _ rolledOut: AccessRule.Grant
+    ) -> Rights {
         let isOperator = principal?.has(.operator) == true
-        if rules.isEmpty, lists.isEmpty { return Rights(mayPull: true, mayAdminister: isOperator) }
+        if rules.isEmpty, lists.isEmpty {
+            return Rights(mayPull: true, includesPrivate: rolledOut == .private, mayAdminister: isOperator)
+        }
         guard let content = CompiledAccess.Content(resource) else { return Rights() }
         let location = rules.isEmpty ? nil : compiled.firstRule(for: principal, of: content)
         let grant = location.map { rules[$0].grant } ?? .public
@@ -71,6 +78,12 @@ struct Authorizer: Sendable {
             // After a default denial, only entries that name users, tokens or roles apply.
             func names(_ who: [AccessRule.Audience]) -> Bool {
                 who.contains { $0.includes(principal) && (grant != .nothing || $0 != .anyone) }
+            }
+            if rolledOut != .nothing,
+                !lists.contains(where: { $0.covers(resource) && $0.readers.contains(where: \.namesSites) })
+            {
+                rights.mayPull = true
+                if rolledOut == .private { rights.includesPrivate = true }
             }
             var isFirst = true
             for list in lists where list.covers(resource) {
@@ -83,6 +96,12 @@ struct Authorizer: Sendable {
                 if names(list.pushers) { (rights.mayPull, rights.mayPush) = (true, true) }
                 if names(list.deleters) { rights.mayDelete = true }
             }
+        }
+        // A rule that names a site is exact, so that it can withhold what sites get by default.
+        if principal?.kind == .site, grant == .public, let location,
+            rules[location].who.contains(where: { $0.namesSites && $0.includes(principal) })
+        {
+            rights.includesPrivate = false
         }
         rights.mayAdminister = rights.mayPull && isOperator
         return rights

@@ -69,8 +69,7 @@ struct CompiledAccess: Sendable {
 
     private struct Rule: Sendable {
         private var isForAnyone = false
-        /// The lowest role that the rule applies to, or nil if it names no role.
-        private var role: AccessRole?
+        private var roles: [AccessRole] = []
         private var users: Set<String> = []
         private var tokens: Set<String> = []
         private var labels: [TextPattern] = []
@@ -96,8 +95,8 @@ struct CompiledAccess: Sendable {
             for who in rule.who {
                 switch who {
                 case .anyone: isForAnyone = true
-                case .users: role = .viewer
-                case .role(let least): role = min(role ?? least, least)
+                case .users: roles.append(.viewer)
+                case .role(let least): roles.append(least)
                 case .user(let name): users.insert(name)
                 case .token(let name): tokens.insert(name)
                 case .label(let pattern): labels.append(TextPattern(pattern))
@@ -108,7 +107,7 @@ struct CompiledAccess: Sendable {
         func includes(_ principal: Principal?) -> Bool {
             if isForAnyone { return true }
             guard let principal else { return false }
-            if role.map(principal.has) == true
+            if roles.contains(where: principal.has)
                 || labels.contains(where: { principal.labels.contains(where: $0.matches) })
             {
                 return true
@@ -133,7 +132,7 @@ struct CompiledAccess: Sendable {
             let byContent =
                 ofModules.map { RuleTable<Field>.Beginning(field: .module, text: $0) }
                 + ofRepositories.map { RuleTable<Field>.Beginning(field: .repository, text: $0) }
-            if isForAnyone || role != nil || !labels.isEmpty { return [byContent] }
+            if isForAnyone || !roles.isEmpty || !labels.isEmpty { return [byContent] }
             let byName =
                 users.map { RuleTable<Field>.Beginning(field: .user, text: Array($0.utf8)) }
                 + tokens.map { RuleTable<Field>.Beginning(field: .token, text: Array($0.utf8)) }

@@ -7,7 +7,7 @@ struct PrincipalOptions: ParsableArguments {
     @Argument(help: "The name of the user or token, as used in access rules and logs.")
     var name: String
     @Option(
-        help: "The role: \"viewer\" (the default), \"operator\" or \"admin\".",
+        help: "The role: \"viewer\" (the default), \"deployer\", \"operator\" or \"admin\".",
         completion: .list(AccessRole.allCases.map(\.name)),
         transform: Self.role)
     var role = AccessRole.viewer
@@ -18,7 +18,7 @@ struct PrincipalOptions: ParsableArguments {
 
     private static func role(_ name: String) throws -> AccessRole {
         guard let role = AccessRole(name: name) else {
-            throw ValidationError("expected viewer, operator or admin")
+            throw ValidationError("expected viewer, deployer, operator or admin")
         }
         return role
     }

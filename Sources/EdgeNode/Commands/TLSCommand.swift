@@ -46,7 +46,7 @@ struct TLSCommand: AsyncParsableCommand {
 
         func run() throws {
             let configuration = try options.load().configuration
-            try DataDirectory(configuration.node.dataDirectory).enterAsOwner()
+            try DataDirectory(configuration.node.dataDirectory).enter()
             try configuration.describeTLS().forEach(Terminal.show)
         }
     }
@@ -66,7 +66,7 @@ struct TLSCommand: AsyncParsableCommand {
                 throw CommandFailure(.usage, "specify the parent's URL, such as https://office.internal:4890")
             }
             let configuration = try options.load().configuration
-            try DataDirectory(configuration.node.dataDirectory).enterAsOwner()
+            try DataDirectory(configuration.node.dataDirectory).enter()
             let served: ServedCertificate
             do {
                 served = try await ServedCertificate(
@@ -141,7 +141,7 @@ struct AuthorityOptions: ParsableArguments {
                 "this node has its own certificate; remove tls.certificate_file to use the built-in CA")
         }
         let (data, directory) = (DataDirectory(configuration.node.dataDirectory), configuration.tlsDirectory)
-        try data.enterAsOwner()
+        try data.enter()
         try Self.checkIssuer(configuration)
         let running = try RunFile.read(from: data.runFile).map { NodeClient($0) }
         let members = (try? await running?.cluster())?.peers ?? []

@@ -179,7 +179,7 @@ extension ConfigurationOptions {
     /// Returns the directory of the CA, and continues as its owner.
     fileprivate func issuerDirectory() throws -> TLSDirectory {
         let configuration = try load().configuration
-        try DataDirectory(configuration.node.dataDirectory).enterAsOwner()
+        try DataDirectory(configuration.node.dataDirectory).enter()
         guard configuration.tlsDirectory.isIssuer else {
             throw CommandFailure(
                 .noInput, "this node has no CA; run the command on the node where `edgenode tls init` was run"

@@ -64,7 +64,7 @@ package final class Node: Sendable {
                 metadata: ["limit": "\(files)"])
         }
         let folder = DataDirectory(configuration.node.dataDirectory)
-        try folder.enter()
+        try folder.enter(permanently: true)
         // If another process keeps the directory locked, a later step reports it.
         _ = await folder.isReleased(within: .seconds(5))
         if folder.isReadOnly {

@@ -135,41 +135,26 @@ package struct DataDirectory: Sendable {
     /// Calls `create` for a process that works in the directory: the node, or a command that opens the store
     /// itself.
     ///
-    /// Refuses to run as root in the directory of another user's node, because that node could not read the
-    /// files that root creates.
-    /// - Throws: `CommandFailure.noPermission` naming the user to run the command as, or the errors of
-    ///   `create`.
-    package func enter() throws(CommandFailure) {
-        if geteuid() == 0, let owner {
-            throw CommandFailure(
-                .noPermission,
-                "the data directory \(path) is owned by another user, whose node could not read files created by root;"
-                    + " run: sudo -u \(owner) edgenode ...")
+    /// Root continues as the user whose node uses the directory, because that node could not read files that
+    /// root creates. Read the caller's files first, or see `ProcessUser`.
+    /// - Parameter permanently: whether the process gives up root for good, as a node does.
+    package func enter(permanently: Bool = false) throws(CommandFailure) {
+        if geteuid() == 0, let owner,
+            !ProcessUser.become(owner.user, group: owner.group, permanently: permanently)
+        {
+            throw CommandFailure(.noPermission, "cannot become the owner of \(path); run this as that user")
         }
         try create()
-    }
-
-    /// Like `enter`, but root continues as the directory's owner.
-    package func enterAsOwner() throws(CommandFailure) {
-        var status = stat()
-        if geteuid() == 0, owner != nil, stat(key, &status) == 0 || stat(path, &status) == 0 {
-            guard setgid(status.st_gid) == 0, setuid(status.st_uid) == 0 else {
-                throw CommandFailure(
-                    .noPermission, "cannot become the owner of \(path); run this as that user")
-            }
-        }
-        try enter()
     }
 
     /// The non-root user whose node uses this directory: the owner of the key, or of the directory if there
     /// is no key yet. A directory whose UID has no user is a container volume, which a node running as root
     /// may use.
-    private var owner: String? {
+    private var owner: (user: uid_t, group: gid_t)? {
         var status = stat()
         let isKnown = stat(key, &status) == 0
         guard isKnown || stat(path, &status) == 0, status.st_uid != 0 else { return nil }
-        let name = getpwuid(status.st_uid).map { String(cString: $0.pointee.pw_name) }
-        return name ?? (isKnown ? "'#\(status.st_uid)'" : nil)
+        return isKnown || getpwuid(status.st_uid) != nil ? (status.st_uid, status.st_gid) : nil
     }
 
     /// Describes an error in writing to `folder`.

@@ -1,0 +1,39 @@
+import Glibc
+import Support
+
+/// Switches a command that was started with sudo between root and the node's user. The switch applies to all threads.
+package enum ProcessUser {
+    /// - Parameter permanently: whether to give up `asRoot`.
+    /// - Returns: false if the process may not change its user.
+    static func become(_ user: uid_t, group: gid_t, permanently: Bool) -> Bool {
+        let account = getpwuid(user)?.pointee
+        let (name, group) = (account.map { String(cString: $0.pw_name) } ?? "", account?.pw_gid ?? group)
+        // git reads the node's credentials from its home directory.
+        if permanently, let account { setenv("HOME", account.pw_dir, 1) }
+        guard initgroups(name, group) == 0, setgid(group) == 0 else { return false }
+        return permanently ? setuid(user) == 0 : leaveRoot(for: user)
+    }
+
+    /// Keeps root as the saved user ID only. The real ID changes too, because access(2) checks it.
+    private static func leaveRoot(for user: uid_t) -> Bool { setreuid(user, 0) == 0 && seteuid(user) == 0 }
+
+    /// Runs `body` as root if the process was started as root, and otherwise as the current user.
+    package static func asRoot<Value, Failure>(_ body: () throws(Failure) -> Value) throws(Failure) -> Value {
+        let user = geteuid()
+        guard user != 0, seteuid(0) == 0 else { return try body() }
+        _ = setuid(0)
+        defer { if !leaveRoot(for: user) { fatalError("cannot switch back to user \(user)") } }
+        return try body()
+    }
+
+    /// Keeps root's access to files after a switch to the node's user, who still owns the files that are created.
+    /// Call it before any thread starts, because threads inherit the setting.
+    package static func keepFileAccess() {
+        // Swift does not import variadic functions.
+        typealias Control = @convention(c) (Int32, UInt, UInt, UInt, UInt) -> Int32
+        guard geteuid() == 0, let prctl = dlsym(nil, "prctl") else { return }
+        let (setSecureBits, noSetuidFixup): (Int32, UInt) = (28, 1 << 2)
+        // If this fails, the command reports each file that the node's user cannot open.
+        _ = unsafeBitCast(prctl, to: Control.self)(setSecureBits, noSetuidFixup, 0, 0, 0)
+    }
+}

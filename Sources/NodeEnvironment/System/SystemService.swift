@@ -1,0 +1,46 @@
+import Glibc
+import NodeConfig
+import Support
+
+/// The systemd unit of the package.
+package enum SystemService {
+    private static let unit = "edgenode.service"
+
+    /// Enables the service and starts or restarts it. Blocks until the node is ready.
+    /// - Parameter file: the configuration file that the command uses.
+    /// - Returns: false, with nothing changed, unless that is the system-wide file and systemd has the unit.
+    package static func start(for file: String?) throws(CommandFailure) -> Bool {
+        guard file == ConfigurationFile.systemWide, access("/run/systemd/system", F_OK) == 0,
+            systemctl("cat")
+        else { return false }
+        // Earlier failures may have reached the unit's start limit.
+        _ = systemctl("reset-failed")
+        for verb in ["enable", "restart"] where !systemctl(verb) {
+            throw CommandFailure(
+                .unavailable,
+                "the settings are saved, but `systemctl \(verb) edgenode` failed; run it with sudo, "
+                    + "and see: journalctl -u edgenode")
+        }
+        return true
+    }
+
+    private static func systemctl(_ verb: String) -> Bool {
+        let arguments = ["systemctl", "--no-ask-password", verb, unit].map { $0.withCString { strdup($0) } }
+        var actions = posix_spawn_file_actions_t()
+        posix_spawn_file_actions_init(&actions)
+        defer {
+            posix_spawn_file_actions_destroy(&actions)
+            for argument in arguments { free(argument) }
+        }
+        for stream in STDIN_FILENO...STDERR_FILENO {
+            posix_spawn_file_actions_addopen(&actions, stream, "/dev/null", O_RDWR, 0)
+        }
+        var (child, status): (pid_t, Int32) = (0, -1)
+        let error = ProcessUser.asRoot {
+            posix_spawnp(&child, "systemctl", &actions, nil, arguments + [nil], [nil])
+        }
+        guard error == 0 else { return false }
+        while waitpid(child, &status, 0) < 0, errno == EINTR {}
+        return status == 0
+    }
+}
