@@ -153,6 +153,12 @@ let package = Package(
                 "PullThrough", "OCI", "GoModule", "Access",
             ]),
         library(
+            "Enrollment",
+            [
+                "Support", "Certificates", "HTTPFront", "Upstream", "Gossip", "PullThrough", "Access",
+                "SiteInventory", "Fleet", "Logging", "NIOCore",
+            ], compact),
+        library(
             "GoProxyCore",
             [
                 "Support", "HTTPFront", "Upstream", "ChunkStore", "PeerExchange", "PullThrough", "GoModule",
@@ -342,7 +348,7 @@ let package = Package(
         program(
             "EdgeNode",
             [
-                "ContentAdmin", "SiteInventory",
+                "ContentAdmin", "SiteInventory", "Enrollment",
                 "Support", "ContentAPI", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore",
                 "NodeEnvironment", "NodeLogging", "NodeCluster", "NodeHealth", "ClientConfig",
                 "PeerExchange",

@@ -1,3 +1,5 @@
+import Support
+
 /// What an enrolled node learns from the head office. The node derives its default settings from it.
 package struct SiteProfile: Codable, Sendable, Equatable {
     package static let path = "/api/v1/sites/self"
@@ -17,4 +19,7 @@ package struct SiteProfile: Codable, Sendable, Equatable {
     package init(site: SiteRecord, secret: String, parents: [String], signers: [String]) {
         (self.site, self.secret, self.parents, self.signers) = (site, secret, parents, signers)
     }
+
+    /// 16 bytes that change whenever the profile does.
+    package var hash: [UInt8] { Array(SHA256.hash(Inventory.json(self)).prefix(16)) }
 }

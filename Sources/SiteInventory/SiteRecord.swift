@@ -1,3 +1,5 @@
+import Support
+
 /// A site as the head office's inventory defines it (docs/sites.md). Times are seconds since 1970.
 package struct SiteRecord: Codable, Sendable, Equatable {
     package struct Node: Codable, Sendable, Equatable {
@@ -10,6 +12,12 @@ package struct SiteRecord: Codable, Sendable, Equatable {
 
         package init(key: String, name: String, enrolled: Int64, address: String? = nil) {
             (self.key, self.name, self.enrolled, self.address) = (key, name, enrolled, address)
+        }
+
+        package static func isAddress(_ text: String) -> Bool {
+            guard let colon = text.lastIndex(of: ":"), colon != text.startIndex else { return false }
+            return UInt16(text[colon...].dropFirst()) ?? 0 > 0 && text.utf8.count <= 260
+                && text.utf8.allSatisfy { ASCII.isAlphanumeric($0) || ".-_:[]".utf8.contains($0) }
         }
     }
 

@@ -93,6 +93,7 @@ struct FleetComponents: Sendable {
             environment.parentRegistries = Set(
                 configuration.inherited.registries.map(\.host).filter { $0 != .dockerHub }.map(\.text))
         }
+        environment.inventory = { [sites = persistent.sites] in sites.directory }
         environment.keptNames = { keeper.namesInUse.value }
         environment.protect = { [content = persistent.hosting.content] patterns, denied, signed in
             try await content.setUses(

@@ -6,6 +6,7 @@ import BucketStore
 import ChunkStore
 import ContentPolicy
 import DeltaTransfer
+import Enrollment
 import FleetSync
 import Glibc
 import Gossip
@@ -66,6 +67,7 @@ final class NodeComponents: Sendable {
         let opening = Task { [settings = configuration.storeConfiguration, logger = output.logger("store")] in
             try await ChunkStore.open(settings, logger: logger, progress: progress)
         }
+        let sites = await InventoryStore(directory: folder.fleet, logger: output.logger("fleet"))
         let clients: ServingClients
         do {
             clients = try await ServingClients(
@@ -134,7 +136,8 @@ final class NodeComponents: Sendable {
             contentPolicy: ContentPolicy(
                 mirror: DatabaseMirror(store, logger: output.logger("vulndb")),
                 firstSeen: FirstSeenLog(path: folder.firstSeen, logger: output.logger("policy")),
-                audit: audit, logger: output.logger("policy")), bucket: bucket, bucketCache: bucketCache)
+                audit: audit, logger: output.logger("policy")), bucket: bucket, bucketCache: bucketCache,
+            sites: sites)
         do {
             var configuration = configuration
             configuration.inherited = names.table(for: configuration)

@@ -7,6 +7,7 @@ import ContentAPI
 import ContentAdmin
 import ContentPolicy
 import DeltaTransfer
+import Enrollment
 import FleetSync
 import GoGit
 import GoProxyCore
@@ -55,6 +56,7 @@ struct PersistentComponents: Sendable {
     let contentPolicy: ContentPolicy
     let bucket: BucketConnection?
     let bucketCache: BucketCache?
+    let sites: InventoryStore
 
     var store: ChunkStore { coordinator.store }
     /// The prefix of the node's key, by which other nodes identify it.

@@ -19,6 +19,8 @@ public struct AuditEvent: Sendable, Equatable {
         case rollout
         /// A person has logged in, or a login was revoked.
         case login
+        /// The site inventory was changed, or a node's request to join was refused.
+        case site
     }
 
     public var action: Action

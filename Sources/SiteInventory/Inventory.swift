@@ -1,0 +1,152 @@
+import Support
+
+/// The replicated records of the site inventory, or a change to them (docs/store-format.md).
+///
+/// Merging keeps the greater entry of each ID under a total order, so it is commutative, associative and idempotent.
+/// Times are seconds since 1970.
+package struct Inventory: Codable, Sendable, Equatable {
+    package struct Entry<Value: Codable & Sendable & Equatable>: Codable, Sendable, Equatable {
+        package var value: Value
+        /// The time of the last change, or more if that is needed to exceed the previous version.
+        package var version: Int64
+        package var removed = false
+
+        package init(_ value: Value, now: Int64) { (self.value, version) = (value, now) }
+
+        package func updated(now: Int64, _ change: (inout Value) -> Void) -> Entry {
+            var next = self
+            change(&next.value)
+            if next != self { next.version = max(now, min(version, .max - 1) + 1) }
+            return next
+        }
+
+        package var tombstone: Entry {
+            var next = self
+            next.removed = true
+            return next
+        }
+
+        func supersedes(_ other: Entry?) -> Bool {
+            guard let other else { return true }
+            if removed != other.removed { return removed }
+            if version != other.version { return version > other.version }
+            return value != other.value && json(other.value).lexicographicallyPrecedes(json(value))
+        }
+    }
+
+    /// The properties of a site that an operator can change.
+    package struct Settings: Codable, Sendable, Equatable {
+        package var labels: [String] = []
+        package var timeZone: String?
+        package var certificateNames: [String] = []
+        /// The URL at which the site reaches the head office, if it is not the head office's own.
+        package var parent: String?
+
+        package init() {}
+    }
+
+    package struct Site: Codable, Sendable, Equatable {
+        package enum Origin: String, Codable, Sendable { case added, adopted, imaged }
+
+        package var name: String
+        package var created: Int64
+        package var origin: Origin
+        package var secret: String
+        package var settings: Settings
+
+        package init(name: String, created: Int64, origin: Origin, secret: String, settings: Settings) {
+            (self.name, self.created, self.origin) = (name, created, origin)
+            (self.secret, self.settings) = (secret, settings)
+        }
+    }
+
+    /// One enrollment of a key. A revoked key can enroll again with another token.
+    package struct Member: Codable, Sendable, Equatable {
+        /// The ID of the site.
+        package var site: String
+        package var node: SiteRecord.Node
+        /// The hash of the site token that the node used. Nil for an adopted node.
+        package var token: String?
+        /// The hash of the node's bearer token. Nil for an adopted node.
+        package var credential: String?
+
+        package init(site: String, node: SiteRecord.Node, token: String? = nil, credential: String? = nil) {
+            (self.site, self.node, self.token, self.credential) = (site, node, token, credential)
+        }
+    }
+
+    package struct Token: Codable, Sendable, Equatable {
+        package enum Scope: Codable, Sendable, Equatable {
+            case site(id: String)
+            /// Creates sites whose names match the pattern.
+            case imaging(pattern: String, settings: Settings)
+        }
+
+        package var scope: Scope
+        package var expires: Int64
+        package var singleUse: Bool
+
+        package init(scope: Scope, expires: Int64, singleUse: Bool) {
+            (self.scope, self.expires, self.singleUse) = (scope, expires, singleUse)
+        }
+    }
+
+    package struct FormatError: Error, CustomStringConvertible {
+        package let description: String
+    }
+
+    private struct Header: Decodable { let format: Int }
+
+    private var format = 1
+    /// By random ID.
+    package var sites: [String: Entry<Site>] = [:]
+    /// By an ID that is derived from the key and the token, or random for an adopted node.
+    package var members: [String: Entry<Member>] = [:]
+    /// By the hash of the secret.
+    package var tokens: [String: Entry<Token>] = [:]
+
+    package init() {}
+
+    /// Merges lines of JSON. An unterminated line after the first is an interrupted append, and is ignored.
+    package init(parsing bytes: [UInt8]) throws(FormatError) {
+        let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).dropLast()
+        guard !lines.isEmpty else { throw FormatError(description: "line 1 is incomplete") }
+        for (index, line) in lines.enumerated() {
+            guard let change = try? JSONCoding.decode(Inventory.self, from: line), change.format == format
+            else {
+                let isLater = (try? JSONCoding.decode(Header.self, from: line).format) ?? 0 > format
+                throw FormatError(
+                    description: "line \(index + 1) " + (isLater ? "is from a later release" : "is invalid"))
+            }
+            merge(change)
+        }
+    }
+
+    /// One line of JSON. Equal inventories have equal bytes.
+    package var encoded: [UInt8] { Self.json(self) + [UInt8(ascii: "\n")] }
+
+    package var count: Int { sites.count + members.count + tokens.count }
+    package var isEmpty: Bool { count == 0 }
+
+    /// Returns the entries that would change `other` in a merge.
+    package func newer(than other: Inventory) -> Inventory {
+        var change = Inventory()
+        change.sites = sites.filter { $1.supersedes(other.sites[$0]) }
+        change.members = members.filter { $1.supersedes(other.members[$0]) }
+        change.tokens = tokens.filter { $1.supersedes(other.tokens[$0]) }
+        return change
+    }
+
+    package mutating func merge(_ other: Inventory) {
+        let change = other.newer(than: self)
+        sites.merge(change.sites) { $1 }
+        members.merge(change.members) { $1 }
+        tokens.merge(change.tokens) { $1 }
+    }
+
+    static func json(_ value: some Encodable) -> [UInt8] {
+        do { return try JSONCoding.encode(value) } catch {
+            preconditionFailure("strings and integers can always be encoded: \(error)")
+        }
+    }
+}

@@ -1,0 +1,98 @@
+/// An inventory with lookup tables. It resolves conflicting records in the same way on every node.
+package struct InventoryIndex: Sendable {
+    package typealias Sites = [String: Inventory.Entry<Inventory.Site>]
+    package typealias Members = [String: Inventory.Entry<Inventory.Member>]
+
+    package enum MemberField: Hashable, Sendable {
+        case site(String)
+        case key(String)
+        case token(String)
+        case credential(String)
+    }
+
+    package private(set) var inventory = Inventory()
+    private var sitesByName: [String: Sites] = [:]
+    private var membersByField: [MemberField: Members] = [:]
+
+    package init(_ inventory: Inventory = Inventory()) { merge(inventory) }
+
+    /// Takes time in proportion to the size of `other`.
+    package mutating func merge(_ other: Inventory) {
+        let change = other.newer(than: inventory)
+        for (id, site) in change.sites {
+            if let old = inventory.sites[id] { sitesByName[old.value.name]?[id] = nil }
+            sitesByName[site.value.name, default: [:]][id] = site
+        }
+        for (id, member) in change.members {
+            for field in inventory.members[id].map({ Self.fields(of: $0.value) }) ?? [] {
+                membersByField[field]?[id] = nil
+                if membersByField[field]?.isEmpty == true { membersByField[field] = nil }
+            }
+            for field in Self.fields(of: member.value) { membersByField[field, default: [:]][id] = member }
+        }
+        inventory.merge(change)
+    }
+
+    private static func fields(of member: Inventory.Member) -> [MemberField] {
+        let optional = [member.token.map(MemberField.token), member.credential.map(MemberField.credential)]
+        return [.site(member.site), .key(member.node.key)] + optional.compactMap { $0 }
+    }
+
+    /// Includes removed sites.
+    package func allSites(named name: String) -> Sites { sitesByName[name] ?? [:] }
+
+    /// Includes revoked enrollments.
+    package func allMembers(_ field: MemberField) -> Members { membersByField[field] ?? [:] }
+
+    /// If a name was added twice, an operator's site takes precedence over an imaged one, and then the older one.
+    package func site(named name: String) -> Sites.Element? {
+        func rank(_ site: Sites.Element) -> (Int, Int64, String) {
+            (site.value.value.origin == .imaged ? 1 : 0, site.value.value.created, site.key)
+        }
+        return allSites(named: name).filter { !$1.removed }.min { rank($0) < rank($1) }
+    }
+
+    /// Returns nil if the site was removed or lost a conflict over its name.
+    package func site(id: String) -> Inventory.Site? {
+        inventory.sites[id].flatMap { site(named: $0.value.name)?.key == id ? $0.value : nil }
+    }
+
+    /// Returns the enrollment that is in effect for a key. Of concurrent ones, that is the latest.
+    package func member(key: String) -> Members.Element? {
+        allMembers(.key(key)).filter { !$1.removed && site(id: $1.value.site) != nil }
+            .max { ($0.value.value.node.enrolled, $0.key) < ($1.value.value.node.enrolled, $1.key) }
+    }
+
+    /// Returns the enrollments that are in effect, sorted by key.
+    package func members(_ field: MemberField) -> [Inventory.Member] {
+        allMembers(field).filter { member(key: $1.value.node.key)?.key == $0 }.map(\.value.value)
+            .sorted { $0.node.key < $1.node.key }
+    }
+
+    package func record(id: String) -> SiteRecord? {
+        guard let site = site(id: id) else { return nil }
+        var record = SiteRecord(id: id, name: site.name)
+        (record.labels, record.timeZone) = (site.settings.labels, site.settings.timeZone)
+        (record.certificateNames, record.nodes) = (
+            site.settings.certificateNames, members(.site(id)).map(\.node)
+        )
+        return record
+    }
+
+    package var directory: SiteDirectory {
+        let records = inventory.sites.keys.compactMap(record)
+        let keys = Set(inventory.members.values.map(\.value.node.key))
+        return SiteDirectory(records, revokedKeys: keys.subtracting(records.flatMap(\.nodes).map(\.key)))
+    }
+
+    /// Returns why a token cannot enroll another node, as a phrase that follows "the token", or nil if it can.
+    package func defect(ofToken hash: String, now: Int64) -> String? {
+        guard let token = inventory.tokens[hash] else { return "is not known to this head office" }
+        if case .site(let id) = token.value.scope, site(id: id) == nil {
+            return "is for a site that was removed"
+        }
+        if token.removed { return "was revoked" }
+        if token.value.expires <= now { return "has expired" }
+        return token.value.singleUse && !allMembers(.token(hash)).isEmpty ? "has already been used" : nil
+    }
+}

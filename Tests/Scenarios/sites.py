@@ -1,0 +1,68 @@
+"""A head office made by `edgenode setup`, and shops that join it. Everything listens on loopback."""
+
+import http.client
+import json
+import re
+import ssl
+from functools import partial
+
+from harness import Reply, Scenario, basic, wait_until
+from ports import free_port
+from rollouts import FAST, site_of
+
+
+def ask_tls(node, method, path, login=None, body=None, headers=None):
+    """Like `Node.ask`, over TLS without verification."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    connection = http.client.HTTPSConnection("127.0.0.1", node.port, timeout=120, context=context)
+    try:
+        connection.request(method, path, body, {**({"Authorization": login} if login else {}), **(headers or {})})
+        response = connection.getresponse()
+        return Reply(response.status, response.headers, response.read())
+    finally:
+        connection.close()
+
+
+class SiteScenario(Scenario):
+    def head_office(self, more=""):
+        """Starts `self.hq`, which keeps its port across restarts. `hq.ci` may push to `{hq.host}/site/...`."""
+        self.hq = hq = self.node()
+        del hq.environment["EDGENODE_NODE_LISTEN"]
+        port = free_port()
+        hq.configure(f'[node]\nname = "hq"\nlisten = ["127.0.0.1:{port}"]\n{more}')
+        hq.setup_output = hq.command("setup", "--name", "localhost").stdout
+        hq.ci_token = re.search(r"^token\s+(\S+)", hq.setup_output, re.MULTILINE)[1]
+        hq.ci, hq.host, hq.ask = basic("ci", hq.ci_token), f"localhost:{port}", partial(ask_tls, hq)
+        hq.start()
+        return hq
+
+    def site(self, *words):
+        """Returns the JSON of `edgenode site ...` at the head office."""
+        return json.loads(self.hq.command("site", *words, "--json").stdout)
+
+    def add_site(self, name, *options):
+        """Returns the site's token."""
+        return self.site("add", name, *options)["token"]
+
+    def machine(self, name, more=""):
+        """Returns a node that has neither joined nor started."""
+        node = self.node()
+        node.environment["EDGENODE_CLUSTER_LISTEN"] = f"127.0.0.1:{free_port()}"
+        node.configure(f'[node]\nname = "{name}"\n{more}{FAST}')
+        node.ask = partial(ask_tls, node)
+        return node
+
+    def join(self, token, name, *options, more=""):
+        node = self.machine(name, more)
+        node.join_output = node.command("join", token, *options).stdout
+        node.start()
+        return node
+
+    def enrolled_shop(self, name, *options, more=""):
+        """Adds a site, starts its node `NAME-1` and waits for its report. `node.token` enrolls further nodes."""
+        token = self.add_site(name, *options)
+        node = self.join(token, f"{name}-1", more=more)
+        node.token = token
+        wait_until(lambda: "last_seen_seconds" in site_of(self.hq, name), f"{name} reports")
+        return node
