@@ -102,8 +102,10 @@ let package = Package(
         .target(
             name: "OCI", dependencies: ["Support"], sources: ["Names", "Manifests"], swiftSettings: settings),
         .target(name: "Bandwidth", sources: ["WeekHours.swift"], swiftSettings: settings),
+        .target(name: "SiteInventory", dependencies: ["Support", "Gossip"], swiftSettings: settings),
         .target(
-            name: "Fleet", dependencies: ["Support", "Bandwidth", "Gossip", "OCI"], swiftSettings: settings),
+            name: "Fleet", dependencies: ["Support", "Bandwidth", "Gossip", "OCI", "SiteInventory"],
+            swiftSettings: settings),
         .executableTarget(name: "FuzzFleet", dependencies: ["Fleet", "Gossip"], swiftSettings: settings),
         // Tokens and their keys, signatures and trusted roots, and the vulnerability database.
         .target(name: "Certificates", dependencies: ["Support", "CCipher"], swiftSettings: settings),

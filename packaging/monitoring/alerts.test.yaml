@@ -49,6 +49,10 @@ tests:
       - {series: 'edgenode_peer_info{instance="a", peer="k3", name="till-9", zone="bergen"}', values: "1x200"}
       - {series: 'edgenode_site_up{instance="a", site="bergen"}', values: "0x200"}
       - {series: 'edgenode_site_up{instance="a", site="oslo"}', values: "1x200"}
+      - {series: 'edgenode_site_cloned{instance="a", site="oslo"}', values: "1x200"}
+      - {series: 'edgenode_site_cloned{instance="a", site="bergen"}', values: "0x200"}
+      - {series: 'edgenode_site_clock_skew_seconds{instance="a", site="oslo"}', values: "-3600x200"}
+      - {series: 'edgenode_site_clock_skew_seconds{instance="a", site="bergen"}', values: "3600x200"}
       - {series: 'edgenode_rollout_sites{instance="a", rollout="till", state="failed"}', values: "2x200"}
       - {series: 'edgenode_keep_stored_images{instance="a"}', values: "3x200"}
       - {series: 'edgenode_keep_images{instance="a"}', values: "3x200"}
@@ -62,7 +66,21 @@ tests:
           - exp_labels: {severity: warning, site: bergen}
             exp_annotations:
               summary: Site bergen has not reported for an hour
-              description: Its link or its nodes are down. If the site is retired, run edgenode fleet forget.
+              description: Its link or its nodes are down. If the site is retired, run edgenode site remove or edgenode fleet forget.
+      - alertname: EdgenodeSiteCloned
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {severity: warning, site: oslo}
+            exp_annotations:
+              summary: Several machines use the key of a node at oslo
+              description: A disk was copied or moved. edgenode fleet shows the remedy.
+      - alertname: EdgenodeSiteClockSkew
+        eval_time: 3h
+        exp_alerts:
+          - exp_labels: {severity: warning, site: oslo}
+            exp_annotations:
+              summary: A clock at oslo is wrong by more than ten minutes
+              description: Enable time synchronization there. If all sites are affected, check the head office's clock.
       - alertname: EdgenodeRolloutFailed
         eval_time: 1h
         exp_alerts:

@@ -181,7 +181,21 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Site {{ $labels.site }} has not reported for an hour
-          description: Its link or its nodes are down. If the site is retired, run edgenode fleet forget.
+          description: Its link or its nodes are down. If the site is retired, run edgenode site remove or edgenode fleet forget.
+      - alert: EdgenodeSiteCloned
+        expr: max by (site) (edgenode_site_cloned) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Several machines use the key of a node at {{ $labels.site }}
+          description: A disk was copied or moved. edgenode fleet shows the remedy.
+      - alert: EdgenodeSiteClockSkew
+        expr: min by (site) (abs(edgenode_site_clock_skew_seconds) and edgenode_site_up == 1) > 600
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: A clock at {{ $labels.site }} is wrong by more than ten minutes
+          description: Enable time synchronization there. If all sites are affected, check the head office's clock.
       - alert: EdgenodeRolloutFailed
         expr: max by (rollout) (edgenode_rollout_sites{state="failed"}) > 0
         for: 30m

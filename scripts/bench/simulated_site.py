@@ -3,6 +3,7 @@
 import base64
 import ctypes
 import hashlib
+import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
@@ -43,6 +44,8 @@ class Progress:
     done: int = 250 << 20
     total: int = 250 << 20
     detail: str = ""
+    wan: int | None = 3 << 20
+    plain: int | None = 90 << 20
 
     def encoded(self) -> bytes:
         figures = [1 if self.state == "complete" else None, self.done, self.total, 300 if self.state == "fetching" else None]
@@ -59,6 +62,7 @@ class SimulatedSite:
     figures: Sequence[int] = (3 << 30, 20 << 30, 40 << 30, 2 << 30, 1 << 30)
     rollouts: dict[str, Progress] = field(default_factory=dict)
     sequence: int = 0
+    time_zone: str = "Europe/Oslo"
 
     def __post_init__(self) -> None:
         self.public, self.secret = ctypes.create_string_buffer(32), ctypes.create_string_buffer(64)
@@ -67,10 +71,14 @@ class SimulatedSite:
     def report(self) -> str:
         """Returns the request target of the next report."""
         self.sequence += 1
-        body = b"\1" + self.public.raw + number(self.sequence) + number(self.interval_ms) + b"\0"
+        entries = sorted(self.rollouts.items())
+        body = b"\1" + self.public.raw + number(self.sequence) + number(self.interval_ms) + b"\4"
         body += text(self.name) * 2 + text("0.2.0") + number(len(self.labels)) + b"".join(map(text, self.labels))
         body += b"".join(map(optional, self.figures)) + number(bool(self.problem)) + text(self.problem)
-        body += number(len(self.rollouts)) + b"".join(text(name) + entry.encoded() for name, entry in self.rollouts.items())
+        body += number(len(self.rollouts)) + b"".join(text(name) + entry.encoded() for name, entry in entries)
+        process, machine = self.public.raw[:8], number(2) + self.public.raw[8:16]
+        body += number(int(time.time())) + process + machine + text(self.time_zone) + text("")
+        body += b"".join(optional(entry.wan) + optional(entry.plain) for _, entry in entries)
         message, signature = b"edgenode-report-v1\n" + body, ctypes.create_string_buffer(64)
         SODIUM.crypto_sign_detached(signature, None, message, ctypes.c_ulonglong(len(message)), self.secret)
         return f"{SYNC}?report={base64.urlsafe_b64encode(body + signature.raw).decode().rstrip('=')}"

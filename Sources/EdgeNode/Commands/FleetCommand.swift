@@ -37,7 +37,8 @@ struct FleetCommand: AsyncParsableCommand {
     struct Forget: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "forget", abstract: "Remove a retired site or node from the list.",
-            discussion: "A node that reports again is listed again. Revoke a cluster member too.")
+            discussion: "A node that reports again is listed again. Revoke a cluster member too. "
+                + "An enrolled site stays listed until edgenode site remove.")
 
         @Argument(help: "A site's name, or a node's name or key.") var name: String
         @OptionGroup var options: FleetOptions

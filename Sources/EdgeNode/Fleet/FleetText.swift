@@ -23,7 +23,7 @@ enum FleetText {
             + fleet.rollouts.map(\.name)
         let rows = fleet.sites.map { site in
             [
-                site.name, site.state.rawValue, age(site.lastSeenSeconds),
+                site.name, state(of: site), age(site.lastSeenSeconds),
                 site.versions.joined(separator: ","),
                 size(site.total(\.storeBytes)) + (site.total(\.storeLimit).map { " of \(size($0))" } ?? ""),
                 size(site.total(\.wanBytes)), size(site.savedBytes),
@@ -31,9 +31,14 @@ enum FleetText {
             ] + fleet.rollouts.map { site.rollouts[$0.name]?.label ?? "-" }
         }
         return TextTable.lines([head] + rows)
-            + fleet.sites.filter { $0.state == .problem }.flatMap { site in
-                site.problems.map { "\(site.name): \($0)" }
+            + fleet.sites.flatMap { site in
+                (site.state == .problem ? site.problems : site.warnings).map { "\(site.name): \($0)" }
             }
+    }
+
+    private static func state(of site: FleetStatus.Site) -> String {
+        site.state.rawValue
+            + (site.nodes.isEmpty ? " (not joined)" : site.enrolled == false ? " (not enrolled)" : "")
     }
 
     static func rollouts(_ rollouts: [FleetStatus.Summary]) -> [String] {
@@ -57,7 +62,12 @@ enum FleetText {
                 site.progress.summary(time: WarmProgress.time),
             ]
         }
-        return [headline(status.rollout)]
+        var head = [headline(status.rollout)]
+        if let wan = status.rollout.wanBytes, let plain = status.rollout.plainBytes, plain > 0 {
+            head.append(
+                "\(ByteSize.rounded(wan)) crossed the WAN; plain pulls would take \(ByteSize.rounded(plain))")
+        }
+        return head
             + (rows.isEmpty ? [] : TextTable.lines([["SITE", "ACTIVE", "LAST SEEN", "STATE"]] + rows))
     }
 

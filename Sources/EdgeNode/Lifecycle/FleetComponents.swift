@@ -5,6 +5,7 @@ import HTTPFront
 import HostedLog
 import Hosting
 import Logging
+import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import OCI
@@ -77,6 +78,8 @@ struct FleetComponents: Sendable {
             }
         }
         environment.cluster?.usesParents = configuration.parents.contains { $0.base.origin == .cluster }
+        let files = ClusterDirectory(DataDirectory(configuration.node.dataDirectory))
+        environment.cluster?.revocations = { try? await FileBytes.onThread { try files.readRevocations() } }
         environment.cluster?.isParent = configuration.cluster.isParent
         (environment.trustedKeys, environment.interval) = (settings.trustedKeys, settings.interval)
         (environment.reports, environment.requiresLogin) = (settings.reports, settings.requiresLogin)

@@ -41,6 +41,8 @@ package struct NodeReport: Sendable, Equatable {
     package var rollouts: [String: Entry] = [:]
     /// Nil if this report does not say.
     package var namesInUse: NamesInUse?
+    /// Nil in the reports of release 0.3 and earlier.
+    package var origin: ReportOrigin?
 
     package init(name: String, site: SiteIdentity, interval: Duration) {
         (self.name, self.site, self.interval) = (name, site, interval)
@@ -72,7 +74,8 @@ package struct SignedReport: Sendable, Equatable {
         writer.write(node.bytes)
         writer.writeNumber(report.sequence)
         writer.writeNumber(Int(report.interval / .milliseconds(1)))
-        writer.write(UInt8(report.isRelay ? 1 : 0) | UInt8(report.namesInUse == nil ? 0 : 2))
+        let parts: UInt8 = (report.namesInUse == nil ? 0 : 2) | (report.origin == nil ? 0 : 4)
+        writer.write(parts | (report.isRelay ? 1 : 0))
         let health = report.health
         for text in [report.name, report.site.name, health.version] { writer.writeTruncated(text, limit: 63) }
         writer.writeNumber(report.site.labels.count)
@@ -90,6 +93,13 @@ package struct SignedReport: Sendable, Equatable {
             entry.progress.write(to: &writer, detailLimit: detailLimit)
         }
         report.namesInUse?.write(to: &writer)
+        if let origin = report.origin {
+            origin.write(to: &writer)
+            for (_, entry) in entries {
+                writer.writeOptional(detailLimit == 0 ? nil : entry.progress.wanBytes)
+                writer.writeOptional(detailLimit == 0 ? nil : entry.progress.plainBytes)
+            }
+        }
         return writer.bytes
     }
 
@@ -132,6 +142,13 @@ package struct SignedReport: Sendable, Equatable {
                 serial: try reader.readNumber(), try RolloutProgress(from: &reader))
         }
         if flags & 2 != 0 { report.namesInUse = try NamesInUse(from: &reader) }
+        if flags & 4 != 0 {
+            report.origin = try ReportOrigin(from: &reader)
+            for name in report.rollouts.keys.sorted() {
+                report.rollouts[name]?.progress.wanBytes = try reader.readOptional()
+                report.rollouts[name]?.progress.plainBytes = try reader.readOptional()
+            }
+        }
         (self.report, self.node, self.bytes) = (report, node, bytes)
     }
 }

@@ -28,6 +28,10 @@ package struct RolloutProgress: Codable, Sendable, Equatable {
     package var secondsLeft: Int?
     /// The reason for a failure or for waiting.
     package var detail: String?
+    /// The bytes that crossed the WAN for this revision.
+    package var wanBytes: Int64?
+    /// The bytes that one plain pull of this revision would have transferred.
+    package var plainBytes: Int64?
 
     package init(_ state: State, _ detail: String? = nil) { (self.state, self.detail) = (state, detail) }
 

@@ -6,6 +6,10 @@ package struct SyncReply: Sendable, Equatable {
     package var sequence: UInt64
     /// The serial of each rollout.
     package var offers: [String: UInt64] = [:]
+    /// The sender's clock, in seconds since 1970.
+    package var time: Int64?
+    /// The hash of an enrolled node's current profile.
+    package var profileHash: [UInt8]?
 
     package init(to report: NodeReport, sequence: UInt64, rollouts: some Sequence<Rollout>) {
         self.sequence = sequence
@@ -25,6 +29,8 @@ package struct SyncReply: Sendable, Equatable {
             writer.writeText(name)
             writer.writeNumber(serial)
         }
+        writer.writeOptional(time)
+        writer.writeBlock(profileHash ?? [])
         return writer.bytes
     }
 
@@ -38,5 +44,9 @@ package struct SyncReply: Sendable, Equatable {
             }
             offers[name] = try reader.readNumber()
         }
+        if reader.isAtEnd { return }
+        time = try reader.readOptional()
+        let hash = try reader.readBlock(limit: 64)
+        profileHash = hash.isEmpty ? nil : Array(hash)
     }
 }

@@ -4,7 +4,7 @@ package struct FleetStatus: Codable, Sendable, Equatable {
         /// No report has arrived for four intervals.
         case offline
         case problem
-        /// A cluster member that has never reported, such as one of an earlier release.
+        /// A site in the inventory or a cluster member that has never reported.
         case unknown
         case ok
     }
@@ -15,6 +15,13 @@ package struct FleetStatus: Codable, Sendable, Equatable {
         package var state: State
         package var lastSeenSeconds: Int?
         package var health: NodeReport.Health?
+        /// How far the node's clock is ahead of this one's.
+        package var clockSkewSeconds: Int?
+        package var timeZone: String?
+        /// Whether several machines have used the key.
+        package var cloned: Bool?
+        /// The problems that the head office has detected, each with its remedy. They name no content.
+        package var warnings: [String]?
     }
 
     package struct Site: Codable, Sendable, Equatable {
@@ -25,8 +32,12 @@ package struct FleetStatus: Codable, Sendable, Equatable {
         package var nodes: [Node]
         /// The progress of each rollout that targets the site.
         package var rollouts: [String: RolloutProgress]
+        /// Whether the inventory has the site. Nil if the inventory is empty.
+        package var enrolled: Bool?
+        package var timeZone: String?
 
         package var versions: [String] { Set(nodes.compactMap(\.health?.version)).sorted() }
+        package var warnings: [String] { nodes.flatMap { $0.warnings ?? [] } }
         package var alarms: Int { nodes.reduce(0) { $0 + ($1.health?.alarms ?? 0) } }
 
         /// Sums a figure over the nodes. Returns nil if none reports it.
@@ -42,10 +53,11 @@ package struct FleetStatus: Codable, Sendable, Equatable {
 
         /// The reasons for the state `problem`.
         package var problems: [String] {
-            nodes.compactMap { node in
+            let reported: [String] = nodes.compactMap { node in
                 if node.state == .offline { return "node \(node.name) is offline" }
                 return node.health?.problem.map { nodes.count > 1 ? "\(node.name): \($0)" : $0 }
             }
+            return warnings + reported
                 + rollouts.filter { $0.value.state == .failed }.sorted { $0.key < $1.key }.map {
                     "rollout \($0.key) failed: \($0.value.detail ?? "see the node's log")"
                 }
@@ -66,6 +78,9 @@ package struct FleetStatus: Codable, Sendable, Equatable {
         /// The number of targeted sites, and of those in each state.
         package var sites: Int
         package var states: [String: Int]
+        /// The sums over the sites that report both figures.
+        package var wanBytes: Int64?
+        package var plainBytes: Int64?
 
         package var complete: Int { states[RolloutProgress.State.complete.rawValue] ?? 0 }
     }

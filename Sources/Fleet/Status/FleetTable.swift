@@ -1,17 +1,9 @@
 import Gossip
+import SiteInventory
 import Support
 
 /// The latest report of each node. Times are milliseconds since 1970 and are passed in.
 package struct FleetTable: Sendable {
-    package struct Row: Sendable {
-        package let signed: SignedReport
-        package let received: Int64
-
-        func isOffline(now: Int64) -> Bool {
-            .milliseconds(now - received) > signed.report.interval * 4 + .seconds(3)
-        }
-    }
-
     /// A node that is expected to report.
     package struct Member: Sendable {
         let node: NodeID
@@ -27,121 +19,135 @@ package struct FleetTable: Sendable {
 
     package static let nodeLimit = 16_384
 
-    package private(set) var rows: [NodeID: Row] = [:]
+    package private(set) var rows: [NodeID: FleetRow] = [:]
 
     package init() {}
 
     package mutating func record(_ signed: SignedReport, now: Int64) -> Outcome {
         if let last = rows[signed.node] {
             guard last.signed.report.sequence < signed.report.sequence else { return .replayed }
-        } else if rows.count >= Self.nodeLimit {
-            return .full
+            let isRenamed = !last.reports.contains { $0.report.site.name == signed.report.site.name }
+            if isRenamed, reportCount >= Self.nodeLimit { return .full }
+            rows[signed.node]?.record(signed, now: now)
+            return .recorded
         }
-        rows[signed.node] = Row(signed: signed, received: now)
+        guard reportCount < Self.nodeLimit else { return .full }
+        if signed.report.origin?.machine != nil {
+            for node in rows.filter(\.value.isCloned).keys { rows[node]?.dropClone(rekeyedAs: signed.report) }
+        }
+        rows[signed.node] = FleetRow([ReceivedReport(signed: signed, received: now, since: now)])
         return .recorded
     }
 
+    /// The number of nodes, counting each clone and each former site name of a key.
+    package var reportCount: Int { rows.values.reduce(0) { $0 + 1 + $1.displaced.count } }
+
     /// Removes the nodes of a site, or a node by its name or key, and returns how many there were.
     package mutating func forget(_ name: String) -> Int {
-        let before = rows.count
-        rows = rows.filter { ![$1.signed.report.site.name, $1.signed.report.name, "\($0)"].contains(name) }
-        return before - rows.count
+        let before = reportCount
+        rows = rows.compactMapValues { row in
+            // A site that was renamed can leave its former name as the name of its node.
+            let isSite = row.reports.contains { $0.report.site.name == name }
+            return FleetRow(
+                row.reports.filter {
+                    (isSite ? $0.report.site.name : $0.report.name) != name && "\($0.signed.node)" != name
+                })
+        }
+        return before - reportCount
     }
 
-    package func status(of rollouts: [Rollout], expecting members: [Member], now: Int64) -> FleetStatus {
-        let rollouts = rollouts.filter { !$0.removed }.sorted { $0.name < $1.name }
-        let reported = Dictionary(grouping: rows.values, by: \.signed.report.site.name)
-        let silent = Dictionary(grouping: members.filter { rows[$0.node] == nil }, by: \.site)
-        var status = FleetStatus()
-        status.sites = Set(reported.keys).union(silent.keys).sorted().map {
-            Self.site($0, reported[$0] ?? [], silent: silent[$0] ?? [], rollouts, now: now)
+    package mutating func remove(_ node: NodeID) { rows[node] = nil }
+
+    /// Returns the reports of revoked keys. That of a cluster member stays until its site has another node, because
+    /// nothing else records that the site exists.
+    package func obsoleteReports(inventory: SiteDirectory, revokedMembers: Set<NodeID>) -> [SignedReport] {
+        let reports = rows.values.map(\.signed)
+        let served = Set(reports.filter { !revokedMembers.contains($0.node) }.map(\.report.site.name))
+        return reports.filter {
+            let key = "\($0.node)"
+            guard inventory.site(ofNode: key) == nil else { return false }
+            return inventory.revokedKeys.contains(key)
+                || revokedMembers.contains($0.node) && served.contains($0.report.site.name)
         }
+    }
+
+    package func status(
+        of rollouts: [Rollout], expecting members: [Member], inventory: SiteDirectory = SiteDirectory(),
+        now: Int64
+    ) -> FleetStatus {
+        let rollouts = rollouts.filter { !$0.removed }.sorted { $0.name < $1.name }
+        let sites = sites(expecting: members, inventory: inventory, now: now)
+        var status = FleetStatus()
+        status.sites = sites.keys.sorted().compactMap { sites[$0]?.status(of: rollouts) }
         status.rollouts = rollouts.map { rollout in
-            let states = status.sites.compactMap { $0.rollouts[rollout.name]?.state.rawValue }
-            return FleetStatus.Summary(
+            let all = status.sites.compactMap { $0.rollouts[rollout.name] }
+            var summary = FleetStatus.Summary(
                 name: rollout.name, revision: rollout.revision, created: rollout.created,
                 restores: rollout.restores, delivery: rollout.delivery, promoted: rollout.promoted,
                 images: rollout.content.images.map(\.text),
-                modules: rollout.content.files.count { $0.name.hasSuffix(".zip") }, sites: states.count,
-                states: Dictionary(states.map { ($0, 1) }, uniquingKeysWith: +))
+                modules: rollout.content.files.count { $0.name.hasSuffix(".zip") }, sites: all.count,
+                states: Dictionary(all.map { ($0.state.rawValue, 1) }, uniquingKeysWith: +))
+            for progress in all {
+                guard let wan = progress.wanBytes, let plain = progress.plainBytes else { continue }
+                summary.wanBytes = (summary.wanBytes ?? 0) + wan
+                summary.plainBytes = (summary.plainBytes ?? 0) + plain
+            }
+            return summary
         }
         return status
     }
 
-    private static func site(
-        _ name: String, _ rows: [Row], silent: [Member], _ rollouts: [Rollout], now: Int64
-    )
-        -> FleetStatus.Site
+    private func sites(expecting members: [Member], inventory: SiteDirectory, now: Int64) -> [String:
+        SiteReports]
     {
-        let rows = rows.sorted { $0.signed.node.bytes.lexicographicallyPrecedes($1.signed.node.bytes) }
-        let nodes =
-            rows.map { row in
-                let report = row.signed.report
-                return FleetStatus.Node(
-                    key: "\(row.signed.node)", name: report.name,
-                    state: row.isOffline(now: now) ? .offline : report.health.problem == nil ? .ok : .problem,
-                    lastSeenSeconds: Int(max(0, now - row.received) / 1000), health: report.health)
-            } + silent.map { FleetStatus.Node(key: "\($0.node)", name: $0.name, state: .unknown) }
-        // A node that is offline while others are not cannot hold up the site.
-        let online = rows.filter { !$0.isOffline(now: now) }
-        let reports = (online.isEmpty ? rows : online).map(\.signed.report)
-        var site = FleetStatus.Site(
-            name: name, labels: Set(reports.flatMap(\.site.labels)).sorted(), state: .ok,
-            lastSeenSeconds: nodes.compactMap(\.lastSeenSeconds).min(),
-            nodes: nodes.sorted { ($0.name, $0.key) < ($1.name, $1.key) }, rollouts: [:])
-        for rollout in rollouts {
-            var all = reports.filter { rollout.targets($0.site) }.map { progress(of: $0, with: rollout) }
-            if !silent.isEmpty, rollout.targets(SiteIdentity(name: name)) {
-                all.append(
-                    RolloutProgress(.pending, "\(silent[0].name) has never reported; start or upgrade it"))
+        func empty(_ name: String) -> SiteReports { SiteReports(name, inventory: inventory, now: now) }
+        var sites = inventory.sites.mapValues { empty($0.name) }
+        for (node, row) in rows {
+            let key = "\(node)"
+            let names = inventory.site(ofNode: key).map { [$0.name] } ?? row.reports.map(\.report.site.name)
+            for name in Set(names) where inventory.refusal(of: key, claiming: name) == nil {
+                sites[name, default: empty(name)].add(row, key: key)
             }
-            site.rollouts[rollout.name] = all.min {
-                ($0.state.rank, $0.percent ?? 0) < ($1.state.rank, $1.percent ?? 0)
-            }
-            if online.isEmpty { site.rollouts[rollout.name]?.secondsLeft = nil }
         }
-        site.state =
-            if online.isEmpty { rows.isEmpty ? .unknown : .offline } else if !site.problems.isEmpty {
-                .problem
-            } else { silent.isEmpty ? .ok : .unknown }
-        return site
-    }
-
-    private static func progress(of report: NodeReport, with rollout: Rollout) -> RolloutProgress {
-        let entry = report.rollouts[rollout.name]
-        if let entry, (rollout.id...rollout.serial).contains(entry.serial),
-            entry.progress.state != .untargeted
-        {
-            return entry.progress
+        for record in inventory.sites.values {
+            for node in record.nodes { sites[record.name]?.expect(key: node.key, name: node.name) }
         }
-        var progress =
-            entry?.serial ?? 0 > rollout.serial
-            ? RolloutProgress(.failed, "the node has a newer list of this name; create the rollout again")
-            : RolloutProgress(.pending)
-        progress.activeRevision = entry?.progress.activeRevision
-        return progress
+        for member in members where rows[member.node] == nil {
+            let key = "\(member.node)"
+            guard inventory.site(ofNode: key) == nil, inventory.refusal(of: key, claiming: member.site) == nil
+            else { continue }
+            sites[member.site, default: empty(member.site)].expect(key: key, name: member.name)
+        }
+        return sites
     }
 }
 
 extension FleetTable {
-    private static let magic = Array("edgenode-fleet-v1\n".utf8)
+    private static let magic = Array("edgenode-fleet-v2\n".utf8)
 
     package var encoded: [UInt8] {
         var writer = WireWriter()
         writer.write(Self.magic)
-        for row in rows.values {
-            writer.writeNumber(UInt64(clamping: row.received))
-            writer.writeBlock(row.signed.bytes)
+        for entry in rows.values.flatMap(\.reports) {
+            writer.writeNumber(UInt64(clamping: entry.received))
+            writer.writeBlock(entry.signed.bytes)
+            writer.writeNumber(UInt64(clamping: entry.since))
+            writer.writeNumber(entry.isClone ? 1 : 0)
         }
         return writer.bytes
     }
 
     package init(parsing bytes: [UInt8]) throws(WireError) {
-        guard bytes.starts(with: Self.magic) else { throw .malformed("not a table of reports") }
+        let isVersion1 = bytes.starts(with: "edgenode-fleet-v1\n".utf8)
+        guard isVersion1 || bytes.starts(with: Self.magic) else { throw .malformed("not a table of reports") }
         var reader = WireReader(bytes.dropFirst(Self.magic.count))
         while !reader.isAtEnd {
             let received = Int64(try reader.readNumber(limit: 1 << 53))
-            _ = record(try SignedReport(parsing: Array(try reader.readBlock(limit: 1 << 16))), now: received)
+            let signed = try SignedReport(parsing: Array(try reader.readBlock(limit: 1 << 16)))
+            let since = isVersion1 ? 0 : Int64(try reader.readNumber(limit: 1 << 53))
+            var entry = ReceivedReport(signed: signed, received: received, since: since)
+            if !isVersion1 { entry.isClone = try reader.readNumber() & 1 != 0 }
+            rows[signed.node] = FleetRow((rows[signed.node]?.reports ?? []) + [entry])
         }
     }
 }

@@ -19,6 +19,7 @@ package final class FleetService: Sendable {
     private let reporter: Reporter
     private let tableFile: StateFile
     let logger: Logger
+    let revocations = Watched(RevocationList?.none)
     private let appliedSettings = Watched([String]?.none)
 
     /// Blocks.
@@ -49,7 +50,11 @@ package final class FleetService: Sendable {
     static var now: Int64 { Int64(Date.now.timeIntervalSince1970 * 1000) }
 
     package func configure(_ next: FleetEnvironment) {
-        environment.update { $0 = next }
+        environment.update { current in
+            let clock = current.clock
+            current = next
+            current.clock = clock
+        }
         agent.wake()
         Task { await reporter.forgetRejections() }
     }
@@ -74,6 +79,7 @@ package final class FleetService: Sendable {
                     await self.publisher.refresh()
                 }
             }
+            group.addTask { await self.dropRevokedNodes() }
             group.addTask { await self.keepTableSaved() }
             group.addTask { await self.followSettings(apply) }
         }
@@ -96,9 +102,9 @@ package final class FleetService: Sendable {
 
     /// Saves new nodes soon, so that a crash does not hide a site that then stays offline.
     private func keepTableSaved() async {
-        var saved = (count: table.value.rows.count, time: ContinuousClock.now)
+        var saved = (count: table.value.reportCount, time: ContinuousClock.now)
         await PeriodicTask.run(every: .seconds(2), starting: .afterInterval) {
-            let count = table.value.rows.count
+            let count = table.value.reportCount
             guard count != saved.count || count > 0 && .now - saved.time >= .seconds(60) else { return }
             await saveTable()
             saved = (count, .now)
@@ -114,22 +120,26 @@ package final class FleetService: Sendable {
 
     // MARK: status
 
-    /// The sites that report to this node, and the cluster members that should.
+    /// The sites that report to this node, and the sites of the inventory and cluster members that should.
     package var status: FleetStatus {
         let (lists, table) = (library.lists.value.values, table.value)
         let isOffice = environment.value.cluster.map {
             $0.isParent || $0.gossip.credentials.roles.contains(.rollout)
         }
         let hasOwn = lists.contains { $0.signer == node && !$0.rollout.removed }
-        let members = (isOffice == true || hasOwn ? environment.value.cluster?.gossip.members ?? [] : []).map
-        { member in
-            let name = member.name ?? String("\(member.node)".dropFirst(NodeID.prefix.count).prefix(12))
-            return FleetTable.Member(
-                member.node, name: name, site: FleetEnvironment.defaultSite(zone: member.zone, node: name))
-        }
+        let revoked = Set(revocations.value?.keys ?? [])
+        let members = (isOffice == true || hasOwn ? environment.value.cluster?.gossip.members ?? [] : [])
+            .filter { !revoked.contains($0.node) }.map { member in
+                let name = member.name ?? String("\(member.node)".dropFirst(NodeID.prefix.count).prefix(12))
+                return FleetTable.Member(
+                    member.node, name: name, site: FleetEnvironment.defaultSite(zone: member.zone, node: name)
+                )
+            }
+        let inventory = environment.value.inventory()
         // A site that no node reports to knows only its own progress.
-        let rollouts = lists.filter { $0.signer == node || !table.rows.isEmpty }.map(\.rollout)
-        return table.status(of: rollouts, expecting: members, now: Self.now)
+        let rollouts = lists.filter { $0.signer == node || !table.rows.isEmpty || !inventory.sites.isEmpty }
+            .map(\.rollout)
+        return table.status(of: rollouts, expecting: members, inventory: inventory, now: Self.now)
     }
 
     package var siteName: String { environment.value.site.name }
@@ -146,14 +156,15 @@ package final class FleetService: Sendable {
     /// The problems of this node's part in the fleet, apart from failed rollouts.
     package var problems: [String] {
         get async {
-            let refusals = reporter.contacts.value.compactMap { parent, contact in
+            var problems = reporter.contacts.value.compactMap { parent, contact in
                 contact.refusal.map { "the parent \(parent.name) refuses this node's reports: \($0)" }
             }
+            if let problem = environment.value.timeZoneProblem { problems.append(problem) }
             let unrelayed = (table.value.rows.isEmpty ? [:] : await reporter.rejectionReasons).map {
                 "rollout \($0) is not passed on to this node's sites: \($1)"
             }
             return
-                (refusals + unrelayed
+                (problems + unrelayed
                 + (await publisher.refreshFailures.map { "failed to refresh rollout \($0): \($1)" }))
                 .sorted()
         }

@@ -5,6 +5,7 @@ import Gossip
 import HTTPFront
 import Logging
 import OCI
+import SiteInventory
 import Support
 import Upstream
 
@@ -49,8 +50,13 @@ package struct SyncResponder: Responder {
 
     private func recordReport(_ bytes: [UInt8], _ request: Request) async throws -> Response {
         let signed = try SignedReport(parsing: bytes)
-        let (outcome, sequence) = fleet.table.update {
-            ($0.record(signed, now: FleetService.now), $0.rows[signed.node]?.signed.report.sequence)
+        let (environment, key) = (fleet.environment.value, "\(signed.node)")
+        let inventory = environment.inventory()
+        if let reason = inventory.refusal(of: key, claiming: signed.report.site.name) {
+            return refuse(signed.report, reason)
+        }
+        let (outcome, row) = fleet.table.update {
+            ($0.record(signed, now: FleetService.now), $0.rows[signed.node])
         }
         guard outcome != .full else {
             return .text(
@@ -59,8 +65,29 @@ package struct SyncResponder: Responder {
             )
         }
         if outcome == .recorded { await protectImages(of: signed, request) }
-        let reply = SyncReply(to: signed.report, sequence: sequence ?? 0, rollouts: fleet.library.rollouts)
+        let record = inventory.site(ofNode: key)
+        var report = signed.report
+        report.site = record?.identity ?? report.site
+        var reply = SyncReply(
+            to: report, sequence: row?.signed.report.sequence ?? 0, rollouts: fleet.library.rollouts)
+        if record != nil {
+            // Clones would change the address back and forth.
+            let isCurrent = outcome == .recorded && row?.isCloned == false
+            reply.profileHash = await environment.checkIn(
+                signed.node, isCurrent ? report.origin?.address : nil)
+        }
+        reply.time = environment.clock.undisputedTime
         return Self.binary(reply.encoded)
+    }
+
+    /// A regional parent of release 0.3 stops forwarding at the first error, so a fleet with one gets an empty reply.
+    private func refuse(_ report: NodeReport, _ reason: String) -> Response {
+        let hasOldRelay = fleet.table.value.rows.values.contains {
+            $0.signed.report.isRelay && $0.signed.report.origin == nil
+        }
+        return hasOldRelay
+            ? Self.binary(SyncReply(to: report, sequence: 0, rollouts: []).encoded)
+            : .text(.forbidden, reason)
     }
 
     /// A caller protects only images that it may pull.

@@ -33,6 +33,8 @@ actor Reporter {
     private let environment: Watched<FleetEnvironment>
     private let logger: Logger
     private var sequence = UInt64(clamping: Int64(Date.now.timeIntervalSince1970 * 1000))
+    private let process = UInt64.random(in: 0...UInt64.max)
+    private let machine = LocalMachine.identity()
     private var rejections: [String: Rejection] = [:]
 
     init(
@@ -85,6 +87,7 @@ actor Reporter {
         var loops: [Uplink: Task<Void, Never>] = [:]
         await PeriodicTask.run {
             let uplinks = Uplink.all(in: environment.value)
+            if uplinks.isEmpty { synchronizeClock(with: nil) }
             for (uplink, loop) in loops where !uplinks.contains(uplink) {
                 loop.cancel()
                 loops[uplink] = nil
@@ -108,6 +111,7 @@ actor Reporter {
             var report = NodeReport(name: current.name, site: current.site, interval: current.interval)
             sequence += 1
             (report.sequence, report.health, report.rollouts) = (sequence, figures, entries)
+            report.origin = origin(current)
             report.isRelay = !table.value.rows.isEmpty
             if exchange(&names, with: agent.namesInUse) != names { reportsSinceChange = 0 }
             // The list is repeated now and then, because a relay passes on only the latest report.
@@ -117,6 +121,8 @@ actor Reporter {
             var (contact, pause, isUrgent) = (Contact(), current.interval, false)
             do {
                 let reply = try await send(SignedReport(report, key: key), to: uplink)
+                synchronizeClock(with: reply.time)
+                if let hash = reply.profileHash { current.profileOffered(hash) }
                 reportsSinceChange += 1
                 isUrgent = reply.sequence > sequence
                 sequence = max(sequence, reply.sequence)
@@ -141,10 +147,22 @@ actor Reporter {
                 logger.warning("the head office refuses this node's reports: \(refusal)")
             }
             last = contact
+            synchronizeClock(with: nil)
             if contact != Contact() { reportsSinceChange = 0 }
             let sent = contact == Contact() && pause == current.interval ? report.rollouts : nil
             if !isUrgent { await wait(pause, since: sent, forwarded: forwarded) }
         }
+    }
+
+    private func origin(_ current: FleetEnvironment) -> ReportOrigin {
+        var origin = ReportOrigin(time: WindowClock.systemTime, process: process)
+        (origin.machine, origin.address) = (machine, current.clusterAddress())
+        origin.timeZone = current.timeZone ?? LocalMachine.timeZone
+        return origin
+    }
+
+    private func synchronizeClock(with time: Int64?) {
+        if environment.value.clock.synchronize(with: time) { agent.wake() }
     }
 
     /// Ends early after a change: of a state at once, and of the progress after a few seconds.
@@ -203,7 +221,14 @@ actor Reporter {
             if .milliseconds(now - row.received) < row.signed.report.interval + .seconds(10),
                 uplink != .member(node)
             {
-                _ = try await send(row.signed, to: uplink)
+                do { _ = try await send(row.signed, to: uplink) } catch let refusal as Uplink.Refusal
+                    where refusal.status == 403
+                {
+                    // One refused node must not hide the others.
+                    logger.log(
+                        level: forwarded[node] == nil ? .warning : .debug,
+                        "the head office refuses the reports of \(row.signed.report.name): \(refusal)")
+                }
             }
             forwarded[node] = row.signed.report.sequence
         }

@@ -79,7 +79,7 @@ struct RolloutInstaller: Sendable {
 
     /// Whether the window allows a revision to be activated now.
     private func isDue(_ revision: Rollout) -> Bool {
-        record?.active.content == revision.content || revision.delivery.hours?.contains(.now) ?? true
+        record?.active.content == revision.content || environment.isOpen(revision.delivery.hours)
     }
 
     private func install(_ revision: Rollout, report: @escaping @Sendable (RolloutProgress) -> Void)
@@ -239,7 +239,7 @@ struct RolloutInstaller: Sendable {
         _ survey: Prefetcher.Survey, during hours: WeekHours?,
         report: @escaping @Sendable (RolloutProgress) -> Void
     ) async throws -> Bool {
-        guard hours?.contains(.now) ?? true else { return false }
+        guard environment.isOpen(hours) else { return false }
         let received = Watched(Int64(0))
         return try await withThrowingTaskGroup(of: Bool.self) { group in
             group.addTask {
@@ -249,7 +249,7 @@ struct RolloutInstaller: Sendable {
             group.addTask {
                 var estimator = RateEstimator()
                 await PeriodicTask.run {
-                    guard hours?.contains(.now) ?? true else { return nil }
+                    guard environment.isOpen(hours) else { return nil }
                     var progress = Self.progress(.fetching, survey)
                     let count = received.value
                     progress.bytes += count

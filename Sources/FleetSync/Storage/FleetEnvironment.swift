@@ -1,4 +1,5 @@
 import Access
+import Bandwidth
 import Fleet
 import Gossip
 import OCI
@@ -18,6 +19,8 @@ package struct FleetEnvironment: Sendable {
         /// Whether members that set `cluster.parent` are this node's parents.
         package var usesParents = false
         package var isParent = false
+        /// Returns the cluster's revocation list, as last saved.
+        package var revocations: @Sendable () async -> RevocationList? = { nil }
 
         package init(
             gossip: GossipService, network: PeerNetwork,
@@ -55,6 +58,8 @@ package struct FleetEnvironment: Sendable {
     package var clusterAddress: @Sendable () -> String? = { nil }
     /// The IANA time zone that the inventory assigns to this node's site.
     package var timeZone: String?
+    /// Carried over from one configuration to the next.
+    var clock = WindowClock()
     package var reports = true
     package var requiresLogin = false
     package var acceptsSettings = true
@@ -82,6 +87,15 @@ package struct FleetEnvironment: Sendable {
     /// Returns the site of a node that does not name one.
     package static func defaultSite(zone: Zone?, node: String) -> String {
         zone.flatMap { $0 == .standard ? nil : $0.text } ?? node
+    }
+
+    /// Whether a rollout's window is open at this site. Without a window, it always is.
+    func isOpen(_ hours: WeekHours?) -> Bool { hours.map { clock.isOpen($0, in: timeZone) } ?? true }
+
+    var timeZoneProblem: String? {
+        guard let timeZone, WindowClock.rules(of: timeZone) == nil else { return nil }
+        return
+            "windows stay closed, because this machine does not know the time zone \(timeZone); install tzdata"
     }
 
     func trusts(_ signer: NodeID) -> Bool {

@@ -29,6 +29,15 @@ public final class FleetMetricsFamily: Metric {
         bySite("problems", "Problems that the site reports.") {
             $0.lastSeenSeconds == nil ? nil : Int64($0.problems.count)
         }
+        bySite("enrolled", "1 if the inventory has the site, 0 if not; absent without an inventory.") {
+            $0.enrolled.map { $0 ? 1 : 0 }
+        }
+        bySite("cloned", "1 if several machines have used the key of one of the site's nodes.") {
+            $0.nodes.compactMap(\.cloned).map { Int64($0 ? 1 : 0) }.max()
+        }
+        bySite("clock_skew_seconds", "How far the site's least accurate clock is ahead of this node's.") {
+            $0.nodes.compactMap(\.clockSkewSeconds).max { abs($0) < abs($1) }.map { Int64($0) }
+        }
         bySite("store_bytes", "Disk space used by the site's stores.") { $0.total(\.storeBytes) }
         bySite("store_limit_bytes", "How large the site's stores can grow.") { $0.total(\.storeLimit) }
         bySite("wan_bytes", "Bytes that the site has received over the WAN since its nodes started.") {
@@ -38,6 +47,13 @@ public final class FleetMetricsFamily: Metric {
         gauge(
             "rollout_revision", "The current revision.",
             fleet.rollouts.map { ([("rollout", $0.name)], Int64($0.revision)) })
+        gauge(
+            "rollout_wan_bytes", "Bytes that sites have received over the WAN for the current revision.",
+            fleet.rollouts.map { ([("rollout", $0.name)], $0.wanBytes) })
+        gauge(
+            "rollout_plain_bytes",
+            "Bytes that plain pulls of the current revision would take at those sites.",
+            fleet.rollouts.map { ([("rollout", $0.name)], $0.plainBytes) })
         gauge(
             "rollout_sites", "Targeted sites, by their state with the current revision.",
             fleet.rollouts.flatMap { rollout in

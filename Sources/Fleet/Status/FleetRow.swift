@@ -1,0 +1,75 @@
+import Gossip
+
+/// The latest report of one machine. Times are milliseconds since 1970 on the receiver's clock.
+struct ReceivedReport: Sendable {
+    let signed: SignedReport
+    let received: Int64
+    /// When the key began to report under this site's name.
+    let since: Int64
+    /// Whether a different machine has reported with the key since. Otherwise the site may only have been renamed.
+    var isClone = false
+
+    var report: NodeReport { signed.report }
+
+    func isOffline(now: Int64) -> Bool { .milliseconds(now - received) > report.interval * 4 + .seconds(3) }
+
+    /// Nil if either report does not identify its machine.
+    func sharesMachine(with other: NodeReport) -> Bool? {
+        report.origin?.machine.flatMap { other.origin?.machine?.matches($0) }
+    }
+
+    func sharesMachineAndSite(with other: NodeReport) -> Bool {
+        report.site.name == other.site.name && sharesMachine(with: other) != false
+    }
+}
+
+/// The reports that were signed with one key.
+package struct FleetRow: Sendable {
+    static let displacedLimit = 8
+
+    private(set) var latest: ReceivedReport
+    /// The last reports from other machines or under other site names, oldest first.
+    private(set) var displaced: [ReceivedReport]
+    /// If one of these reports again, it had not ended, so two processes share the key.
+    private var earlierProcesses: [UInt64] = []
+
+    /// - Parameter reports: oldest first.
+    init?(_ reports: [ReceivedReport]) {
+        guard let last = reports.last else { return nil }
+        (latest, displaced) = (last, reports.dropLast())
+    }
+
+    package var signed: SignedReport { latest.signed }
+    package var received: Int64 { latest.received }
+    package var isCloned: Bool { displaced.contains(where: \.isClone) }
+    var reports: [ReceivedReport] { displaced + [latest] }
+
+    mutating func record(_ signed: SignedReport, now: Int64) {
+        let (next, process) = (signed.report, signed.report.origin?.process)
+        let since = reports.last { $0.report.site.name == next.site.name }?.since ?? now
+        var last = latest
+        latest = ReceivedReport(signed: signed, received: now, since: since)
+        if process != nil, process == last.report.origin?.process {
+            displaced.removeAll { !$0.isClone && $0.sharesMachineAndSite(with: next) }
+            return
+        }
+        last.isClone = last.sharesMachine(with: next) == false || earlierProcesses.contains { $0 == process }
+        if let earlier = last.report.origin?.process {
+            earlierProcesses = earlierProcesses.suffix(Self.displacedLimit) + [earlier]
+        }
+        guard last.isClone || last.report.site.name != next.site.name else { return }
+        displaced.removeAll {
+            $0.sharesMachineAndSite(with: next) || $0.sharesMachineAndSite(with: last.report)
+        }
+        displaced = displaced.suffix(Self.displacedLimit - 1) + [last]
+    }
+
+    /// Drops the report of a clone that has sent `first` with a key of its own.
+    mutating func dropClone(rekeyedAs first: NodeReport) {
+        var matches = reports.filter { $0.sharesMachine(with: first) == true }
+        if matches.count > 1 { matches.removeAll { $0.report.name != first.name } }
+        guard matches.count == 1, let rest = FleetRow(reports.filter { $0.signed != matches[0].signed })
+        else { return }
+        self = rest
+    }
+}

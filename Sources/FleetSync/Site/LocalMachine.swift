@@ -1,0 +1,27 @@
+import Fleet
+import FoundationEssentials
+import Glibc
+import Support
+
+/// Reads what reports say about this machine.
+enum LocalMachine {
+    /// Nil without a machine ID, as in a container, which may move between hosts. Blocks.
+    static func identity() -> ReportOrigin.Machine? {
+        func read(_ path: String) -> [UInt8]? { try? TextFile(path, limit: 1 << 16).bytes }
+        guard let id = read("/etc/machine-id"), id.count >= 32 else { return nil }
+        let names = (try? FileManager.default.contentsOfDirectory(atPath: "/sys/class/net")) ?? []
+        // Virtual interfaces and random addresses change from one boot to the next.
+        let permanent = names.map { "/sys/class/net/\($0)" }.filter {
+            access("\($0)/device", F_OK) == 0 && read("\($0)/addr_assign_type")?.first == UInt8(ascii: "0")
+        }
+        return ReportOrigin.Machine(id: id, adapters: permanent.compactMap { read("\($0)/address") })
+    }
+
+    static var timeZone: String? {
+        let setting =
+            getenv("TZ").map { String(cString: $0) }
+            ?? (try? FileManager.default.destinationOfSymbolicLink(atPath: "/etc/localtime"))
+        return setting?.drop { $0 == ":" }.split(separator: "/").split(separator: "zoneinfo").last?.joined(
+            separator: "/")
+    }
+}
