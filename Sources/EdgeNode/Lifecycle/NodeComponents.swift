@@ -217,7 +217,7 @@ final class NodeComponents: Sendable {
     func joinCluster() async throws {
         guard let cluster = persistent.cluster else { return }
         let logger = persistent.output.logger("peers")
-        let front = TunnelServer(secret: persistent.commandSecret) { [weak self] in self?.presentFront }
+        let front = TunnelServer(secret: persistent.commandSecret) { [weak self] _ in self?.presentFront }
         let content = StoreContent(
             persistent.coordinator, names: .all, tunnelServer: front,
             hosting: { [content = persistent.hosting.content] in await content.answer($0, from: $1) },

@@ -9,13 +9,13 @@ package struct TunnelServer: Sendable {
     /// The headers that describe the framing of the whole response, and would be wrong for a part.
     private static let framing: Set = ["content-length", "content-range", "transfer-encoding", "connection"]
 
-    private let responder: @Sendable () -> (any Responder)?
+    private let responder: @Sendable (PeerIdentity) -> (any Responder)?
     private let secret: String
 
     /// - Parameters:
     ///   - secret: the token with which the node's own commands authenticate.
-    ///   - responder: returns the current responder for clients; nil if the node is stopping.
-    package init(secret: String, responder: @escaping @Sendable () -> (any Responder)?) {
+    ///   - responder: returns the current responder for a peer; nil if the node is stopping.
+    package init(secret: String, responder: @escaping @Sendable (PeerIdentity) -> (any Responder)?) {
         (self.responder, self.secret) = (responder, secret)
     }
 
@@ -32,7 +32,7 @@ package struct TunnelServer: Sendable {
         let request = Request(
             method: asked.isHead ? .head : .get, target: String(parts[0]),
             query: parts.count > 1 ? String(parts[1]) : nil, headers: headers, isSecure: true)
-        guard let responder = self.responder() else {
+        guard let responder = self.responder(peer) else {
             return TunneledResponse(
                 status: 503, fields: [], total: nil, body: Array("this node is stopping\n".utf8))
         }

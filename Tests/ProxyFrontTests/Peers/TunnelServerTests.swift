@@ -32,7 +32,7 @@ import Testing
 
     @Test func distinguishesFullReadsFromRangeReads() async throws {
         let front = Front([.bytes(ByteBuffer(repeating: 1, count: 9000))])
-        let members = TunnelServer(secret: "secret") { front }
+        let members = TunnelServer(secret: "secret") { _ in front }
         let node = PeerIdentity(id: try NodeKey.generate().id, zone: .standard, roles: [])
         for (offset, field, range) in [
             (0, nil, nil), (0, "bytes=7-9", nil), (500, nil, "bytes=500-1499"),
@@ -58,7 +58,7 @@ import Testing
             .bytes(ByteBuffer(bytes: bytes[..<1000])),
             .file(FileSlice(file: file, range: 1000..<1 << 40)),
         ]
-        let front = TunnelServer(secret: "secret") { Front(parts) }
+        let front = TunnelServer(secret: "secret") { _ in Front(parts) }
         let node = PeerIdentity(id: try NodeKey.generate().id, zone: .standard, roles: [])
         for (offset, count) in [(0, 65_536), (500, 65_536), (70_000, 100_000)] {
             let asked = TunneledRequest("/body", offset: Int64(offset), count: Int64(count))
