@@ -30,7 +30,7 @@ package struct SyncResponder: Responder {
             do {
                 if !isForMembers {
                     _ = try await environment.access.scope(of: request).get()
-                    if environment.requiresLogin {
+                    if environment.requiresLogin, environment.access.site(of: request) == nil {
                         try await environment.access.admit(request, to: .node).verdict().get()
                             .demand(.viewer, "to report to this node", request)
                     }
