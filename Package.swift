@@ -210,7 +210,7 @@ let package = Package(
                 "Support", "ContentAPI", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore",
                 "PeerExchange",
                 "PullThrough", "OCI", "GoModule", "Access", "Fleet", "StatusReport", "Prefetch", "Workloads",
-                "Logging", "NIOCore", "SiteInventory",
+                "Logging", "NIOCore", "SiteInventory", "RegistryCore",
             ], compact),
         library("Vulnerabilities", ["Support", "Deflate", "GoModule"], compact),
         library(

@@ -49,7 +49,7 @@ package struct Prefetcher: Sendable {
     package let content: any ContentService
     package var priority = FetchOptions.Priority.prefetch
     package let directory: RegistryDirectory
-    let platforms: [Platform]
+    package var platforms: [Platform]
 
     package init(
         _ store: ChunkStore, content: any ContentService, directory: RegistryDirectory, platforms: [Platform]

@@ -73,7 +73,7 @@ NODE_ROWS = [
     Row('"/"', "/?image=mirror.test/public/app", reading("status"), {200, 404}),
     Row("statusPath", "/api/v1/fleet", reading("status"), {200}),
     Row("statusPath", "/api/v1/fleet?site=absent", {"DELETE": "administrator"}, {400}),
-    Row("rolloutsPath", "/api/v1/rollouts/absent", {"POST": "administrator", "DELETE": "administrator"}, {400}),
+    Row("rolloutsPath", "/api/v1/rollouts/absent", {"GET": "administrator", "POST": "administrator", "DELETE": "administrator"}, {400}),
     Row("SyncResponder.path", "/api/v1/fleet/sync?rollout=absent", {"GET": "settings"}, {404}),
     Row("Self.pinsPath", "/api/v1/pins?pattern=absent", {**reading("operator"), "POST": "operator", "DELETE": "operator"}, {200}),
     Row("Self.peersPath", "/api/v1/peers", reading("operator"), {200}),

@@ -15,13 +15,24 @@ struct RolloutCommand: AsyncParsableCommand {
               edgenode rollout wait till --at-least 95%
             """,
         subcommands: [
-            RolloutCreateCommand.self, Status.self, Wait.self, List.self, Promote.self, Rollback.self,
+            RolloutCreateCommand.self, Status.self, Wait.self, List.self, History.self, Show.self,
+            Promote.self, Rollback.self,
             Remove.self,
         ])
 
     static func show(_ change: RolloutChange, _ options: FleetOptions, _ text: String) throws {
         for note in change.notes { Terminal.printError("note: \(note)") }
-        if options.json { try FleetText.show(json: change) } else { Terminal.show(text) }
+        if options.json { return try FleetText.show(json: change) }
+        Terminal.show(text)
+        ((change.details.map(RevisionText.content) ?? []) + RevisionText.changes(change.diff)).forEach(
+            Terminal.show)
+    }
+
+    struct Precondition: ParsableArguments {
+        @Option(
+            help: ArgumentHelp(
+                "Fail unless this is the newest revision; 0 for a new rollout.", valueName: "number"))
+        var ifRevision: Int?
     }
 
     private static func unknown(_ name: String) -> CommandFailure {
@@ -131,10 +142,12 @@ struct RolloutCommand: AsyncParsableCommand {
             commandName: "promote", abstract: "Let all sites proceed without waiting for the canaries.")
 
         @Argument(help: "The rollout's name.") var name: String
+        @OptionGroup var condition: Precondition
         @OptionGroup var options: FleetOptions
 
         func run() async throws {
-            let change = try await options.location.client().changeRollout(name, "/promote")
+            let change = try await options.location.client().changeRollout(
+                name, "/promote", ifRevision: condition.ifRevision)
             try show(change, options, "\(name), revision \(change.revision), goes to all of its sites")
         }
     }
@@ -143,22 +156,28 @@ struct RolloutCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "rollback", abstract: "Return to the previous revision.",
             discussion: """
-                At the head office, creates a revision with the earlier content for all sites. At a site, switches that \
-                node back at once, without a network, until other content arrives; run it again to undo that.
+                At the head office, creates a revision with the earlier content for all sites; repeating it changes nothing. \
+                At a site, switches that node back at once, without a network, until other content arrives; run it again to undo that.
                 """)
 
         @Argument(help: "The rollout's name.") var name: String
         @Option(help: "The revision to return to, at the head office.") var revision: Int?
+        @OptionGroup var condition: Precondition
         @OptionGroup var options: FleetOptions
 
         func run() async throws {
             let change = try await options.location.client().changeRollout(
-                name, "/rollback" + (revision.map { "?revision=\($0)" } ?? ""))
-            try show(
-                change, options,
-                change.local
-                    ? "\(name): revision \(change.revision) is active on this node"
-                    : "created revision \(change.revision) of \(name) with the earlier content")
+                name, "/rollback" + (revision.map { "?revision=\($0)" } ?? ""),
+                ifRevision: condition.ifRevision)
+            let content =
+                change.details?.restores.map { "the content of revision \($0)" } ?? "the earlier content"
+            let text =
+                if change.local {
+                    "\(name): revision \(change.revision) is active on this node; running this again undoes it"
+                } else if change.changed {
+                    "created revision \(change.revision) of \(name) with \(content)"
+                } else { "\(name) is already rolled back: revision \(change.revision) has \(content)" }
+            try show(change, options, text)
         }
     }
 

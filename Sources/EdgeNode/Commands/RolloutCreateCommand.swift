@@ -49,6 +49,8 @@ struct RolloutCreateCommand: AsyncParsableCommand {
         help: ArgumentHelp("A file with [[policy]] and [bandwidth] for the sites.", valueName: "file"),
         completion: .file())
     var settings: String?
+    @Flag(help: "Show the changes and the expected WAN traffic, and create nothing.") var dryRun = false
+    @OptionGroup var condition: RolloutCommand.Precondition
     @OptionGroup var options: FleetOptions
 
     func validate() throws {
@@ -87,10 +89,13 @@ struct RolloutCreateCommand: AsyncParsableCommand {
         }
         draft.images = request.imageNames.map { RolloutDraft.Image(name: $0.name, location: $0.location) }
         draft.files = try await moduleFiles(request.modules, client)
-        var change = try await client.changeRollout(name, draft: draft)
+        var change = try await client.changeRollout(
+            name, dryRun ? "/plan" : "", draft: draft, ifRevision: condition.ifRevision)
         change.notes += request.warnings
         let fleet = try await client.fleet()
-        let sites = RolloutStatus(name, in: fleet)?.rollout.sites ?? 0
+        let sites = fleet.sites.count { site in
+            draft.delivery.targets.contains { $0.matches(SiteIdentity(name: site.name, labels: site.labels)) }
+        }
         for (option, selectors) in [("--to", to), ("--canary", canary)] {
             for text in selectors {
                 let selector = SiteSelector(rawValue: text)
@@ -106,8 +111,11 @@ struct RolloutCreateCommand: AsyncParsableCommand {
         try RolloutCommand.show(
             change, options,
             change.changed
-                ? "created revision \(change.revision) of \(name) for \(pluralize(sites, "site"))"
+                ? "\(dryRun ? "would create" : "created") revision \(change.revision) of \(name) for \(pluralize(sites, "site"))"
                 : "\(name) is unchanged at revision \(change.revision)")
+        if let estimate = change.estimate, !options.json {
+            RevisionText.estimate(estimate, sites: sites).forEach(Terminal.show)
+        }
     }
 
     /// Has the node fetch the modules, and returns the names of their files.

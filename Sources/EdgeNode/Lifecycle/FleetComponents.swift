@@ -1,3 +1,5 @@
+import ChunkStore
+import DeltaTransfer
 import Fleet
 import FleetSync
 import Gossip
@@ -97,6 +99,10 @@ struct FleetComponents: Sendable {
                 configuration.inherited.registries.map(\.host).filter { $0 != .dockerHub }.map(\.text))
         }
         environment.inventory = { [sites = persistent.sites] in sites.directory }
+        environment.deltaSize = { [deltas = persistent.deltas] in
+            try? await deltas.prepare($0, of: $1, in: $2, includesPrivate: true, destination: $3)?.get()
+                .object.size
+        }
         environment.keptNames = { keeper.namesInUse.value }
         environment.protect = { [content = persistent.hosting.content] patterns, denied, signed in
             try await content.setUses(

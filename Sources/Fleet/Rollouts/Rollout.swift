@@ -78,6 +78,21 @@ package struct Rollout: Codable, Sendable, Equatable {
         package var hours: WeekHours? { window.flatMap { try? WeekHours(parsing: $0) } }
     }
 
+    /// The last promoted revision, as it is embedded in the list of a candidate.
+    package struct Release: Codable, Sendable, Equatable {
+        var revision: Int
+        var id: UInt64
+        var created: Int64
+        var content: Content
+        var delivery: Delivery
+        var restores: Int?
+
+        package init(_ rollout: Rollout) {
+            (revision, id, created) = (rollout.revision, rollout.id, rollout.created)
+            (content, delivery, restores) = (rollout.content, rollout.delivery, rollout.restores)
+        }
+    }
+
     package static let countLimit = 32
     package static let (imageLimit, fileLimit) = (1000, 20_000)
 
@@ -97,6 +112,8 @@ package struct Rollout: Codable, Sendable, Equatable {
     package var removed = false
     /// For a rollback, the revision whose content this is.
     package var restores: Int?
+    /// The revision for the sites that wait for the canaries. Nil once this one is promoted.
+    package var released: Release?
 
     /// Creates the revision that follows `last`. Serials follow the clock where possible, so that they keep growing
     /// after the signer has lost its data.
@@ -105,6 +122,24 @@ package struct Rollout: Codable, Sendable, Equatable {
         revision = (last?.revision ?? 0) + 1
         serial = max((last?.serial ?? 0) + 1, UInt64(clamping: now))
         (id, promoted) = (serial, delivery.canaries.isEmpty)
+    }
+
+    /// This revision if it is promoted, and otherwise the last one that was.
+    package var releasedRevision: Rollout? {
+        guard !promoted else { return removed ? nil : self }
+        guard let released else { return nil }
+        var rollout = Rollout(name, after: nil, released.content, released.delivery, now: released.created)
+        (rollout.revision, rollout.id, rollout.serial) = (released.revision, released.id, released.id)
+        (rollout.promoted, rollout.restores) = (true, released.restores)
+        return rollout
+    }
+
+    /// The images and files of this revision and of the released one. It may have duplicates.
+    package var namedContent: Content {
+        var all = content
+        all.images += released?.content.images ?? []
+        all.files += released?.content.files ?? []
+        return all
     }
 
     package func targets(_ site: SiteIdentity) -> Bool {
@@ -122,6 +157,10 @@ package struct Rollout: Codable, Sendable, Equatable {
         }
         if !(1...1 << 31).contains(revision) || id > serial || serial > 1 << 53 {
             return "the revision or serial is out of range"
+        }
+        if let released {
+            guard !promoted, released.id < id else { return "the released revision must precede a candidate" }
+            if let defect = releasedRevision?.defect { return defect }
         }
         if content.images.count > Self.imageLimit || content.files.count > Self.fileLimit {
             return

@@ -24,6 +24,13 @@ package struct RolloutDraft: Codable, Sendable, Equatable {
     package init() {}
 }
 
+/// The author of a change of a rollout, and its precondition.
+struct ChangeContext: Sendable {
+    var author: String?
+    /// The revision that must be the newest; 0 if the rollout must not exist.
+    var expectedRevision: Int?
+}
+
 /// The response to a change of a rollout.
 package struct RolloutChange: Codable, Sendable, Equatable {
     package var name: String
@@ -33,4 +40,9 @@ package struct RolloutChange: Codable, Sendable, Equatable {
     /// True if only this node was rolled back.
     package var local = false
     package var notes: [String] = []
+    /// The revision that was created or, after a dry run, would be.
+    package var details: RolloutHistory.Revision?
+    package var diff: RolloutDiff?
+    /// Only after a dry run, and only if it could be computed.
+    package var estimate: TransferEstimate?
 }

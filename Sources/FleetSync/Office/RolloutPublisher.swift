@@ -17,6 +17,8 @@ actor RolloutPublisher {
         var history: [Rollout]
         /// The revisions in `history` that were rolled back, or replaced before they had passed their canaries.
         var withdrawn: Set<Int> = []
+        /// The recent revisions for `rollout history`, oldest first. Nil in a file of release 0.3.0.
+        var log: [RolloutHistory.Revision]?
     }
 
     private static let historyLimit = 3
@@ -113,13 +115,105 @@ actor RolloutPublisher {
         }
     }
 
-    // MARK: changes
+    // MARK: history
 
-    func create(_ name: String, _ draft: RolloutDraft) async throws -> RolloutChange {
-        try await lock.locked { @Sendable in try await self.publish(name, draft) }
+    /// A node without the rollout's record knows only the revisions in its signed list.
+    func history(of name: String) -> RolloutHistory? {
+        guard let current = library.lists.value[name]?.rollout, !current.removed else { return nil }
+        var history = RolloutHistory(
+            name: name, revisions: records[name]?.log ?? [],
+            restorable: restorable(before: current).map(\.revision))
+        if history.revisions.isEmpty {
+            for var old in restorable(before: current) {
+                old.promoted = old.promoted || records[name]?.withdrawn.contains(old.revision) == false
+                history.record(old)
+            }
+        }
+        if let released = current.releasedRevision, released.id >= history.revisions.last?.id ?? 0 {
+            history.record(released)
+        }
+        history.record(current)
+        return history
     }
 
-    private func publish(_ name: String, _ draft: RolloutDraft) async throws -> RolloutChange {
+    private func restorable(before current: Rollout) -> [Rollout] {
+        (records[current.name]?.history ?? []).filter { $0.restores == nil && $0.id < current.id }
+    }
+
+    /// A candidate that release 0.3.0 has signed does not name the released revision, but the record has it.
+    private func released(_ name: String) -> Rollout? {
+        guard let current = own(name) else { return nil }
+        return current.releasedRevision
+            ?? restorable(before: current).last { records[name]?.withdrawn.contains($0.revision) == false }
+    }
+
+    private func check(_ context: ChangeContext, _ name: String) throws {
+        guard let expected = context.expectedRevision else { return }
+        let newest = history(of: name)?.revisions.last
+        guard expected != newest?.revision ?? 0 else { return }
+        let state = newest.map { "is at revision \($0.revision)" + ($0.author.map { " (by \($0))" } ?? "") }
+        throw CommandFailure(
+            .incomplete,
+            "nothing was changed: \(name) \(state ?? "does not exist"), but --if-revision is \(expected); see edgenode rollout "
+                + (newest == nil ? "list" : "history \(name)"))
+    }
+
+    /// Describes the step from the newest revision to `next`, which may be that revision itself.
+    private func change(to next: Rollout, _ context: ChangeContext, notes: [String]) -> RolloutChange {
+        let newest = history(of: next.name)?.revisions.last
+        let same = newest?.id == next.id ? newest : nil
+        let details = same ?? RolloutHistory.Revision(next, author: context.author)
+        return RolloutChange(
+            name: next.name, revision: next.revision, changed: same == nil, notes: notes, details: details,
+            diff: RolloutDiff(from: newest, to: details))
+    }
+
+    // MARK: changes
+
+    func create(_ name: String, _ draft: RolloutDraft, _ context: ChangeContext) async throws -> RolloutChange
+    {
+        try await lock.locked { @Sendable in try await self.publish(name, draft, context) }
+    }
+
+    /// Returns what `create` would do, without signing or pinning anything.
+    func plan(_ name: String, _ draft: RolloutDraft, _ context: ChangeContext) async throws -> RolloutChange {
+        let (next, notes) = try await lock.locked { @Sendable in try await self.prepare(name, draft, context)
+        }
+        var change = change(to: next, context, notes: notes)
+        do {
+            change.estimate = try await TransferEstimate(
+                of: next.content, after: released(name), environment.value)
+        } catch {
+            try Task.checkCancellation()
+            change.notes.append("the WAN traffic is unknown: \(error)")
+        }
+        return change
+    }
+
+    private func publish(_ name: String, _ draft: RolloutDraft, _ context: ChangeContext) async throws
+        -> RolloutChange
+    {
+        let (next, notes) = try await prepare(name, draft, context)
+        await environment.value.prefetcher.fetchAttachments(
+            of: next.content.imageReferences, scope: .rootAttachments)
+        refreshed[name] = .now
+        refreshFailures[name] = nil
+        let change = change(to: next, context, notes: notes)
+        if change.changed {
+            try await sign(next, draft: draft, author: context.author)
+        } else {
+            var record = records[name] ?? Record(draft: draft, history: [next])
+            record.draft = draft
+            try await save(record, for: name)
+        }
+        return change
+    }
+
+    /// Resolves a draft to the next revision, or to the current one if nothing has changed.
+    private func prepare(_ name: String, _ draft: RolloutDraft, _ context: ChangeContext) async throws -> (
+        Rollout, notes: [String]
+    ) {
+        try check(context, name)
         let last = library.lists.value[name]
         if let last, last.signer != key.id, !last.rollout.removed {
             throw CommandFailure(
@@ -134,10 +228,8 @@ actor RolloutPublisher {
         }
         var notes: [String] = []
         next.content = try await resolve(draft, notes: &notes)
-        await environment.value.prefetcher.fetchAttachments(
-            of: next.content.imageReferences, scope: .rootAttachments)
-        refreshed[name] = .now
-        refreshFailures[name] = nil
+        if let defect = next.defect { throw CommandFailure(.usage, defect) }
+        if !next.promoted { next.released = released(name).map(Rollout.Release.init) }
         if supersedeLostList(by: &next) {
             notes.append(
                 "this replaces a newer revision that sites have and this node has lost, so their tags may move back"
@@ -145,23 +237,28 @@ actor RolloutPublisher {
         } else if let current = own(name),
             (current.content, current.delivery) == (next.content, next.delivery)
         {
-            var record = records[name] ?? Record(draft: draft, history: [current])
-            record.draft = draft
-            try await save(record, for: name)
-            return RolloutChange(name: name, revision: current.revision, changed: false, notes: notes)
+            return (current, notes)
         }
-        try await sign(next, draft: draft)
-        return RolloutChange(name: name, revision: next.revision, notes: notes)
+        return (next, notes)
     }
 
-    /// Creates a revision with the content of an earlier one. It has no window and no canaries.
-    func rollBack(_ name: String, to revision: Int?) async throws -> RolloutChange {
-        try await lock.locked { @Sendable in try await self.restore(name, revision) }
+    /// Creates a revision with the content of an earlier one. It has no window and no canaries. If the newest revision
+    /// is a rollback already, only another `revision` changes anything.
+    func rollBack(_ name: String, to revision: Int?, _ context: ChangeContext) async throws -> RolloutChange {
+        try await lock.locked { @Sendable in try await self.restore(name, revision, context) }
     }
 
-    private func restore(_ name: String, _ revision: Int?) async throws -> RolloutChange {
+    private func restore(_ name: String, _ requested: Int?, _ context: ChangeContext) async throws
+        -> RolloutChange
+    {
         let current = try existing(name)
-        let earlier = (records[name]?.history ?? []).filter { $0.restores == nil && $0.id != current.id }
+        try check(context, name)
+        let revision = requested ?? current.restores
+        if revision != nil, revision == current.restores, lostList(of: name) == nil {
+            let note = "to go further back, choose a --revision from edgenode rollout history \(name)"
+            return change(to: current, context, notes: requested == nil ? [note] : [])
+        }
+        let earlier = restorable(before: current)
         let withdrawn = records[name]?.withdrawn ?? []
         let found = earlier.last { old in
             revision.map { $0 == old.revision }
@@ -183,20 +280,33 @@ actor RolloutPublisher {
             draft.refreshSeconds == nil
             ? [] : ["the scheduled refresh is off until you create the rollout again"]
         draft.refreshSeconds = nil
-        try await sign(next, draft: draft)
-        return RolloutChange(name: name, revision: next.revision, notes: notes)
+        let change = change(to: next, context, notes: notes)
+        try await sign(next, draft: draft, author: context.author)
+        return change
     }
 
     /// Lets all targets proceed.
     /// - Parameter id: the revision to promote, if it must be a certain one.
-    func promote(_ name: String, id: UInt64? = nil) async throws -> RolloutChange {
-        try await lock.locked { @Sendable in
-            var rollout = try await self.existing(name)
-            let changed = !rollout.promoted && rollout.id == id ?? rollout.id
-            (rollout.promoted, rollout.serial) = (true, rollout.serial + 1)
-            if changed { try await self.library.add(try SignedRollout(rollout, key: self.key)) }
-            return RolloutChange(name: name, revision: rollout.revision, changed: changed)
+    func promote(_ name: String, id: UInt64? = nil, _ context: ChangeContext) async throws -> RolloutChange {
+        try await lock.locked { @Sendable in try await self.release(name, id, context) }
+    }
+
+    private func release(_ name: String, _ id: UInt64?, _ context: ChangeContext) async throws
+        -> RolloutChange
+    {
+        var rollout = try existing(name)
+        try check(context, name)
+        guard !rollout.promoted, rollout.id == id ?? rollout.id else {
+            return RolloutChange(name: name, revision: rollout.revision, changed: false)
         }
+        (rollout.promoted, rollout.serial, rollout.released) = (true, rollout.serial + 1, nil)
+        try await library.add(try SignedRollout(rollout, key: key))
+        if var record = records[name], var log = history(of: name)?.revisions {
+            log[log.count - 1].promotedBy = context.author
+            record.log = log
+            try await save(record, for: name)
+        }
+        return RolloutChange(name: name, revision: rollout.revision)
     }
 
     /// - Parameter isReported: whether a site has the rollout. It can then be removed even if this node has lost it.
@@ -214,9 +324,11 @@ actor RolloutPublisher {
         }
     }
 
-    private func sign(_ rollout: Rollout, draft: RolloutDraft) async throws {
+    private func sign(_ rollout: Rollout, draft: RolloutDraft, author: String?) async throws {
         let signed = try SignedRollout(rollout, key: key)
         let before = records[rollout.name]
+        var log = self.history(of: rollout.name) ?? RolloutHistory(name: rollout.name)
+        log.record(rollout, author: author)
         // Of the rollbacks only the current one is kept, since the revisions that they restore have the same content.
         var (history, withdrawn) = (
             (before?.history ?? []).filter { $0.restores == nil }, before?.withdrawn ?? []
@@ -231,7 +343,8 @@ actor RolloutPublisher {
         }
         withdrawn.formIntersection(history.map(\.revision))
         try await save(
-            Record(draft: draft, history: history + [rollout], withdrawn: withdrawn), for: rollout.name)
+            Record(draft: draft, history: history + [rollout], withdrawn: withdrawn, log: log.revisions),
+            for: rollout.name)
         do { try await library.add(signed) } catch {
             try await save(before, for: rollout.name)
             throw error
@@ -316,7 +429,7 @@ actor RolloutPublisher {
             guard let since = canariesComplete[name]?.since,
                 .now - since >= .seconds(record.draft.canarySeconds)
             else { continue }
-            do { _ = try await promote(name, id: rollout.id) } catch {
+            do { _ = try await promote(name, id: rollout.id, ChangeContext(author: "canaries")) } catch {
                 logger.error("failed to promote rollout \(name): \(error)")
             }
         }
@@ -340,7 +453,7 @@ actor RolloutPublisher {
                 "sites have a newer revision than this node; check its tags, and create the rollout again"
             return
         }
-        do { _ = try await publish(name, draft) } catch {
+        do { _ = try await publish(name, draft, ChangeContext(author: "refresh")) } catch {
             if refreshFailures[name] == nil { logger.warning("failed to refresh rollout \(name): \(error)") }
             (refreshed[name], refreshFailures[name]) = (.now, "\(error)")
         }

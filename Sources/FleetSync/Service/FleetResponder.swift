@@ -25,7 +25,8 @@ package struct FleetResponder: Responder {
             Router.Route(
                 .exact(statusPath), about: "sites and rollouts as JSON; DELETE forgets a site", responder),
             Router.Route(
-                .prefix(rolloutsPath), about: "POST creates a rollout, DELETE removes it", responder),
+                .prefix(rolloutsPath),
+                about: "the revisions of a rollout; POST creates one, DELETE removes it", responder),
             Router.Route(
                 .exact(SyncResponder.path), about: "reports of sites",
                 SyncResponder(fleet, isForMembers: false)),
@@ -48,7 +49,7 @@ package struct FleetResponder: Responder {
 
     package func respond(to request: Request) -> Answer {
         let allowed: [HTTPMethod] =
-            request.target == Self.statusPath ? [.get, .head, .delete] : [.post, .delete]
+            request.target == Self.statusPath ? [.get, .head, .delete] : [.get, .head, .post, .delete]
         guard allowed.contains(request.method) else {
             let names = allowed.map { "\($0)".uppercased() }.joined(separator: ", ")
             return .now(
@@ -65,6 +66,7 @@ package struct FleetResponder: Responder {
                     }
                     return try await change(request, by: viewer.admission.user)
                 }
+                guard request.target == Self.statusPath else { return try await history(request, viewer) }
                 return try Self.json(viewer.view(of: fleet.status))
             } catch let denial as AccessDenial {
                 return .text(denial.status, denial.reason, headers: denial.headers)
@@ -76,6 +78,17 @@ package struct FleetResponder: Responder {
                 return .text(.internalServerError, "\(error)")
             }
         }
+    }
+
+    private func history(_ request: Request, _ viewer: StatusViewer) async throws -> Response {
+        if !viewer.seesRolloutContent {
+            try viewer.admission.demand(.admin, "to read the revisions of a rollout", request)
+        }
+        let name = String(request.target.dropFirst(Self.rolloutsPath.count))
+        guard let history = await fleet.history(of: name) else {
+            throw CommandFailure(.usage, "this node has no rollout named \(name); see edgenode rollout list")
+        }
+        return try Self.json(history)
     }
 
     private func change(_ request: Request, by user: String?) async throws -> Response {
@@ -99,9 +112,18 @@ package struct FleetResponder: Responder {
         let (name, verb) = (
             parts.first ?? "", request.method == .delete ? "remove" : parts.dropFirst().first ?? "create"
         )
+        var context = ChangeContext(author: user)
+        if let text = fields.values("if-revision").first {
+            guard let number = Int(text), number >= 0, verb != "remove" else {
+                throw CommandFailure(.usage, "if-revision must be a revision's number or 0, and needs POST")
+            }
+            context.expectedRevision = number
+        }
         let change: RolloutChange
         switch (verb, parts.count) {
-        case ("create", 1): change = try await fleet.publisher.create(name, try await draft(request))
+        case ("create", 1): change = try await fleet.publisher.create(name, try await draft(request), context)
+        case ("plan", 2):
+            return try Self.json(await fleet.publisher.plan(name, try await draft(request), context))
         case ("remove", 1):
             if fleet.publisher.own(name) == nil, let other = fleet.list(named: name)?.rollout, !other.removed
             {
@@ -111,16 +133,20 @@ package struct FleetResponder: Responder {
             }
             let isReported = fleet.table.value.rows.values.contains { $0.signed.report.rollouts[name] != nil }
             change = try await fleet.publisher.remove(name, isReported: isReported)
-        case ("promote", 2): change = try await fleet.publisher.promote(name)
+        case ("promote", 2): change = try await fleet.publisher.promote(name, context)
         case ("rollback", 2):
             let revision = fields.values("revision").first.map { Int($0) ?? 0 }
-            if fleet.publisher.own(name) != nil || revision != nil || fleet.list(named: name) == nil {
-                change = try await fleet.publisher.rollBack(name, to: revision)
+            if fleet.publisher.own(name) != nil || revision != nil || context.expectedRevision != nil
+                || fleet.list(named: name) == nil
+            {
+                change = try await fleet.publisher.rollBack(name, to: revision, context)
             } else {
                 change = RolloutChange(
                     name: name, revision: try await fleet.agent.rollBack(name), local: true)
             }
-        default: return .text(.notFound, "expected \(Self.rolloutsPath)NAME, NAME/promote or NAME/rollback")
+        default:
+            return .text(
+                .notFound, "expected \(Self.rolloutsPath)NAME, NAME/plan, NAME/promote or NAME/rollback")
         }
         audit.record(
             AuditEvent(

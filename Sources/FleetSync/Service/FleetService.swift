@@ -142,6 +142,9 @@ package final class FleetService: Sendable {
         return table.status(of: rollouts, expecting: members, inventory: inventory, now: Self.now)
     }
 
+    /// The revisions of a rollout. They name content and logins, so the caller must check who may see them.
+    package func history(of name: String) async -> RolloutHistory? { await publisher.history(of: name) }
+
     package var siteName: String { environment.value.site.name }
 
     /// This node's own progress with each rollout that targets it, or of which it keeps a revision.

@@ -113,7 +113,7 @@ package struct SyncResponder: Responder {
     /// A list names its content, so the caller must be allowed to pull all of it.
     private func list(_ name: String, _ request: Request, _ access: AccessRules) async throws -> Response {
         guard let signed = fleet.list(named: name) else { return .text(.notFound, "no such rollout") }
-        let (content, prefetcher) = (signed.rollout.content, fleet.environment.value.prefetcher)
+        let (content, prefetcher) = (signed.rollout.namedContent, fleet.environment.value.prefetcher)
         var resources: [AccessResource: Bool] = [:]
         for image in content.images {
             guard let reference = image.reference else { continue }

@@ -194,6 +194,7 @@ actor Reporter {
     }
 
     private func fetchLists(_ offers: [String: UInt64], from uplink: Uplink) async throws {
+        await agent.noteOffers(Set(offers.keys))
         for (name, serial) in offers {
             do {
                 let bytes = try await uplink.get(

@@ -27,8 +27,22 @@ struct RolloutInstaller: Sendable {
     private var record: SiteRecords.Record? { records.records.value[rollout.name] }
     private var owner: String { "rollout \(rollout.name)" }
 
+    /// Whether this machine was set up after the rollout was created, and has no revision of it yet.
+    private var isNewMachine: Bool {
+        record == nil && records.initialRollouts.value?.contains(rollout.name) == true
+    }
+
+    /// The released revision, if the newest one is a candidate and this node is behind both.
+    private var missingRelease: Rollout? {
+        guard !rollout.promoted, let released = rollout.releasedRevision, released.targets(environment.site),
+            released.id > record?.active.id ?? 0, released.content != record?.rejected
+        else { return nil }
+        return released
+    }
+
     func run() async throws -> RolloutProgress {
         if rollout.removed {
+            try await records.removeInitialRollout(rollout.name)
             try await release()
             return RolloutProgress(.untargeted)
         }
@@ -43,9 +57,15 @@ struct RolloutInstaller: Sendable {
                 RolloutProgress(.waiting, "for the canary sites")
             } else { nil }
         if let reasonToStay {
+            if reasonToStay.state == .waiting, let released = missingRelease {
+                return try await catchUp(with: released)
+            }
             report(reasonToStay)
             try await restoreActive()
             return reasonToStay
+        }
+        if isNewMachine, !isDue(rollout), let released = missingRelease {
+            _ = try await catchUp(with: released)
         }
         do { return try await install(rollout, report: report) } catch let
             failure as Prefetcher.Failure
@@ -55,10 +75,24 @@ struct RolloutInstaller: Sendable {
             guard failure.isDenial, environment.acceptsSettings, var next = record,
                 settings != next.earlySettings ?? next.active.content.settings ?? ""
             else { throw failure }
-            guard isDue(rollout) else { return waitingForWindow }
+            guard isDue(rollout) else { return waitingForWindow(of: rollout) }
             next.earlySettings = settings
             try await records.set(next, for: rollout.name)
             return Self.waitingForSettings
+        }
+    }
+
+    /// Installs the released revision. The state stays `waiting`, because it refers to the candidate.
+    private func catchUp(with released: Rollout) async throws -> RolloutProgress {
+        let waiting: @Sendable (RolloutProgress) -> RolloutProgress = { progress in
+            let state = progress.label + (progress.detail.map { " \($0)" } ?? "")
+            return RolloutProgress(
+                .waiting, "for the canary sites; released revision \(released.revision): \(state)")
+        }
+        do { return waiting(try await install(released) { report(waiting($0)) }) } catch let failure
+            as Prefetcher.Failure
+        {
+            throw Prefetcher.Failure("released revision \(released.revision): \(failure)")
         }
     }
 
@@ -73,13 +107,18 @@ struct RolloutInstaller: Sendable {
         try await pins.set([], for: owner)
     }
 
-    private var waitingForWindow: RolloutProgress {
-        RolloutProgress(.waiting, "for the window \(rollout.delivery.window ?? "")")
+    private func waitingForWindow(of revision: Rollout) -> RolloutProgress {
+        RolloutProgress(.waiting, "for the window \(revision.delivery.window ?? "")")
+    }
+
+    /// A new machine has nothing to serve, so it installs a released revision at any time.
+    private func window(of revision: Rollout) -> WeekHours? {
+        isNewMachine && revision.promoted ? nil : revision.delivery.hours
     }
 
     /// Whether the window allows a revision to be activated now.
     private func isDue(_ revision: Rollout) -> Bool {
-        record?.active.content == revision.content || environment.isOpen(revision.delivery.hours)
+        record?.active.content == revision.content || environment.isOpen(window(of: revision))
     }
 
     private func install(_ revision: Rollout, report: @escaping @Sendable (RolloutProgress) -> Void)
@@ -91,14 +130,17 @@ struct RolloutInstaller: Sendable {
         if environment.acceptsSettings, let defect = content.settings.flatMap(environment.settingsDefect) {
             throw Prefetcher.Failure("the settings are invalid on this node: \(defect)")
         }
-        if revision == rollout { try await checkPolicy(of: content) }
-        try await pin(pending: content)
+        if revision == rollout || revision != record?.active { try await checkPolicy(of: content) }
+        // Until a new machine has its own tags, its clients get the parent's, which point to the candidate.
+        let switchesEarly = isNewMachine && revision != rollout
+        try await pin(pending: content, withTags: switchesEarly)
         let files = try content.moduleFiles()
         var survey = try await prefetcher.survey(content.imageReferences, files: files)
+        if switchesEarly { try await switchTags(to: revision) }
         if !survey.missing.isEmpty, isReplica(of: revision) {
             try await checkSpace(for: survey, of: content)
-            guard try await fetch(survey, during: revision.delivery.hours, report: report) else {
-                return Self.progress(.waiting, survey, waitingForWindow.detail)
+            guard try await fetch(survey, during: window(of: revision), report: report) else {
+                return Self.progress(.waiting, survey, waitingForWindow(of: revision).detail)
             }
             survey = try await prefetcher.survey(content.imageReferences, files: files)
             if let part = survey.missing.first { throw Prefetcher.notStored(part, store) }
@@ -113,12 +155,14 @@ struct RolloutInstaller: Sendable {
                 optional.missing = survey.foreign
                 optional.totalBytes += optional.missingBytes
                 // Clients fetch a foreign layer from its own URL if the registry does not have it.
-                _ = try? await fetch(optional, during: revision.delivery.hours, report: report)
+                _ = try? await fetch(optional, during: window(of: revision), report: report)
                 try Task.checkCancellation()
             }
         }
         try await checkSums(of: content)
-        guard isDue(revision) else { return Self.progress(.waiting, survey, waitingForWindow.detail) }
+        guard isDue(revision) else {
+            return Self.progress(.waiting, survey, waitingForWindow(of: revision).detail)
+        }
         try await activate(revision)
         var progress = Self.progress(.complete, survey)
         progress.bytes = survey.totalBytes
@@ -286,7 +330,7 @@ struct RolloutInstaller: Sendable {
     }
 
     /// A pinned tag is never revalidated, so it keeps the digest that is set here.
-    private func activate(_ revision: Rollout) async throws {
+    private func switchTags(to revision: Rollout) async throws {
         try await pin(pending: revision.content, withTags: true)
         var moved: [Reference] = []
         for (tag, target) in try revision.content.tags(prefetcher) {
@@ -301,11 +345,16 @@ struct RolloutInstaller: Sendable {
             moved.append(reference)
         }
         if !moved.isEmpty { try await store.setReferences(moved) }
+    }
+
+    private func activate(_ revision: Rollout) async throws {
+        try await switchTags(to: revision)
         var next = record ?? SiteRecords.Record(active: revision)
         if next.active.content != revision.content { next.previous = next.active }
         (next.active, next.earlySettings) = (revision, nil)
         if revision == rollout, next.rejected != revision.content { next.rejected = nil }
         try await records.set(next, for: rollout.name)
+        try await records.removeInitialRollout(rollout.name)
         try await pin(pending: nil)
     }
 }

@@ -45,6 +45,14 @@ actor SiteAgent {
 
     nonisolated func wake() { wakeUps.update { $0 += 1 } }
 
+    /// Takes note of the rollouts that a reply offers. Those of the first reply are older than this machine, unless it
+    /// has lists from an earlier release.
+    nonisolated func noteOffers(_ names: Set<String>) async {
+        do { try await records.setInitialRollouts(library.lists.value.isEmpty ? names : []) } catch {
+            logger.error("failed to save the rollouts of the first report: \(error)")
+        }
+    }
+
     func run() async {
         while !Task.isCancelled {
             let lists = library.lists.value

@@ -6,6 +6,7 @@ import OCI
 import PeerExchange
 import Prefetch
 import SiteInventory
+import Support
 import Upstream
 
 /// What the fleet's components need from one version of the node's configuration.
@@ -60,6 +61,10 @@ package struct FleetEnvironment: Sendable {
     package var timeZone: String?
     /// Carried over from one configuration to the next.
     var clock = WindowClock()
+    /// Returns the size of a layer's delta for a node that has certain blobs, or nil if it would be sent whole.
+    package var deltaSize: @Sendable (Descriptor, Manifest, Repository, Set<Digest>) async -> Int64? = {
+        _, _, _, _ in nil
+    }
     package var reports = true
     package var requiresLogin = false
     package var acceptsSettings = true

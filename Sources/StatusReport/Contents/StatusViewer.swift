@@ -83,10 +83,13 @@ package struct StatusViewer: Sendable {
 }
 
 extension StatusViewer {
+    /// Whether the caller may see the content and the history of rollouts.
+    package var seesRolloutContent: Bool { seesAllNames || admission.role == .admin }
+
     /// Returns the fleet's status as the caller may see it.
     package func view(of fleet: FleetStatus) -> FleetStatus {
         var view = seesMessages ? fleet : fleet.hidingMessages(behind: NodeStatus.hiddenMessage)
-        if !seesAllNames, admission.role != .admin {
+        if !seesRolloutContent {
             for index in view.rollouts.indices { view.rollouts[index].images = nil }
         }
         return view

@@ -1,0 +1,81 @@
+import Fleet
+import FleetSync
+import FoundationEssentials
+import NodeConfig
+import StatusReport
+import Support
+
+/// Formats the revisions of a rollout for a terminal.
+enum RevisionText {
+    static func history(_ history: RolloutHistory) -> [String] {
+        let rows = history.revisions.map { revision -> [String] in
+            let restores = revision.restores.map { "restores \($0): " } ?? ""
+            return [
+                "\(revision.revision)", time(revision), revision.author ?? "unknown", revision.outcome.label,
+                history.restorable.contains(revision.revision) ? "yes" : "-",
+                restores + (history.diff(of: revision)?.summary ?? "unknown"),
+            ]
+        }
+        return TextTable.lines([["REVISION", "CREATED", "BY", "OUTCOME", "RESTORABLE", "CHANGES"]] + rows)
+    }
+
+    static func details(_ name: String, _ revision: RolloutHistory.Revision) -> [String] {
+        var rows = [["created", "\(time(revision)) by \(revision.author ?? "unknown")"]]
+        if let promoter = revision.promotedBy { rows.append(["promoted", "by \(promoter)"]) }
+        if let restored = revision.restores { rows.append(["restores", "revision \(restored)"]) }
+        for (option, value) in revision.values(of: .option).sorted(by: { $0.key < $1.key }) {
+            for (index, line) in value.split(whereSeparator: \.isNewline).enumerated() {
+                rows.append([index == 0 ? String(option.dropFirst(2)) : "", String(line)])
+            }
+        }
+        rows += revision.images.map { ["image", $0.text] }
+        rows += revision.modules.map { ["module", $0] }
+        return ["\(name), revision \(revision.revision): \(revision.outcome.label)"] + indented(rows)
+    }
+
+    /// Lists the images and counts the modules.
+    static func content(_ revision: RolloutHistory.Revision) -> [String] {
+        let images = revision.values(of: .image).sorted { $0.key < $1.key }
+        return [
+            "\(pluralize(revision.images.count, "image")), \(pluralize(revision.modules.count, "module"))"
+        ]
+            + indented(images.map { [$0.key, abbreviated($0.value)] })
+    }
+
+    static func changes(_ diff: RolloutDiff?) -> [String] {
+        guard let diff, let base = diff.base, !diff.changes.isEmpty else { return [] }
+        let rows = diff.changes.map { change -> [String] in
+            let values = [change.old, change.new].compactMap(\.self).map {
+                change.kind == .image ? abbreviated($0) : $0
+            }
+            return [
+                change.action.rawValue, change.name,
+                change.name == "--settings" ? "" : values.joined(separator: " -> "),
+            ]
+        }
+        return ["changes since revision \(base)"] + indented(rows)
+    }
+
+    static func estimate(_ estimate: TransferEstimate, sites: Int) -> [String] {
+        let total = Int64(min(Double(estimate.wanBytes) * Double(sites), 1e18))
+        var rows = [["a new site", ByteSize.rounded(estimate.totalBytes)]]
+        if let base = estimate.base {
+            let (wan, plain) = (ByteSize.rounded(estimate.wanBytes), ByteSize.rounded(estimate.plainBytes))
+            rows.append(["a site with revision \(base)", "\(wan) (a plain pull: \(plain))"])
+        }
+        if sites > 1 { rows.append(["\(sites) such sites", ByteSize.rounded(total)]) }
+        return ["expected WAN traffic"] + indented(rows)
+    }
+
+    private static func indented(_ rows: [[String]]) -> [String] {
+        rows.isEmpty ? [] : TextTable.lines(rows).map { "  " + $0 }
+    }
+
+    private static func abbreviated(_ digests: String) -> String {
+        digests.split(separator: " ").map { $0.prefix("sha256:".count + 12) }.joined(separator: " ")
+    }
+
+    private static func time(_ revision: RolloutHistory.Revision) -> String {
+        Date(timeIntervalSince1970: Double(revision.created)).ISO8601Format()
+    }
+}
