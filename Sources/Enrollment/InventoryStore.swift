@@ -6,7 +6,7 @@ import Support
 import Synchronization
 
 /// The inventory of a head office, kept in a journal of changes. A change takes effect after it is durable.
-package final class InventoryStore: Sendable {
+package final class InventoryStore: SiteLogins {
     /// The journal's name in the fleet directory. `exported` is a valid content for it.
     package static let fileName = "inventory.jsonl"
 

@@ -28,6 +28,7 @@ struct EdgeNodeCommand: AsyncParsableCommand {
             SetupCommand.self, RunCommand.self, ReloadCommand.self, StatusCommand.self, ListCommand.self,
             WhyCommand.self,
             RemoveCommand.self, UndeleteCommand.self, RetentionCommand.self,
+            SiteCommand.self,
             RolloutCommand.self, FleetCommand.self, WarmCommand.self, PinCommand.self, UnpinCommand.self,
             PinsCommand.self, VerifyCommand.self, CollectCommand.self, ExportCommand.self, ImportCommand.self,
             PublishCommand.self, BackupCommand.self, RestoreCommand.self, BucketCommand.self,

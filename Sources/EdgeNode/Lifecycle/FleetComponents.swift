@@ -103,6 +103,7 @@ struct FleetComponents: Sendable {
             try? await deltas.prepare($0, of: $1, in: $2, includesPrivate: true, destination: $3)?.get()
                 .object.size
         }
+        environment.checkIn = { [sites = serving.enrollment] in await sites.checkIn($0, address: $1) }
         environment.keptNames = { keeper.namesInUse.value }
         environment.protect = { [content = persistent.hosting.content] patterns, denied, signed in
             try await content.setUses(

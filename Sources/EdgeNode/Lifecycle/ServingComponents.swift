@@ -122,6 +122,7 @@ struct ServingComponents: Sendable {
     let modules: GoModuleResponder
     let upstreams: NodeStatusSource.Upstreams
     let parser: PinPattern
+    let enrollment: EnrollmentService
     private let registry: RegistryComponents
     private let sums: SumDBs
     private let clientOffer: ClientSetupProvider
@@ -134,6 +135,8 @@ struct ServingComponents: Sendable {
         over persistent: PersistentComponents
     ) async throws {
         let (accessControls, output, audit) = (clients.accessControls, persistent.output, persistent.audit)
+        accessControls.access.connect(sites: persistent.sites)
+        enrollment = EnrollmentService(configuration, over: persistent)
         transport = TunnelTransport(
             clients.transport, network: persistent.cluster?.network,
             timeout: configuration.upstream.firstByteTimeout, bandwidth: persistent.bandwidth)
@@ -239,6 +242,10 @@ struct ServingComponents: Sendable {
                 .exact(ScanResponder.pagePath), about: "vulnerable and outdated modules",
                 hasSignOn ? CookieResponder(scan) : scan),
         ]
+        let sites = SitesResponder(enrollment, access: access, audit: persistent.audit) {
+            [service = fleet.service] in service.reports(ofSites: $0)
+        }
+        pages += sites.routes
         return pages + (identity.map { $0.loginRoutes + $0.nodeRoutes } ?? [])
             + ClientConfigResponder.routes(clientOffer, access: access)
             + ContentsResponder.routes(contents, access: access)

@@ -145,6 +145,11 @@ package final class FleetService: Sendable {
     /// The revisions of a rollout. They name content and logins, so the caller must check who may see them.
     package func history(of name: String) async -> RolloutHistory? { await publisher.history(of: name) }
 
+    /// Returns the latest report of each node that claims one of these sites.
+    package func reports(ofSites isIncluded: (String) -> Bool) -> [SignedReport] {
+        table.value.rows.values.filter { isIncluded($0.signed.report.site.name) }.map(\.signed)
+    }
+
     package var siteName: String { environment.value.site.name }
 
     /// This node's own progress with each rollout that targets it, or of which it keeps a revision.

@@ -1,0 +1,209 @@
+import ArgumentParser
+import Enrollment
+import FleetSync
+import FoundationEssentials
+import NodeConfig
+import SiteInventory
+import Support
+
+struct SiteCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "site", abstract: "Add, replace and remove the sites of this head office.",
+        discussion: """
+            EXAMPLES
+              sudo edgenode site add shop-oslo --label region=north --time-zone Europe/Oslo
+              sudo edgenode site add 'shop-*' --imaging --valid 90d
+              sudo edgenode site replace shop-oslo --node oslo-2
+            """,
+        subcommands: [
+            Add.self, List.self, Show.self, Update.self, Token.self, Revoke.self, Replace.self, Remove.self,
+            Adopt.self,
+        ], defaultSubcommand: List.self)
+
+    struct SettingOptions: ParsableArguments {
+        @Option(
+            help: ArgumentHelp("A label for rollouts to select. May be repeated.", valueName: "key=value"))
+        var label: [String] = []
+        @Option(
+            help: ArgumentHelp("The time zone of rollout windows, such as Europe/Oslo.", valueName: "zone"))
+        var timeZone: String?
+        @Option(
+            help: ArgumentHelp(
+                "A DNS name or address for the site's certificates. May be repeated.", valueName: "host"))
+        var certificateName: [String] = []
+        @Option(
+            help: ArgumentHelp(
+                "The URL at which the site reaches the head office, if not the default.", valueName: "url"))
+        var parent: String?
+
+        func change(_ action: SiteChange.Action, _ name: String) -> SiteChange {
+            var change = SiteChange(action, name)
+            (change.labels, change.certificateNames) = (label, certificateName)
+            (change.timeZone, change.parent) = (timeZone, parent)
+            return change
+        }
+    }
+
+    struct TokenOptions: ParsableArguments {
+        @Option(help: ArgumentHelp("How long the token is valid.", valueName: "duration")) var valid = "7d"
+        @Flag(help: "Let the token enroll only one node.") var singleUse = false
+
+        func applied(to change: SiteChange) throws -> SiteChange {
+            var change = change
+            do { change.validSeconds = try DurationText.parse(valid).components.seconds } catch {
+                throw CommandFailure(.usage, "--valid: \(error)")
+            }
+            change.singleUse = singleUse
+            return change
+        }
+    }
+
+    struct Add: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Add a site, and print the command with which its nodes join.")
+
+        @Argument(help: "The site's name, or a pattern with --imaging.") var name: String
+        @Flag(help: "Create a token for a machine image: each machine that joins creates a new site.")
+        var imaging = false
+        @OptionGroup var settings: SettingOptions
+        @OptionGroup var token: TokenOptions
+        @OptionGroup var options: FleetOptions
+
+        func run() async throws {
+            try await options.send(token.applied(to: settings.change(imaging ? .imaging : .add, name)))
+        }
+    }
+
+    struct List: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "List the sites and the pending tokens.")
+
+        @OptionGroup var options: FleetOptions
+
+        func run() async throws {
+            try options.show(try await options.location.client().api(SiteChange.path), as: SiteText.list)
+        }
+    }
+
+    struct Show: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Show a site's settings, nodes and pending tokens.")
+
+        @Argument(help: "The site's name.") var name: String
+        @OptionGroup var options: FleetOptions
+
+        func run() async throws {
+            let path = "\(SiteChange.path)?site=\(PercentEncoding.encodeQuery(name))"
+            try options.show(try await options.location.client().api(path), as: SiteText.details)
+        }
+    }
+
+    struct Update: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "set", abstract: "Change a site's labels, time zone, certificate names or parent.",
+            discussion: "An empty --time-zone or --parent restores the default.")
+
+        @Argument(help: "The site's name.") var name: String
+        @OptionGroup var settings: SettingOptions
+        @Option(help: ArgumentHelp("A label to remove. May be repeated.", valueName: "key"))
+        var removeLabel: [String] = []
+        @Option(help: ArgumentHelp("A certificate name to remove. May be repeated.", valueName: "host"))
+        var removeCertificateName: [String] = []
+        @OptionGroup var options: FleetOptions
+
+        func run() async throws {
+            var change = settings.change(.set, name)
+            (change.removeLabels, change.removeCertificateNames) = (removeLabel, removeCertificateName)
+            try await options.send(change)
+        }
+    }
+
+    struct Token: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Create a token for further nodes of a site.")
+
+        @Argument(help: "The site's name.") var name: String
+        @OptionGroup var token: TokenOptions
+        @OptionGroup var options: FleetOptions
+
+        func run() async throws { try await options.send(token.applied(to: SiteChange(.token, name))) }
+    }
+
+    struct Revoke: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Revoke a token, and list the nodes that have joined with it.")
+
+        @Argument(help: "The token, or its ID from edgenode site list.") var token: String
+        @OptionGroup var options: FleetOptions
+
+        func run() async throws {
+            let id =
+                token.hasPrefix(SiteToken.prefix)
+                ? SiteListing.Token.id(hash: SiteToken.hash(of: try SiteToken(parsing: token).secret)) : token
+            try await options.send(SiteChange(.revoke, id))
+        }
+    }
+
+    struct Replace: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Revoke a site's nodes and tokens, and print the command for the new machines.",
+            discussion:
+                "The site keeps its CA. If a machine was stolen, remove the site and add it again instead.")
+
+        @Argument(help: "The site's name.") var name: String
+        @Option(help: "The name or key of the only node to replace.") var node: String?
+        @OptionGroup var token: TokenOptions
+        @OptionGroup var options: FleetOptions
+
+        func run() async throws {
+            try await options.send(token.applied(to: SiteChange(.replace, name)), node: node)
+        }
+    }
+
+    struct Remove: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Remove a site or one node, and end its access.")
+
+        @Argument(help: "The site's name.") var name: String
+        @Option(help: "The name or key of a node to remove. The site stays.") var node: String?
+        @OptionGroup var options: FleetOptions
+
+        func run() async throws { try await options.send(SiteChange(.remove, name), node: node) }
+    }
+
+    struct Adopt: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Add sites that are configured by hand and already report to this node.",
+            discussion:
+                "Their current keys and labels become their records. Check them first with edgenode fleet.")
+
+        @Argument(help: "A site's name, or a pattern such as 'shop-*'.") var name: String?
+        @Flag(help: "Adopt all sites.") var all = false
+        @Option(
+            help: ArgumentHelp("Add the node with this key to a site of the inventory.", valueName: "key"))
+        var node: String?
+        @OptionGroup var settings: SettingOptions
+        @OptionGroup var options: FleetOptions
+
+        func run() async throws {
+            guard all == (name == nil) else { throw CommandFailure(.usage, "specify either a site or --all") }
+            try await options.send(settings.change(.adopt, name ?? "*"), node: node)
+        }
+    }
+}
+
+extension FleetOptions {
+    fileprivate func send(_ change: SiteChange, node: String? = nil) async throws {
+        var change = change
+        change.node = node
+        let body = try FleetResponder.encoder().encode(change)
+        try show(try await location.client().api(SiteChange.path, method: .post, body: body)) {
+            SiteText.outcome(of: change, $0)
+        }
+    }
+
+    fileprivate func show(_ response: Data, as text: (SiteListing) -> [String]) throws {
+        let listing = try FleetResponder.decoder().decode(SiteListing.self, from: response)
+        if json { return try FleetText.show(json: listing) }
+        for line in text(listing) { Terminal.show(line) }
+    }
+}

@@ -1,0 +1,104 @@
+import Enrollment
+import FoundationEssentials
+import Support
+
+/// Formats the site inventory for a terminal.
+enum SiteText {
+    static func list(_ listing: SiteListing) -> [String] {
+        let rows = listing.sites.map {
+            [
+                $0.name, $0.state.rawValue, "\($0.nodes.count)", $0.timeZone ?? "-",
+                $0.labels.joined(separator: ","),
+            ]
+        }
+        let sites =
+            rows.isEmpty
+            ? ["the inventory has no sites; add one with edgenode site add NAME"]
+            : TextTable.lines([["SITE", "STATE", "NODES", "TIME ZONE", "LABELS"]] + rows)
+        return sites + table(listing.tokens)
+    }
+
+    static func details(_ listing: SiteListing) -> [String] {
+        listing.sites.flatMap { site in
+            let rows: [[String]] = [
+                ["site", site.name], ["state", site.state.rawValue], ["created", time(site.created)],
+                ["labels", site.labels.joined(separator: ", ")],
+                ["time zone", site.timeZone ?? "that of each machine"],
+                ["certificate names", site.certificateNames.joined(separator: ", ")],
+                ["parent", site.parent ?? ""],
+            ]
+            return TextTable.lines(rows.filter { !$0[1].isEmpty }) + table(site.nodes)
+        } + table(listing.tokens)
+    }
+
+    static func outcome(of change: SiteChange, _ reply: SiteListing) -> [String] {
+        switch change.action {
+        case .add: return ["added site \(change.name)"] + joining(reply)
+        case .imaging, .token: return joining(reply)
+        case .set: return details(reply)
+        case .replace: return revocations(reply) + joining(reply)
+        case .remove: return (change.node == nil ? ["removed site \(change.name)"] : []) + revocations(reply)
+        case .adopt:
+            return ["adopted \(pluralize(reply.sites.count, "site"))"] + table(reply.sites.flatMap(\.nodes))
+        case .revoke:
+            guard let nodes = reply.joinedNodes, !nodes.isEmpty else {
+                return ["revoked token \(change.name); no current node joined with it"]
+            }
+            return ["revoked token \(change.name); these nodes joined with it and stay enrolled:"]
+                + table(nodes) + [
+                    "", "If one is not yours, it has its site's secret: remove that site and add it again.",
+                ]
+        }
+    }
+
+    private static func joining(_ reply: SiteListing) -> [String] {
+        guard let text = reply.token, let token = reply.tokens.first else { return [] }
+        let place =
+            token.imaging
+            ? "On a machine whose host name matches \(token.site)"
+            : token.singleUse ? "On one node of \(token.site)" : "On each new node of \(token.site)"
+        let hint =
+            "Name the site with --site instead, or put the token in an image with cluster.join_token_file."
+        return [
+            "\(place), run:", "  sudo edgenode join \(text)",
+            "The token (ID \(token.id)) is secret, is shown only once and expires at \(time(token.expires)).",
+        ] + (token.imaging ? [hint] : [])
+    }
+
+    private static func revocations(_ reply: SiteListing) -> [String] {
+        let nodes = reply.revokedNodes ?? []
+        var lines = nodes.map { "revoked node \($0.name)" } + ["revoked the site's earlier tokens"]
+        if reply.wasAdopted == true {
+            lines.append("The site was configured by hand, and any access that you gave it remains.")
+            lines.append("Remove its user or token (its upstream.parent_user) from this node's credentials.")
+            lines += nodes.map { "If \($0.name) is a cluster member, run: edgenode cluster revoke \($0.key)" }
+        }
+        return lines
+    }
+
+    private static func table(_ nodes: [SiteListing.Node]) -> [String] {
+        let rows = nodes.map {
+            [$0.name, $0.site, $0.address ?? "-", time($0.enrolled), $0.joinedWith ?? "adopted", $0.key]
+        }
+        return table(["NODE", "SITE", "ADDRESS", "ENROLLED", "TOKEN", "KEY"], rows)
+    }
+
+    private static func table(_ tokens: [SiteListing.Token]) -> [String] {
+        let rows = tokens.map { token in
+            let kind = token.singleUse ? "single-use" : "reusable"
+            return [
+                token.id, token.site, token.imaging ? "imaging, \(kind)" : kind, "\(token.uses)",
+                time(token.expires),
+            ]
+        }
+        return table(["PENDING TOKEN", "SITE", "KIND", "USES", "EXPIRES"], rows)
+    }
+
+    private static func table(_ header: [String], _ rows: [[String]]) -> [String] {
+        rows.isEmpty ? [] : [""] + TextTable.lines([header] + rows)
+    }
+
+    private static func time(_ seconds: Int64) -> String {
+        Date(timeIntervalSince1970: Double(seconds)).ISO8601Format()
+    }
+}

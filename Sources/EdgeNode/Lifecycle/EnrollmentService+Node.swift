@@ -1,0 +1,23 @@
+import Enrollment
+import Gossip
+import NodeConfig
+import NodeEnvironment
+
+extension EnrollmentService {
+    convenience init(_ configuration: NodeConfiguration, over persistent: PersistentComponents) {
+        var office = HeadOffice {
+            Address(
+                url: configuration.secureOrigin.map { "\($0)" },
+                fingerprint: configuration.tls == nil
+                    ? configuration.tlsDirectory.authority?.fingerprint : nil)
+        }
+        office.signers = { [own = persistent.nodeKey.id, gossip = persistent.cluster?.gossip] in
+            [own] + (gossip?.members ?? []).filter { $0.roles.contains(.rollout) }.map(\.node)
+        }
+        office.registryHosts = configuration.registryHosts
+        office.hostedContent =
+            configuration.registry.hosted.map { "oci/\($0.host.text)" }
+            + configuration.go.hosted.flatMap(\.modules.patterns).map { "go/\($0.text)" }
+        self.init(persistent.sites, office: office, logger: persistent.output.logger("fleet"))
+    }
+}
