@@ -70,6 +70,7 @@ NODE_ROWS = [
     Row('"/"', "/", reading("status"), {200}),
     Row('"/"', "/?find=app", reading("status"), {200}),
     Row('"/"', "/?fleet", reading("status"), {200}),
+    Row('"/"', "/?rollout=absent", reading("status"), {404}),
     Row('"/"', "/?image=mirror.test/public/app", reading("status"), {200, 404}),
     Row("statusPath", "/api/v1/fleet", reading("status"), {200}),
     Row("statusPath", "/api/v1/fleet?site=absent", {"DELETE": "administrator"}, {400}),

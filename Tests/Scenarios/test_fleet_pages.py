@@ -18,11 +18,12 @@ sys.path.insert(0, str(ROOT / "scripts"))
 from bench.simulated_site import Progress, SimulatedSite, offers
 
 # The pages allow neither scripts nor frames, so a stand-in server shows their HTML in a frame of the wanted width.
-FRAME = """<body style="margin:0"><iframe src="/page" style="border:0;width:%dpx;height:1500px" onload="
+FRAME = """<body style="margin:0"><iframe src="/page" style="border:0;width:%dpx;height:2400px" onload="
 const page = contentDocument, all = selector => [...page.querySelectorAll(selector)];
 document.title = JSON.stringify({
   overflow: page.documentElement.scrollWidth - page.documentElement.clientWidth,
   rows: all('#sites tbody tr').map(row => row.cells[0].innerText),
+  clipped: all('.wide').filter(e => e.scrollWidth > e.clientWidth + 1).map(e => e.id),
   tables: all('table').length, resources: contentWindow.performance.getEntriesByType('resource').length,
   banner: all('.banner').map(e => ({top: e.offsetTop, text: e.innerText, color: getComputedStyle(e).color}))[0]
 })"></iframe>"""
@@ -34,7 +35,7 @@ class Pages(RolloutScenario):
         for number in numbers:
             chance = random.Random(number)
             figures = [chance.randrange(low << 28, high << 28) for low, high in ((8, 40), (80, 81), (90, 300), (4, 20), (1, 9))]
-            site = SimulatedSite(f"shop-{number:03}", 100 if number == 7 else 86_000_000, ["region=north"], figures=figures)
+            site = SimulatedSite(f"shop-{number:03}", 100 if number == 7 else 86_000_000, ["region=north" if number % 2 else "region=south"], figures=figures)
             for name, serial in offers(self.expect(self.hq.ask("GET", site.report()), 200).body).items():
                 site.rollouts[name] = Progress(serial)
                 if name == "till" and number % 6 in (2, 3):
@@ -51,36 +52,51 @@ class Pages(RolloutScenario):
         words = [
             "/usr/bin/chromium", "--headless", "--no-sandbox", "--disable-gpu", f"--user-data-dir={self.hq.folder}/chromium",
             "--disable-background-networking", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--no-proxy-server",
-            "--hide-scrollbars", f"--window-size={width},1000", "--dump-dom", self.frames.url,
+            "--hide-scrollbars", f"--window-size={width},2400", "--dump-dom", self.frames.url,
         ]
         if folder := os.environ.get("SCREENSHOTS"):
             words.append(f"--screenshot={folder}/{name}-{width}.png")
         dom = subprocess.run(words, capture_output=True, text=True, timeout=200, check=True).stdout
         seen = json.loads(html.unescape(re.search("<title>(.*)</title>", dom)[1]))
-        self.assertEqual((seen["overflow"], seen["resources"]), (0, 0), f"{name} at {width} pixels")
+        self.assertEqual((seen["overflow"], seen["resources"], seen["clipped"]), (0, 0, []), f"{name} at {width} pixels")
         return seen
 
     def test_pages(self):
         self.office(Image("a"), Image("b"), more='[node]\nname = "head-office"\n')
         self.frames = self.serve(Server())
         self.create()
+        self.create("--canary", "shop-002", "--window", "22:00-06:00", source=f"{APP}:v2")
+        self.hq.command("rollout", "promote", "till")
         self.create(source=f"{APP}:v2", name="base-images", to="*")
         self.pull(self.hq, "v1", Image("a"))
         before = 1
-        for count in 1, 40, 1000:
+        for count in 3, 40, 1000:
             self.add_sites(range(before, count + 1))
             before = count + 1
-            wait_until(lambda count=count: count == 1 or site_of(self.hq, "shop-007")["state"] == "offline", "one is offline")
+            wait_until(lambda count=count: count == 3 or site_of(self.hq, "shop-007")["state"] == "offline", "one is offline")
             for width in 1280, 390:
                 seen = self.view(f"status-{count}", "/", width)
-                self.assertEqual(len(seen["rows"]), min(count, 50))
+                self.assertEqual(len(seen["rows"]), min(count, 20))
                 self.assertLess(seen["banner"]["top"], 200)
-                if count > 1:
+                if count != 40:
+                    self.assertEqual(len(self.view(f"rollout-{count}", "/?rollout=till", width)["rows"]), min(count, 20))
+                if count > 3:
                     self.assertEqual(seen["rows"][:2], ["shop-007", "shop-012"])
                     self.assertIn("Offline: shop-007", seen["banner"]["text"])
                     self.assertEqual(seen["banner"]["color"], "rgb(160, 21, 21)")
         rows = self.view("fleet", "/?fleet&sort=sites.0r", 1280)["rows"]
         self.assertEqual((len(rows), rows[0]), (1000, "shop-999"))
+        for query, expected in {
+            "fleet&state=offline": ["007"],
+            "fleet&state=offline&label=region%3Dsouth": [],
+            "fleet&label=region=south&name=P-00&sort=sites.0r": ["008", "006", "004", "002"],
+            "rollout=till&state=failed": ["012"],
+            "fleet&name=%22%3E%3Cscript%3E&label=%3Cscript%3E": [],
+        }.items():
+            page = self.expect(self.hq.ask("GET", f"/?{query}"), 200).body.decode()
+            self.assertEqual(re.findall(r'site=shop-(\d+)"', page), expected, query)
+            self.assertNotIn("<script", page)
+        self.assertIn("&amp;state=offline&amp;sort=sites.0", self.hq.ask("GET", "/?fleet&state=offline").body.decode())
         self.assertEqual(self.view("site", "/?site=shop-012", 390)["tables"], 2)
         self.assertEqual(self.view("image", f"/?image={APP}", 390)["tables"], 1)
         page = self.hq.ask("GET", f"/?image={APP}").body.decode()

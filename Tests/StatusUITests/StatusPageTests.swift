@@ -47,7 +47,7 @@ struct StatusPageTests {
     }
 
     @Test func escapesUntrustedText() {
-        let html = Self.full.html
+        let html = Self.full.page.html()
         for markup in ["<i>", "<b>", "<u>", "<script", "src="] {
             #expect(!html.contains(markup), "\(markup)")
         }
@@ -56,7 +56,7 @@ struct StatusPageTests {
         ] {
             #expect(html.contains(text), "\(text)")
         }
-        let search = ContentsPage(words: "\"><script>", cached: nil, now: 0).html
+        let search = ContentsPage(words: "\"><script>", cached: nil, now: 0).page.html()
         #expect(search.contains("value=\"&quot;&gt;&lt;script&gt;\"") && !search.contains("<script"))
     }
 
@@ -72,7 +72,8 @@ struct StatusPageTests {
         status.upstreams = zip(["a", "b"], upstreams).map {
             .init(name: $0, url: "https://\($0).example", isHealthy: $1)
         }
-        #expect(StatusPage(NodeStatusReport(node: status, metrics: Metrics())).html.contains(">\(says)<"))
+        #expect(
+            StatusPage(NodeStatusReport(node: status, metrics: Metrics())).page.html().contains(">\(says)<"))
     }
 
     /// What a browser makes of the page, on a telephone and on a desk.
@@ -96,7 +97,7 @@ struct StatusPageTests {
         defer { try? FileManager.default.removeItem(at: folder) }
         let file = folder.appending(path: "page.html")
         let pages = [390, 1280].map {
-            "<iframe style=\"border:0;width:\($0)px;height:900px\" srcdoc=\"\(Markup.escaped(Self.full.html))\"></iframe>"
+            "<iframe style=\"border:0;width:\($0)px;height:900px\" srcdoc=\"\(Markup.escaped(Self.full.page.html()))\"></iframe>"
         }
         try (pages.joined() + "<script>\(Self.measure)</script>").write(
             to: file, atomically: true, encoding: .utf8)

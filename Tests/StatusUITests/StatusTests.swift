@@ -67,7 +67,7 @@ struct StatusTests {
             node: "key", zone: "z", state: "alive", address: "192.0.2.1:1", name: "edge-bergen")
         status.peers = [peer]
         let page = try await answer("/", status).text
-        #expect(page.contains("<title>edge-oslo</title>") && page.contains("<td>edge-bergen</td>"))
+        #expect(page.contains("<title>edge-oslo</title>") && page.contains(">edge-bergen</td>"))
         let metrics = Metrics()
         metrics.peers.set { [peer] }
         let text = try await answer("/metrics", status, metrics: metrics).text

@@ -159,8 +159,12 @@ struct ExportCommand: AsyncParsableCommand {
             for file in sums { add(file, to: &request) }
         case .list(let lines):
             for line in lines {
-                do throws(CommandFailure) { try add(named: line.name, to: &request, parser) } catch {
-                    throw line.failure(error)
+                do throws(CommandFailure) {
+                    if line.isInferred { _ = try parser.parse(line.name) }
+                    try add(named: line.name, to: &request, parser)
+                } catch {
+                    guard line.isInferred else { throw line.failure(error) }
+                    Terminal.printError("warning: \(line.location ?? subject): skipped: \(error.message)")
                 }
             }
         }

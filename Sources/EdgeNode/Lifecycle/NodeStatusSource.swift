@@ -55,7 +55,7 @@ final class NodeStatusSource: StatusSource {
         (self.name, self.health, self.fleet) = (name, health, fleet)
         self.cluster = cluster
         if let cluster {
-            metrics.peers.set { cluster.peers }
+            metrics.peers.set(zone: cluster.report.zone) { cluster.peers }
             metrics.gossip.set { cluster.gossipCounts }
         }
         store = coordinator.store

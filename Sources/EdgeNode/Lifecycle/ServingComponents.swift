@@ -317,7 +317,8 @@ struct ServingComponents: Sendable {
             source: status, metrics: persistent.metrics, access: clients.accessControls.access,
             history: persistent.history,
             cached: persistent.cached, node: persistent.shortKey,
-            fleet: { [service = fleet.service] in service.status })
+            fleet: { [service = fleet.service] in service.status },
+            pages: PageSources(configuration, persistent, fleet))
     }
 
     /// Returns the store administration that the node's own commands use.

@@ -2,7 +2,7 @@ import StatusReport
 
 /// A node's traffic during an interval, and the size of its store at the end of the interval.
 package struct TrafficSample: Sendable, Equatable {
-    /// The content bytes served to clients.
+    /// The content bytes served to clients and to the cluster members in other zones.
     package var served: UInt64 = 0
     /// The content bytes received over the WAN.
     package var line: UInt64 = 0
@@ -39,7 +39,7 @@ package struct TrafficSample: Sendable, Equatable {
 extension TrafficSample {
     /// The counts since the start of the process.
     package init(_ status: NodeStatus.Store, _ metrics: Metrics) {
-        served = UInt64(clamping: metrics.front.bytes.total)
+        served = UInt64(clamping: metrics.front.bytes.total) &+ metrics.peers.bytesSentToOtherZones
         line = UInt64(clamping: metrics.received.overWAN)
         answers = UInt64(clamping: metrics.front.hits.total)
         hits = UInt64(clamping: metrics.front.hits.total - metrics.front.hits.value(.upstream))

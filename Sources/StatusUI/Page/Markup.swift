@@ -1,3 +1,5 @@
+import FoundationEssentials
+
 /// Builds HTML fragments. All text input is escaped.
 package enum Markup {
     /// Escapes text for element content and quoted attribute values. Browsers parse code points, not Swift's
@@ -17,15 +19,24 @@ package enum Markup {
         return escaped
     }
 
-    /// Returns a table of text cells that scrolls horizontally on a narrow page, or an empty string if there
-    /// are no rows.
+    static func link(_ target: String, _ text: String) -> String {
+        "<a href=\"\(escaped(target))\">\(escaped(text))</a>"
+    }
+
+    /// Formats seconds since 1970 to the minute.
+    static func time(_ seconds: Int64) -> String {
+        let text = Date(timeIntervalSince1970: Double(seconds)).ISO8601Format()
+        return "\(text.prefix(10)) \(text.dropFirst(11).prefix(5)) UTC"
+    }
+
+    /// Returns a table of text cells, or an empty string if there are no rows.
     package static func table(_ heads: [String], _ rows: [[String]]) -> String {
         guard !rows.isEmpty else { return "" }
         let head = heads.map { "<th>\(escaped($0))</th>" }.joined()
-        let body = rows.map { row in "<tr>\(row.map { "<td>\(escaped($0))</td>" }.joined())</tr>" }
+        let body = Table.body(rows.map { $0.map { Table.Cell($0) } }, heads: heads)
         return """
             <div class="wide" tabindex="0"><table><thead><tr>\(head)</tr></thead><tbody>
-            \(body.joined(separator: "\n"))
+            \(body)
             </tbody></table></div>
             """
     }

@@ -23,20 +23,20 @@ package struct ScanResponder: Responder {
                 guard request.target == Self.pagePath else {
                     return .json(Array(try JSONEncoder().encode(report)))
                 }
-                return StatusPageResponder.page(
-                    html(report, sort: QueryFields(request.query).values("sort").last ?? ""))
+                return page(report, sort: QueryFields(request.query).values("sort").last ?? "").response(
+                    for: viewer)
             } catch { return .text(.internalServerError, "failed to scan the store: \(error)") }
         }
     }
 
-    private func html(_ report: ScanReport, sort: String) -> String {
+    private func page(_ report: ScanReport, sort: String) -> Page {
         let rows = report.rows.map {
             $0.enumerated().map { Table.Cell($1, tone: $0 == 3 && !$1.isEmpty ? .bad : nil) }
         }
         let table = Table(id: "scan", heads: ScanReport.columns, rows: rows).html(
             Table.Order(sort: sort, path: Self.pagePath), limit: Self.rowLimit)
         let more = rows.count > Self.rowLimit ? "<p><code>edgenode scan</code> shows all rows.</p>" : ""
-        return StatusPage.whole(
+        return Page(
             title: "Vulnerabilities", refresh: false,
             "<h1>Vulnerable and outdated modules</h1><p>\(Markup.escaped(report.summary))</p>\(table)\(more)")
     }

@@ -97,11 +97,12 @@ extension StatusPage {
     /// The commands to copy and run on a client machine.
     var clients: String {
         guard let address = extras.address.map(Markup.escaped) else { return "" }
+        let options = extras.keyPin.map { "-fsSk --pinnedpubkey \(Markup.escaped($0))" } ?? "-fsS"
         return """
             <p>Configure Docker, containerd, Podman and other clients installed on a machine:</p>
-            <code>curl -fsS \(address)/client-config | sudo sh</code>
+            <code>curl \(options) \(address)/client-config | sudo sh</code>
             <p>Configure the go command for the current user:</p>
-            <code>curl -fsS '\(address)/client-config/go?form=go-env' | sh</code>
+            <code>curl \(options) '\(address)/client-config/go?form=go-env' | sh</code>
             <p class="soft">Click a command to select it. <a href="/client-config/">What these commands do</a></p>
             """
     }
@@ -133,7 +134,7 @@ struct ContentsPage {
     let now: Int64
     var order = Table.Order()
 
-    var html: String {
+    var page: Page {
         let answer: String
         if let cached {
             let shown =
@@ -144,7 +145,7 @@ struct ContentsPage {
         } else {
             answer = "<p class=\"bad\">Failed to read the store; see the node's log.</p>"
         }
-        return StatusPage.whole(
+        return Page(
             title: "Images and modules", refresh: false,
             """
             <h1>Images and modules</h1>

@@ -12,6 +12,8 @@ struct StatusPage {
         var now: Int64 = 0
         /// The URL at which the viewer reaches the node, such as `http://edge:4890`.
         var address: String?
+        /// The fingerprint with which curl verifies a node that uses the built-in CA.
+        var keyPin: String?
         var fleet = FleetStatus()
         var order = Table.Order()
     }
@@ -23,11 +25,13 @@ struct StatusPage {
         (self.report, self.extras) = (report, extras)
     }
 
-    private var fleet: FleetPage { FleetPage(fleet: extras.fleet, order: extras.order) }
+    private var fleet: FleetPage {
+        FleetPage(fleet: extras.fleet, order: extras.order, sentToPeers: report.node.bytesSentToPeers)
+    }
 
-    var html: String {
+    var page: Page {
         let node = report.node
-        return Self.whole(
+        return Page(
             title: node.name ?? "edgenode", refresh: true,
             """
             <h1>\(Markup.escaped(node.name ?? "edgenode")) \
@@ -35,7 +39,7 @@ struct StatusPage {
             \(state)
             \(alarms)
             \(fleet.section)\
-            \(Markup.section("Rollouts", FleetPage.table(of: node.site?.rollouts ?? [:]).html(extras.order)))\
+            \(Markup.section("Rollouts", SitePage.table(of: node.site?.rollouts ?? [:], isLinked: false).html(extras.order)))\
             \(Markup.section("Images in use", node.keep.map { "<p>\($0.summary)</p>" } ?? ""))\
             \(Markup.section("Services", checks))\
             \(Markup.section("Nodes", peers))\
@@ -47,23 +51,6 @@ struct StatusPage {
             \(Markup.section("Upstreams", upstreams))\
             \(Markup.section("Connect a client", clients))
             """)
-    }
-
-    /// Wraps `body` in a complete HTML document.
-    /// - Parameter refresh: whether browsers reload the page every 30 seconds.
-    static func whole(title: String, refresh: Bool, _ body: String) -> String {
-        """
-        <!doctype html>
-        <html lang="en"><head><meta charset="utf-8"><title>\(Markup.escaped(title))</title>
-        <meta name="viewport" content="width=device-width, initial-scale=1">
-        \(refresh ? "<meta http-equiv=\"refresh\" content=\"30\">\n" : "")<style>\(style)</style></head><body>
-        <nav><a href="/">Status</a><a href="/?fleet">Fleet</a><a href="/?find=">Content</a><a href="/scan">Vulnerabilities</a><a href="/?login">Log in</a></nav>
-        \(body)
-        <p class="foot"><a href="/client-config">client settings</a><a href="/api/v1/status">JSON</a>\
-        <a href="/metrics">metrics</a></p>
-        </body></html>
-
-        """
     }
 
     /// A one-sentence summary, followed by a line for each problem.
@@ -130,14 +117,20 @@ struct StatusPage {
     private static func card(_ title: String, _ samples: [TrafficSample], _ chart: TrafficChart) -> String {
         let all = samples.reduce(into: TrafficSample()) { $0.add($1) }
         func size(_ bytes: UInt64) -> String { Markup.bytes(Int64(clamping: bytes)) }
-        guard all.answers > 0 else { return "<article><h2>\(title)</h2><p>Nothing served yet.</p></article>" }
+        guard all.answers > 0 || all.served > 0 else {
+            return "<article><h2>\(title)</h2><p>Nothing served yet.</p></article>"
+        }
+        let hits =
+            all.answers == 0
+            ? "Only to cluster members"
+            : "\(all.answers) responses, \(all.hits * 100 / all.answers) % cache hits"
         return """
             <article><h2>\(title)</h2>
             <p class="big">\(size(all.saved)) <small>of WAN traffic saved</small></p>
             \(chart.html)
             <p><span class="key served"></span>\(size(all.served)) served<br><span class="key line"></span>\
             \(size(all.line)) over the WAN</p>
-            <p class="soft">\(all.answers) responses, \(all.hits * 100 / all.answers) % cache hits</p></article>
+            <p class="soft">\(hits)</p></article>
             """
     }
 

@@ -15,14 +15,14 @@ public enum StatusResponders {
     package static func routes(
         source: any StatusSource, metrics: Metrics, access: AccessRules = .open,
         history: TrafficHistory? = nil, cached: ContentOverviewCache? = nil, node: String? = nil,
-        fleet: @escaping @Sendable () -> FleetStatus = { FleetStatus() }
+        fleet: @escaping @Sendable () -> FleetStatus = { FleetStatus() }, pages: PageSources = PageSources()
     ) -> [Router.Route] {
         [
             Router.Route(
                 .exact("/"), about: "status page",
                 StatusPageResponder(
                     source: source, metrics: metrics, access: access, history: history, cached: cached,
-                    fleet: fleet)),
+                    fleet: fleet, sources: pages)),
             Router.Route(
                 .exact(AlarmAcknowledgementResponder.path), about: "DELETE: mark alarms as seen",
                 AlarmAcknowledgementResponder(source: source, access: access)),

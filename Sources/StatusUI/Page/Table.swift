@@ -18,9 +18,8 @@ struct Table {
         init(bytes: Int64?) { self.init(bytes.map(Markup.bytes) ?? "unknown", number: bytes ?? -1) }
 
         var html: String {
-            var html = Markup.escaped(text)
-            if let link { html = "<a href=\"\(Markup.escaped(link))\">\(html)</a>" }
-            return "<td>\(tone.map { "<span class=\"tag \($0.rawValue)\">\(html)</span>" } ?? html)</td>"
+            let html = link.map { Markup.link($0, text) } ?? Markup.escaped(text)
+            return tone.map { "<span class=\"tag \($0.rawValue)\">\(html)</span>" } ?? html
         }
     }
 
@@ -48,6 +47,23 @@ struct Table {
             .joined()
     }
 
+    /// Orders the rows by the numbers of a column, and then by their first cell.
+    func sorted(by column: Int) -> Table {
+        func key(_ row: [Cell]) -> (Int64, String) { (row[column].number ?? 0, row[0].text) }
+        return Table(id: id, heads: heads, rows: rows.sorted { key($0) < key($1) })
+    }
+
+    /// Returns the rows as HTML. Each cell has its column's name, which a narrow page shows beside it.
+    static func body(_ rows: some Sequence<[Cell]>, heads: [String]) -> String {
+        let heads = heads.map(Markup.escaped)
+        return rows.map { row in
+            let cells = zip(heads, row).map { head, cell in
+                "<td data-head=\"\(head)\"\(cell.text.utf8.count > 24 ? " class=\"long\"" : "")>\(cell.html)</td>"
+            }
+            return "<tr>\(cells.joined())</tr>"
+        }.joined(separator: "\n")
+    }
+
     /// Returns an empty string if there are no rows.
     func html(_ order: Order, limit: Int = .max) -> String {
         guard !rows.isEmpty else { return "" }
@@ -67,10 +83,9 @@ struct Table {
                 isAscending ? " aria-sort=\"ascending\"" : isDescending ? " aria-sort=\"descending\"" : ""
             return "<th\(mark)><a href=\"\(Markup.escaped(link))\">\(Markup.escaped(title))</a></th>"
         }
-        let body = rows.prefix(limit).map { "<tr>\($0.map(\.html).joined())</tr>" }
         return """
             <div class="wide" tabindex="0" id="\(id)"><table class="sorted"><thead><tr>\(head.joined())</tr></thead><tbody>
-            \(body.joined(separator: "\n"))
+            \(Self.body(rows.prefix(limit), heads: heads))
             </tbody></table></div>
             """
     }

@@ -60,7 +60,7 @@ struct ImageLikeKeys {
             // An image volume's options, or a compose service whose name contains the word.
             let isKnown =
                 ["reference", "subpath"].contains { child[$0] != nil } && parent == "volumes"
-                || child["image"] != nil
+                || child.mergedEntries.contains { $0.key == "image" }
             if !isKnown, values.contains(where: hasText) { warn(key, line: child.line) }
             if child.scalar == nil { visit(child, under: key, takesImages: takesImages) }
         }

@@ -1,0 +1,27 @@
+import Certificates
+import FleetSync
+import HostedLog
+import NodeConfig
+import NodeEnvironment
+import Replication
+import StatusUI
+import Support
+
+extension PageSources {
+    init(_ configuration: NodeConfiguration, _ persistent: PersistentComponents, _ fleet: FleetComponents) {
+        self.init()
+        registryHost = configuration.registryHosts.first
+        rolloutHistory = { [service = fleet.service] in await service.history(of: $0) }
+        keyPin = {
+            guard configuration.tls == nil else { return nil }
+            return try? await DataDirectory.threads.get().run {
+                try configuration.servedCertificate?.publicKey.pin
+            }
+        }
+        pushTime = { [hosted = persistent.hosting.content.hosted] repository, reference in
+            let key = (try? Digest(parsing: reference)).map { HostedKey.manifest(repository: repository, $0) }
+            let record = hosted.read { $0.record(key ?? .tag(repository: repository, reference)) }
+            return record.flatMap { $0.value == nil ? nil : $0.pushTime / 1000 }
+        }
+    }
+}

@@ -1,0 +1,93 @@
+"""Every image in a source is either taken or reported with its file and line."""
+
+import re
+
+from harness import wait_until
+from layer_updates import APP
+from rollouts import RolloutScenario, fleet
+from upstreams import Image
+
+# Each line that ends with `# warns` must be reported, and no other.
+OPERATORS = """\
+kind: Cluster
+spec: {imageName: "APP:v1", imagePullPolicy: Always, imagePullSecrets: [{name: login}]}
+status: {image: "APP:old"}
+---
+kind: Kafka
+spec: {kafka: {image: "APP:v2"}}
+---
+kind: HelmRelease
+spec:
+  values:
+    image: {registry: registry.test, repository: app, tag: v3, pullPolicy: Always}
+    proxy: {image: {repository: APP, tag: ""}} # warns
+    metrics: {enabled: false, image: "APP:absent"} # warns
+    sidecarImage: APP:absent # warns
+    other: {image: "unlisted.test/app:1"} # warns
+---
+kind: Workflow
+spec:
+  templates:
+  - container: {image: "APP:v4"}
+  - script: {image: "{{inputs.parameters.name}}"} # warns
+---
+apiVersion: kyverno.io/v1
+kind: ClusterPolicy
+spec: {rules: [{validate: {pattern: {spec: {containers: [{image: "*:*"}]}}}}]} # warns
+---
+kind: CustomResourceDefinition
+spec: {properties: {image: {type: string}}}
+---
+kind: Pod
+spec:
+  volumes: [{image: {reference: "APP:v5", pullPolicy: Always}}]
+  containers:
+  - image: APP:v5
+    args: ["--helper-image=APP:absent"] # warns
+    env: [{name: IMAGE_KEY, value: hunter2}] # warns
+---
+kind: ConfigMap
+data:
+  pod.yaml: |
+    name: helper
+    image: APP:absent # warns
+""".replace("APP", APP)
+
+COMPOSE = """\
+x-base: &base {image: "APP:${TAG}"}
+services:
+  image-server:
+    <<: *base
+    restart: always
+    volumes: [{type: image, source: "APP:v7", target: /data, image: {subpath: data}}]
+""".replace("APP", APP)
+
+
+class SourceWarnings(RolloutScenario):
+    def test_images_are_taken_or_reported(self):
+        hq = self.office(*(Image(str(number)) for number in range(7)))
+        top, linked = hq.folder / "k8s", hq.folder / "shared"
+        top.mkdir()
+        linked.mkdir()
+        (top / "operators.yaml").write_text(OPERATORS)
+        (linked / "compose.yaml").write_text(COMPOSE)
+        (linked / ".env").write_text("TAG: v6\n")
+        (top / "shared").symlink_to(linked)
+        (linked / "loop").symlink_to(top)
+        (top / "broken").symlink_to("absent")
+        lines = enumerate(OPERATORS.splitlines(), 1)
+        expected = sorted(["broken", *(f"operators.yaml:{number}" for number, line in lines if line.endswith("# warns"))])
+
+        def reported(text):
+            self.assertNotIn("hunter2", text)
+            return sorted(re.findall(r"k8s/(\S+): skipped", text))
+
+        self.assertEqual(reported("\n".join(self.create(source=top)["notes"])), expected)
+        taken = sorted(image.split("@")[0] for image in fleet(hq)["rollouts"][0]["images"])
+        self.assertEqual(taken, [f"{APP}:v{number}" for number in range(1, 8)])
+        self.assertEqual(reported(hq.command("warm", top).stderr), expected)
+        self.assertEqual(reported(hq.command("export", top, "--output", hq.folder / "bundle.tar").stderr), expected)
+        hq.configure(f'{self.upstream(self.source)}[keep]\nimages = ["{top}"]\n')
+        self.assertEqual(reported(hq.command("config", "check").stderr), expected)
+        self.restart(hq)
+        wait_until(lambda: reported(hq.log) == expected, "the node logs the warnings")
