@@ -106,7 +106,9 @@ let package = Package(
         .target(
             name: "Fleet", dependencies: ["Support", "Bandwidth", "Gossip", "OCI", "SiteInventory"],
             swiftSettings: settings),
-        .executableTarget(name: "FuzzFleet", dependencies: ["Fleet", "Gossip"], swiftSettings: settings),
+        .executableTarget(
+            name: "FuzzFleet", dependencies: ["Fleet", "Gossip", "SiteInventory", "Support"],
+            swiftSettings: settings),
         // Tokens and their keys, signatures and trusted roots, and the vulnerability database.
         .target(name: "Certificates", dependencies: ["Support", "CCipher"], swiftSettings: settings),
         .target(

@@ -18,7 +18,7 @@ from . import machine, processes, report, results
 SECTIONS = {
     "hot-small": "hot_small", "hot-large": "hot_large", "cold": "cold", "clients": "clients", "rush": "rush", "ingest": "ingest",
     "hosted-push": "hosted_push", "cluster": "cluster", "dedup": "dedup", "gossip": "gossip", "scale": "scale",
-    "updates": "updates", "fleet": "fleet", "security": "security", "bucket": "bucket",
+    "updates": "updates", "fleet": "fleet", "enrollment": "enrollment", "security": "security", "bucket": "bucket",
 }
 
 

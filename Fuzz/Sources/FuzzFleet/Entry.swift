@@ -8,6 +8,7 @@ private let key = try? NodeKey(seedBytes: Array(repeating: 7, count: 32))
 public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let key else { preconditionFailure("no key") }
     let input = Array(UnsafeBufferPointer(start: start, count: count))
+    checkInventory(input, key: key)
     if let reply = try? SyncReply(parsing: input) {
         precondition((try? SyncReply(parsing: reply.encoded)) == reply)
     }
