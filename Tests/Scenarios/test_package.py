@@ -23,14 +23,14 @@ class Installed(unittest.TestCase):
 
 
 class FirstPush(Installed):
-    def test_three_commands_on_the_node_and_two_on_a_client(self):
+    def test_two_commands_on_the_node_and_two_on_a_client(self):
         edge, client = self.machine("edge", build_package(self)), Machine(self, "client")
         edge.connect(client)
         commands = recipe("docs/tls.md", "From nothing to a push")
-        self.assertEqual(len(commands.splitlines()), 3)
+        self.assertEqual(len(commands.splitlines()), 2)
         printed = edge.run(commands)
         token, pin = re.search(r"token +(\S+)", printed)[1], re.search(r"sha256//(\S+)", printed)[1]
-        settings, login = recipe("docs/tls.md", "From nothing to a push", 1).splitlines()
+        settings, login, _ = recipe("docs/tls.md", "From nothing to a push", 1).splitlines()
         self.assertIn(settings.replace("PIN", pin), printed)
         self.assertIn("public key does not match", client.run(settings.replace("PIN", "A" * 43 + "="), check=False))
 
@@ -42,9 +42,9 @@ class FirstPush(Installed):
         client.run(f"tar -c /etc/os-release | docker import - {image} && docker push {image} && docker rmi {image} && docker pull {image}")
         client.run("curl -fsS https://edge.corp.example:4890/readyz")
 
-        self.assertIn("site/app:1", edge.run("sudo -u edgenode edgenode ls"))
+        self.assertIn("site/app:1", edge.run("sudo edgenode ls"))
         self.assertNotRegex(edge.run("journalctl -u edgenode -o cat"), "(?i)warn|error|failed")
-        self.assertIn("sudo -u edgenode edgenode doctor", edge.run("sudo -u nobody edgenode doctor", check=False))
+        self.assertIn("sudo edgenode doctor", edge.run("sudo -u nobody edgenode doctor", check=False))
         client.run("curl -fsS https://edge.corp.example:4890/client-config/uninstall | sudo sh")
         self.assertIn("certificate", client.run("curl -fsS https://edge.corp.example:4890/readyz", check=False))
 
@@ -58,12 +58,12 @@ class Recipes(Installed):
         edge = self.machine("edge", old)
         edge.put("new.deb", new.read_bytes())
         edge.run(f"dpkg -i {old.name} && sed -i 's/^capacity = .*/capacity = \"7 GiB\"/' /etc/edgenode/cluster.toml && systemctl enable --now edgenode")
-        facts = "sudo -u edgenode edgenode key; cat /etc/edgenode/cluster.toml"
+        facts = "sudo edgenode key; cat /etc/edgenode/cluster.toml"
         before, process = edge.run(facts), edge.run("systemctl show -p MainPID edgenode")
         edge.run("dpkg -i new.deb && dpkg -i new.deb")
         self.assertEqual(edge.run(facts), before)
         self.assertNotEqual(edge.run("systemctl show -p MainPID edgenode"), process)
-        self.assertIn("7 GiB", edge.run("sudo -u edgenode edgenode status"))
+        self.assertIn("7 GiB", edge.run("sudo edgenode status"))
         edge.run("dpkg --purge edgenode && test ! -e /etc/edgenode && test ! -e /var/lib/edgenode")
 
     def test_a_site_then_tls_a_rotation_and_another_data_directory(self):
@@ -74,15 +74,15 @@ class Recipes(Installed):
         edge.run(install + "\n" + create + "\n" + invite, "y\n")
         second.put("token", edge.get("token"))
         second.run(install + "\n" + join, "y\n")
-        wait_until(lambda: "alive" in edge.run("sudo -u edgenode edgenode peers"), "the nodes meet")
+        wait_until(lambda: "alive" in edge.run("sudo edgenode peers"), "the nodes meet")
         edge.run("sudo edgenode tls init")
         wait_until(lambda: "second.internal" in second.run("sudo edgenode tls show", check=False), "the member has a certificate")
         self.assertIn("1 other member confirmed", edge.run(recipe("docs/cluster.md", "Rotating keys")))
 
-        key = second.run("sudo -u edgenode edgenode key")
+        key = second.run("sudo edgenode key")
         second.run(recipe("docs/operations.md", "Using another data directory"))
-        self.assertEqual(second.run("sudo -u edgenode edgenode key"), key)
-        wait_until(lambda: "alive" in second.run("sudo -u edgenode edgenode peers"), "the nodes meet again")
+        self.assertEqual(second.run("sudo edgenode key"), key)
+        wait_until(lambda: "alive" in second.run("sudo edgenode peers"), "the nodes meet again")
 
     def test_a_head_office_moves_to_https(self):
         package = build_package(self)
@@ -91,10 +91,10 @@ class Recipes(Installed):
         at_office, at_shop, restart = recipe("docs/cluster.md", "A head office").replace("hq.example", "edge").split("\n\n")[:3]
         for machine, text in (office, at_office), (shop, at_shop):
             machine.run("apt install -y ./edgenode_*.deb && cat >>/etc/edgenode/cluster.toml\n" + restart, text + "\n")
-        wait_until(lambda: "second" in office.run("sudo -u edgenode edgenode fleet"), "the site reports")
+        wait_until(lambda: "second" in office.run("sudo edgenode fleet"), "the site reports")
         trust = re.search(r"sudo edgenode tls trust (\S+) .*", office.run("sudo edgenode tls init"))
         wait_until(lambda: "ready" in shop.run(f"curl -fsSk {trust[1]}/readyz", check=False), "HTTPS is served")
         shop.run("curl -fsS http://edge:4890/readyz")
-        self.assertRegex(office.run("sudo -u edgenode edgenode status"), f"still on HTTP +{shop.address}")
+        self.assertRegex(office.run("sudo edgenode status"), f"still on HTTP +{shop.address}")
         shop.run(f"{trust[0]} && sed -i 's|http://edge:4890|{trust[1]}|' /etc/edgenode/cluster.toml && systemctl reload edgenode")
-        wait_until(lambda: f"{trust[1]} up" in shop.run("sudo -u edgenode edgenode status").replace("/ up", " up"), "the site uses HTTPS")
+        wait_until(lambda: f"{trust[1]} up" in shop.run("sudo edgenode status").replace("/ up", " up"), "the site uses HTTPS")

@@ -8,6 +8,13 @@ import Upstream
 
 /// The calls for a node on another machine.
 extension NodeClient {
+    /// The remedy to append to a denial.
+    var loginHint: String {
+        isRemote
+            ? "; the login is that of edgenode login, or is read from ~/.netrc"
+            : isTrusted ? "" : "; run this command with sudo"
+    }
+
     func authorized(by token: String) -> NodeClient {
         var client = self
         client.login = "Bearer \(token)"
@@ -43,7 +50,7 @@ extension NodeClient {
         case 401, 403:
             throw CommandFailure(
                 .noPermission,
-                text + "; with --url, the login is that of edgenode login, or is read from ~/.netrc")
+                text + loginHint)
         case 404, 405, 410:
             throw CommandFailure(
                 .unavailable, "the node does not know this command; upgrade it, or restart it if you have")

@@ -263,7 +263,9 @@ package struct NodeClient: Sendable {
         let answer = try await get("/api/v1/status")
         guard answer.status == 200 else {
             throw CommandFailure(
-                .unavailable, "the node responded with status \(answer.status): \(answer.text.prefix(300))")
+                .unavailable,
+                "the node responded with status \(answer.status): \(answer.text.prefix(300).trimmed(of: \.isNewline))"
+                    + (answer.status == 401 ? loginHint : ""))
         }
         let decoder = JSONDecoder()
         decoder.keyDecodingStrategy = .convertFromSnakeCase

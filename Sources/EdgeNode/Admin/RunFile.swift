@@ -65,7 +65,7 @@ package struct RunFile: Codable, Sendable, Equatable {
             if errno == ENOENT || errno == ENOTDIR { return nil }
             throw CommandFailure(
                 .noPermission,
-                "cannot read \(path): run this command as the user that runs the node")
+                "cannot read \(path): run this command with sudo, or as the user that runs the node")
         }
         guard let data = FileManager.default.contents(atPath: path) else { return nil }
         // A power loss can leave the file empty or zero-filled.

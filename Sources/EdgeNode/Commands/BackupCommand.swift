@@ -50,6 +50,7 @@ struct BackupCommand: AsyncParsableCommand {
             throw CommandFailure(
                 .noInput, "there is no store in \(files.folder.path); check --config and node.data_dir")
         }
+        if !needsCallerAccess { try files.folder.becomeOwner() }
         let loaded = { @Sendable in configuration }
         try await BackupLocation.open(path, forWriting: true, configuration: loaded) {
             try await backUp(configuration, files, to: $0)

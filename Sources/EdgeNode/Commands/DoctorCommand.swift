@@ -30,17 +30,14 @@ struct DoctorCommand: AsyncParsableCommand {
         let (configuration, file) = try options.load()
         var findings = [Finding.good("configuration", file ?? "no file; using the defaults")]
         let machine = MachineChecks(configuration: configuration)
+        try machine.folder.becomeOwner(permanently: true)
         if access(machine.folder.path, R_OK | X_OK) != 0, errno == EACCES {
-            var status = stat()
-            let owner =
-                stat(machine.folder.path, &status) == 0
-                ? getpwuid(status.st_uid).map { String(cString: $0.pointee.pw_name) } : nil
             return try show(
                 findings + [
                     .bad(
                         "permissions",
                         "this user may not read \(machine.folder.path), so the node, its key and its cluster were not checked",
-                        "run: sudo -u \(owner ?? "edgenode") edgenode doctor")
+                        "run: sudo edgenode doctor")
                 ])
         }
         findings += machine.disk()

@@ -59,6 +59,7 @@ struct EdgeNodeCommand: AsyncParsableCommand {
             let words = (isHelper ? ["credentials"] : []) + CommandLine.arguments.dropFirst()
             if let failure = unknownCommand(words) { throw failure }
             var command = try parseAsRoot(words)
+            if needsCallerAccess(command) { ProcessUser.keepFileAccess() }
             if var waiting = command as? any AsyncParsableCommand {
                 try await waiting.run()
             } else {
@@ -78,6 +79,10 @@ struct EdgeNodeCommand: AsyncParsableCommand {
         } catch {
             exit(withError: error.printable)
         }
+    }
+
+    private static func needsCallerAccess(_ command: any ParsableCommand) -> Bool {
+        (command as? any CallerFileCommand)?.needsCallerAccess == true
     }
 
     /// Returns a failure that suggests the intended command, or nil if the command exists or none is similar.

@@ -8,6 +8,8 @@ import Support
 struct FleetOptions: ParsableArguments {
     @Flag(help: "Print one JSON object.") var json = false
     @OptionGroup var location: NodeAddressOptions
+
+    mutating func validate() throws { location.url = try location.url ?? location.options.loginURL() }
 }
 
 struct FleetCommand: AsyncParsableCommand {

@@ -8,10 +8,10 @@ struct KeyCommand: ParsableCommand {
         abstract: "Show this node's public key, creating the key pair if needed.",
         discussion: """
             The private key stays in the data directory (node.key, readable only by the node's user) and is \
-            never shown. Run this command as the user that runs the node.
+            never shown.
 
             EXAMPLE
-              sudo -u edgenode edgenode key --config /etc/edgenode/cluster.toml
+              sudo edgenode key
             """)
 
     @OptionGroup var options: ConfigurationOptions

@@ -1,21 +1,25 @@
 import ArgumentParser
 import FeatureSettings
 import FoundationEssentials
+import Glibc
 import Identity
 import Logging
 import NIOPosix
 import NodeConfig
+import Routing
 import Support
 import Upstream
 
 struct LoginCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "login", abstract: "Log in to a node with single sign-on.",
+        commandName: "login", abstract: "Log in to a node with single sign-on or a token.",
         discussion: """
-            The login lasts 30 days by default, also while the provider is unreachable. Commands with --url use it, and \
-            so do docker and go through `edgenode credentials`.
+            A single sign-on lasts 30 days by default, also while the provider is unreachable. Commands with --url use it, and \
+            so do docker and go through `edgenode credentials`. On a machine without a node, the commands rollout, \
+            fleet, site and publish need no --url.
 
-            EXAMPLE
+            EXAMPLES
+              echo "$TOKEN" | edgenode login https://office.corp.example:4890 --token-stdin
               edgenode login https://office.corp.example:4890 --also shop.corp.example:4890
             """)
 
@@ -31,16 +35,20 @@ struct LoginCommand: AsyncParsableCommand {
     @Option(help: "The local port to which the browser returns; by default any.") var port = 0
     @Option(help: ArgumentHelp("The client secret, for providers that demand one.", valueName: "file"))
     var clientSecretFile: String?
+    @Flag(help: "Read a token of the node from standard input, instead of using single sign-on.")
+    var tokenStdin = false
 
     func run() async throws {
         let (origin, others) = (try Self.origin(url), try also.map(Self.origin))
         let node = try NodeClient(url: "\(origin)")
+        if tokenStdin { return try await saveToken(checkedBy: node, for: [origin] + others) }
         let reply = try await node.get(IdentityResponder.path)
         let offers = (try? JSONDecoder().decode([LoginOffer].self, from: Data(reply.body))) ?? []
         guard let offer = offers.first(where: { $0.name == provider ?? $0.name }) else {
             throw CommandFailure(
                 .unavailable,
-                "the node offers no such login; it needs an [[access.oidc]] table with a client_id")
+                "the node offers no such login; it needs an [[access.oidc]] table with a client_id. For a token, use --token-stdin"
+            )
         }
         var settings = HTTPUpstreamClient.Configuration(redirects: RedirectPolicy(configured: []))
         settings.proxies = SystemProxies(ProcessInfo.processInfo.environment, exceptions: []).proxies
@@ -76,6 +84,25 @@ struct LoginCommand: AsyncParsableCommand {
         Terminal.show(
             "logged in as \(TerminalText.line(grant.user)) until \(Date(timeIntervalSince1970: Double(grant.expires)).ISO8601Format())"
         )
+    }
+
+    private func saveToken(checkedBy node: NodeClient, for hosts: [UpstreamOrigin]) async throws {
+        let line = isatty(STDIN_FILENO) == 1 ? try HiddenInput.ask("Token: ") : readLine() ?? ""
+        let token = TextDecoding.word(line)
+        guard !token.isEmpty, token.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f }) else {
+            throw CommandFailure(.badData, "standard input must contain one token, such as edgenode_...")
+        }
+        // Unlike most routes, this one does not treat wrong credentials as none.
+        let answer = try await node.authorized(by: token).get(NameTable.path)
+        guard answer.status == 200 else {
+            throw CommandFailure(
+                [401, 403].contains(answer.status) ? .noPermission : .unavailable,
+                "login failed: \(answer.text.prefix(300))")
+        }
+        var logins = try SavedLogins()
+        for host in hosts { logins.grants[host.authority] = LoginGrant(existing: token) }
+        try logins.save()
+        Terminal.show("logged in to \(hosts[0])")
     }
 
     static func origin(_ text: String) throws -> UpstreamOrigin {
@@ -119,14 +146,16 @@ struct LogoutCommand: AsyncParsableCommand {
                 .usage, hosts.isEmpty ? "you are not logged in" : "specify --url with one of: \(hosts)")
         }
         do {
-            _ = try await NodeClient(url: "\(origin)").authorized(by: grant.token).api(
-                IdentityResponder.path, method: .delete)
+            if grant.isRevocable {
+                _ = try await NodeClient(url: "\(origin)").authorized(by: grant.token).api(
+                    IdentityResponder.path, method: .delete)
+            }
         } catch let failure as CommandFailure
             where failure.status == .noPermission
         { Terminal.printError("note: the node had nothing to revoke: \(failure)") }
         logins.grants = logins.grants.filter { $0.value.token != grant.token }
         try logins.save()
-        Terminal.show("logged out")
+        Terminal.show(grant.isRevocable ? "logged out" : "logged out; the token itself stays valid")
     }
 }
 

@@ -39,7 +39,7 @@ extension NodeConfiguration {
         return lines + [
             "", "On each client, install the CA and the settings. The pin verifies this node:",
             "  curl -fsSk --pinnedpubkey \(try certificate.publicKey.pin) \(origin)/client-config | sudo sh",
-            "On each site that has this node as its parent:",
+            "Only on sites where you set upstream.parent by hand:",
             "  sudo edgenode tls trust \(origin) --fingerprint \(authority.fingerprint)",
         ]
     }

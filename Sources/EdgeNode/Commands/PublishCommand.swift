@@ -17,8 +17,8 @@ struct PublishCommand: AsyncParsableCommand {
             it exists, else from HEAD. Ignored and untracked files are left out, and uncommitted changes are refused. \
             Outside a checkout, all files in the directory are packed and listed.
 
-            Without --url, the module is published to the node on this machine. With --url, credentials are \
-            read from ~/.netrc, which the go command also uses.
+            Without --url, the module is published to the node on this machine or, if there is none, to that of \
+            `edgenode login`. Without such a login, credentials are read from ~/.netrc, which the go command also uses.
 
             EXAMPLES
               edgenode publish . corp.example/lib@v1.2.0
@@ -61,13 +61,14 @@ struct PublishCommand: AsyncParsableCommand {
         let zip = packed.zip
         let path = "/" + GoRequest.zip(identity.path, identity.version).requestPath
         let answer: NodeClient.Answer
-        if let url {
+        if let url = try url ?? options.loginURL() {
             answer = try await NodeClient(url: url).put(path, zip)
         } else {
             let data = DataDirectory(try options.load().configuration.node.dataDirectory)
             guard let running = try RunFile.read(from: data.runFile) else {
                 throw CommandFailure(
-                    .unavailable, "no node is running on this machine; specify one with --url")
+                    .unavailable,
+                    "no node is running on this machine; specify one with --url, or run edgenode login")
             }
             answer = try await NodeClient(running).put(path, zip)
         }

@@ -4,6 +4,7 @@ import Certificates
 import FoundationEssentials
 import Glibc
 import NodeConfig
+import NodeEnvironment
 import Support
 
 struct SetupCommand: AsyncParsableCommand {
@@ -11,7 +12,8 @@ struct SetupCommand: AsyncParsableCommand {
         commandName: "setup", abstract: "Set up a registry with TLS and a login.",
         discussion: """
             Writes conf.d/setup.toml beside the configuration file: the node listens on all addresses and hosts a \
-            registry, to which one token may push. Then runs `edgenode tls init`. The token is shown only once.
+            registry and Go modules. One token lets CI push and roll out, and another is for administrators; both are \
+            shown only once. Then runs `edgenode tls init`, and starts the systemd service.
 
             EXAMPLE
               sudo edgenode setup --name edge.corp.example
@@ -19,7 +21,7 @@ struct SetupCommand: AsyncParsableCommand {
 
     @Option(help: "The name of the registry, which is the first part of its images' names.") var registry =
         "site"
-    @Option(help: "The name of the token.") var user = "ci"
+    @Option(help: "The name of CI's token.") var user = "ci"
     @Option(help: ArgumentHelp("A DNS name of this machine. May be repeated.", valueName: "host")) var name:
         [String] = []
     @Option(
@@ -27,8 +29,20 @@ struct SetupCommand: AsyncParsableCommand {
             "Where to listen. The default is node.listen if it is set, else 0.0.0.0:4890.",
             valueName: "address"))
     var listen: String?
+    @Option(
+        help: ArgumentHelp(
+            "Host the Go modules below this path. May be repeated. The default is the domain of the first --name.",
+            valueName: "pattern"))
+    var modules: [String] = []
+    @Flag(help: "Host no Go modules.") var noModules = false
     @OptionGroup var names: AuthorityOptions
     @OptionGroup var options: ConfigurationOptions
+
+    func validate() throws {
+        if noModules, !modules.isEmpty {
+            throw ValidationError("--modules and --no-modules exclude each other")
+        }
+    }
 
     func run() async throws {
         let (before, file) = try options.load()
@@ -37,22 +51,22 @@ struct SetupCommand: AsyncParsableCommand {
             throw CommandFailure(
                 .usage, "conf.d is read only beside a file named cluster.toml; rename \(main)")
         }
-        let (path, secret) = (folder + "/setup.toml", AccessToken.newSecret())
+        let (path, secret, adminSecret) = (
+            folder + "/setup.toml", AccessToken.newSecret(), AccessToken.newSecret()
+        )
         guard access(path, F_OK) != 0 else {
             throw CommandFailure(
                 .cannotCreate,
                 "\(path) exists; edit it, or remove it to get a new token. See also edgenode tls show")
         }
         if before.tls == nil { try AuthorityOptions.checkIssuer(before) }
-        let hasListen = try ConfigurationFile.load(file).parsed.isSet(["node", "listen"])
-        let text = settings(
-            before, listen: listen ?? (hasListen ? nil : "0.0.0.0:4890"),
-            token: AccessToken(secret: secret, name: user, role: .viewer))
+        let settings = settings(
+            try ConfigurationFile.load(file).parsed, secret: secret, adminSecret: adminSecret)
         do {
             umask(0o022)
             try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
             if file == nil { try "".write(toFile: main, atomically: false, encoding: .utf8) }
-            try text.write(toFile: path, atomically: false, encoding: .utf8)
+            try settings.text.write(toFile: path, atomically: false, encoding: .utf8)
         } catch {
             throw CommandFailure(.noPermission, "cannot write \(path); run this with sudo")
         }
@@ -61,7 +75,12 @@ struct SetupCommand: AsyncParsableCommand {
             throw CommandFailure(
                 .usage, "nothing was changed, because the settings would be invalid:\n\(error)")
         }
-        Terminal.show("wrote \(path)\ntoken        \(secret)")
+        Terminal.show("wrote \(path)\ntoken        \(secret)\nadmin token  \(adminSecret)")
+        if !settings.modules.isEmpty {
+            Terminal.show(
+                "Go modules   \(settings.modules.joined(separator: ", ")): hosted here, and never fetched from upstreams"
+            )
+        }
         let after = try options.load().configuration
         if after.tls == nil, after.tlsDirectory.hasCertificate, !after.tlsDirectory.isIssuer {
             try after.describeTLS().forEach(Terminal.show)
@@ -69,32 +88,49 @@ struct SetupCommand: AsyncParsableCommand {
             try await names.createAuthority(options)
         }
         let host = after.secureOrigin?.authority ?? "HOST:4890"
-        Terminal.show("On a client that pushes, log in with the token as the password:")
-        Terminal.show("  docker login -u \(user) \(host)\n  docker push \(host)/\(registry)/app:1")
-        Terminal.show("Now start the node, or restart it if it is running:")
         Terminal.show(
-            main == ConfigurationFile.systemWide ? "  sudo systemctl enable --now edgenode" : "  edgenode run"
-        )
+            """
+            In CI, then log in. Both commands ask for the first token:
+              docker login -u \(user) \(host)
+              edgenode login https://\(host) --token-stdin
+              docker push \(host)/\(registry)/app:1
+            Log in to the web pages with any user name and the admin token:
+              https://\(host)/
+            """)
+        guard try SystemService.start(for: file) else {
+            return Terminal.show("Now start the node, or restart it if it is running:\n  edgenode run")
+        }
+        Terminal.show("The node is running. To enroll a site:\n  sudo edgenode site add NAME")
     }
 
-    private func settings(_ current: NodeConfiguration, listen: String?, token: AccessToken) -> String {
-        let quoted = StringLiteral.quoted
-        var tables = ["# Written by `edgenode setup`. You can edit this file."]
-        if let listen { tables.append("[node]\nlisten = [\(quoted(listen))]") }
-        let all = name + current.https.names.map(\.description).filter { !name.contains($0) }
-        if !name.isEmpty { tables.append("[tls]\nnames = [\(all.map(quoted).joined(separator: ", "))]") }
-        tables.append(
-            """
-            [[registry.hosted]]
-            name = \(quoted(registry))
-            push = [\(quoted("token:" + user))]
-            #pull = ["anyone"]
-
-            [[access.token]]
-            name = \(quoted(user))
-            sha256 = "\("\(token.digest)".suffix(64))"
-
-            """)
-        return tables.joined(separator: "\n\n")
+    private func settings(_ parsed: NodeConfiguration.Parsed, secret: String, adminSecret: String)
+        -> SetupSettings
+    {
+        let current = parsed.configuration
+        var settings = SetupSettings(
+            registry: registry, deployer: AccessToken(secret: secret, name: user, role: .deployer),
+            admin: AccessToken(secret: adminSecret, name: "setup-admin", role: .admin))
+        settings.listen = listen ?? (parsed.isSet(["node", "listen"]) ? nil : "0.0.0.0:4890")
+        settings.restrictsStatus = !parsed.isSet(["access", "status"])
+        if !name.isEmpty {
+            settings.names = name + current.https.names.map(\.description).filter { !name.contains($0) }
+        }
+        if name.isEmpty, current.https.names.isEmpty {
+            // The first name is also the registry's, which must not change with the machine's addresses.
+            var listening = current
+            if let text = settings.listen, let address = try? ListenAddress(parsing: text) {
+                listening.node.listen = [address]
+            }
+            let host = listening.secureOrigin?.host ?? listening.ownHosts.first?.description
+            settings.names = host.map { [$0] } ?? []
+        }
+        // Hosted modules would hide those that the node already gets from elsewhere.
+        let hasSource =
+            !current.go.private.isEmpty || !current.go.git.isEmpty || !current.go.hosts.isEmpty
+            || !current.upstream.parents.isEmpty
+        settings.modules =
+            !modules.isEmpty || noModules || hasSource
+            ? modules : name.prefix(1).compactMap(SetupSettings.moduleDomain)
+        return settings
     }
 }

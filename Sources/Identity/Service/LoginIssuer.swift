@@ -17,6 +17,14 @@ package struct LoginGrant: Codable, Sendable {
     package var warning: String?
 }
 
+extension LoginGrant {
+    /// Wraps a token that was not issued by a login, and whose expiry is unknown.
+    package init(existing token: String) { self.init(token: token, user: "", expires: .max) }
+
+    /// Whether a logout can revoke the token.
+    package var isRevocable: Bool { expires != .max }
+}
+
 /// Exchanges a person's tokens from a provider for a login token or a cookie.
 struct LoginIssuer {
     enum Kind { case token, cookie }

@@ -139,12 +139,17 @@ package struct DataDirectory: Sendable {
     /// root creates. Read the caller's files first, or see `ProcessUser`.
     /// - Parameter permanently: whether the process gives up root for good, as a node does.
     package func enter(permanently: Bool = false) throws(CommandFailure) {
+        try becomeOwner(permanently: permanently)
+        try create()
+    }
+
+    /// Like `enter`, but creates nothing. Checks use it to see files as the node does.
+    package func becomeOwner(permanently: Bool = false) throws(CommandFailure) {
         if geteuid() == 0, let owner,
             !ProcessUser.become(owner.user, group: owner.group, permanently: permanently)
         {
             throw CommandFailure(.noPermission, "cannot become the owner of \(path); run this as that user")
         }
-        try create()
     }
 
     /// The non-root user whose node uses this directory: the owner of the key, or of the directory if there

@@ -40,7 +40,7 @@ package struct MachineChecks {
                 .bad(
                     "data folder",
                     "\(folder.path) is not writable by this user: \(String(cString: strerror(errno)))",
-                    "run this command as the user that runs the node, or set node.data_dir")
+                    "run this command with sudo, or set node.data_dir")
             ]
         }
         var findings: [Finding] = []

@@ -7,28 +7,6 @@ import Testing
 
 @Suite("The data directory")
 struct DataDirectoryTests {
-    @Test(.enabled(if: geteuid() == 0, "only root may give a folder away"))
-    func rootDoesNotWriteToAnotherUsersDirectory() async throws {
-        let node = try NodeProcess()
-        try FileManager.default.createDirectory(atPath: node.data, withIntermediateDirectories: true)
-        let owner = try #require(getpwnam("nobody")).pointee.pw_uid
-        #expect(chown(node.data, owner, owner) == 0)
-        for words in [["cluster", "init"], ["join", "x"], ["key"], ["gc"], ["import", "/"], ["run"]] {
-            let result = try await TestProcess.run(NodeProcess.program, words, environment: node.environment)
-            #expect(result.status == 77, "\(words): \(result.errors)")
-            #expect(result.errors.contains("run: sudo -u nobody edgenode ..."), "\(words): \(result.errors)")
-        }
-        #expect(try FileManager.default.contentsOfDirectory(atPath: node.data) == [])
-        #expect(chown(node.data, 0, 0) == 0)
-        let (process, _) = try await node.start()
-        #expect(try await node.run("key").status == 0, "the node that works here is root's")
-        #expect(chown(node.data + "/node.key", owner, owner) == 0)
-        #expect(try await node.run("key").status == 77)
-        #expect(try await node.run("gc").status == 0)
-        process.signal(SIGTERM)
-        _ = try await process.wait()
-    }
-
     @Test func waitsForKilledNodeToReleaseDirectory() async throws {
         let node = try NodeProcess()
         let folder = DataDirectory(node.data)
@@ -71,10 +49,6 @@ struct DataDirectoryTests {
             let result = try await TestProcess.run(NodeProcess.program, words, environment: node.environment)
             #expect(result.status == 0, "\(words): \(result.errors)")
         }
-        #expect(chown(node.data + "/node.key", 54_321, 54_321) == 0)
-        let refused = try await node.run("key")
-        #expect(refused.status == 77)
-        #expect(refused.errors.contains("sudo -u '#54321' edgenode"))
     }
 
     @Test func explainsDirectoryMadeReadOnlyBySystemd() {
