@@ -29,6 +29,8 @@ struct ChangeContext: Sendable {
     var author: String?
     /// The revision that must be the newest; 0 if the rollout must not exist.
     var expectedRevision: Int?
+    /// Throws if the author may not release this content.
+    var authorize: @Sendable (Rollout.Content) async throws -> Void = { _ in }
 }
 
 /// The response to a change of a rollout.

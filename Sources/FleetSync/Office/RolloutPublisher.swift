@@ -228,6 +228,7 @@ actor RolloutPublisher {
         }
         var notes: [String] = []
         next.content = try await resolve(draft, notes: &notes)
+        try await context.authorize(next.content)
         if let defect = next.defect { throw CommandFailure(.usage, defect) }
         if !next.promoted { next.released = released(name).map(Rollout.Release.init) }
         if supersedeLostList(by: &next) {
@@ -271,6 +272,7 @@ actor RolloutPublisher {
                 "\(name) has no \(revision.map { "earlier revision \($0)" } ?? "earlier revision that all sites were given")"
                     + (known.isEmpty ? "" : "; choose one with --revision: \(known)"))
         }
+        try await context.authorize(found.content)
         var delivery = current.delivery
         (delivery.window, delivery.canaries) = (nil, [])
         var next = Rollout(name, after: current, found.content, delivery, now: now)
@@ -299,6 +301,7 @@ actor RolloutPublisher {
         guard !rollout.promoted, rollout.id == id ?? rollout.id else {
             return RolloutChange(name: name, revision: rollout.revision, changed: false)
         }
+        try await context.authorize(rollout.content)
         (rollout.promoted, rollout.serial, rollout.released) = (true, rollout.serial + 1, nil)
         try await library.add(try SignedRollout(rollout, key: key))
         if var record = records[name], var log = history(of: name)?.revisions {

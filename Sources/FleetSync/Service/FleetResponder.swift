@@ -59,12 +59,16 @@ package struct FleetResponder: Responder {
             do {
                 let viewer = try await StatusViewer(request, fleet.environment.value.access)
                 guard request.method == .get || request.method == .head else {
-                    try viewer.admission.demand(.admin, "to change rollouts and sites", request)
+                    if request.method == .post {
+                        try viewer.admission.demand(.deployer, "to change rollouts", request)
+                    } else {
+                        try viewer.admission.demand(.admin, "to remove rollouts and sites", request)
+                    }
                     // Browsers send stored credentials with forms of other sites.
                     guard request.headers["Origin"] == nil else {
                         return .text(.forbidden, "not allowed from a web page")
                     }
-                    return try await change(request, by: viewer.admission.user)
+                    return try await change(request, by: viewer.admission)
                 }
                 guard request.target == Self.statusPath else { return try await history(request, viewer) }
                 return try Self.json(viewer.view(of: fleet.status))
@@ -82,7 +86,7 @@ package struct FleetResponder: Responder {
 
     private func history(_ request: Request, _ viewer: StatusViewer) async throws -> Response {
         if !viewer.seesRolloutContent {
-            try viewer.admission.demand(.admin, "to read the revisions of a rollout", request)
+            try viewer.admission.demand(.deployer, "to read the revisions of a rollout", request)
         }
         let name = String(request.target.dropFirst(Self.rolloutsPath.count))
         guard let history = await fleet.history(of: name) else {
@@ -91,7 +95,8 @@ package struct FleetResponder: Responder {
         return try Self.json(history)
     }
 
-    private func change(_ request: Request, by user: String?) async throws -> Response {
+    private func change(_ request: Request, by caller: Admission) async throws -> Response {
+        let user = caller.user
         let fields = QueryFields(request.query)
         guard request.target != Self.statusPath else {
             let site = fields.values("site").first ?? ""
@@ -113,6 +118,9 @@ package struct FleetResponder: Responder {
             parts.first ?? "", request.method == .delete ? "remove" : parts.dropFirst().first ?? "create"
         )
         var context = ChangeContext(author: user)
+        if caller.role != .admin {
+            context.authorize = { try await authorize(caller, request, content: $0, of: name) }
+        }
         if let text = fields.values("if-revision").first {
             guard let number = Int(text), number >= 0, verb != "remove" else {
                 throw CommandFailure(.usage, "if-revision must be a revision's number or 0, and needs POST")
@@ -141,6 +149,7 @@ package struct FleetResponder: Responder {
             {
                 change = try await fleet.publisher.rollBack(name, to: revision, context)
             } else {
+                try caller.demand(.admin, "to roll back only this node", request)
                 change = RolloutChange(
                     name: name, revision: try await fleet.agent.rollBack(name), local: true)
             }
@@ -153,6 +162,25 @@ package struct FleetResponder: Responder {
                 .rollout, name, client: request.client,
                 reason: "\(verb) by \(user ?? "an anonymous client"): revision \(change.revision)"))
         return try Self.json(change)
+    }
+
+    /// Sites may pull what a rollout names, so a deployer may name only what it may pull itself.
+    private func authorize(
+        _ deployer: Admission, _ request: Request, content: Rollout.Content, of name: String
+    ) async throws {
+        let (environment, current) = (fleet.environment.value, fleet.list(named: name)?.rollout)
+        if [content, current?.content, current?.releasedRevision?.content].contains(where: {
+            $0?.settings != nil
+        }) {
+            try deployer.demand(.admin, "for a rollout with settings", request)
+        }
+        guard
+            let denied = try await content.denied(to: request, by: environment.access, environment.prefetcher)
+        else { return }
+        throw AccessDenial.forbidden(
+            reason:
+                "\(deployer.user ?? "a deployer") may roll out only what it may pull; grant it \(denied) with an [[access.rule]]"
+        )
     }
 
     private func draft(_ request: Request) async throws -> RolloutDraft {

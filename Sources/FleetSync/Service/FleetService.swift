@@ -45,6 +45,7 @@ package final class FleetService: Sendable {
             logger: logger)
         reporter = Reporter(
             key: key, library: library, agent: agent, table: table, environment: environment, logger: logger)
+        RolloutGrants.connect(library, to: environment)
     }
 
     static var now: Int64 { Int64(Date.now.timeIntervalSince1970 * 1000) }
@@ -55,6 +56,7 @@ package final class FleetService: Sendable {
             current = next
             current.clock = clock
         }
+        RolloutGrants.connect(library, to: environment)
         agent.wake()
         Task { await reporter.forgetRejections() }
     }

@@ -1,6 +1,5 @@
 import Access
 import Fleet
-import GoModule
 import Gossip
 import HTTPFront
 import Logging
@@ -114,25 +113,21 @@ package struct SyncResponder: Responder {
     private func list(_ name: String, _ request: Request, _ access: AccessRules) async throws -> Response {
         guard let signed = fleet.list(named: name) else { return .text(.notFound, "no such rollout") }
         let (content, prefetcher) = (signed.rollout.namedContent, fleet.environment.value.prefetcher)
-        var resources: [AccessResource: Bool] = [:]
-        for image in content.images {
-            guard let reference = image.reference else { continue }
-            let resource = AccessResource.repository(
-                (try? prefetcher.storedRepository(of: reference)) ?? reference.repository)
-            resources[resource] = resources[resource] == true || image.isPrivate
+        let enrolled = access.site(of: request)
+        // A site must be able to learn that it is no longer a target.
+        if let site = enrolled.flatMap({ fleet.environment.value.inventory().sites[$0.site] }),
+            !signed.rollout.targets(site.identity)
+        {
+            return Self.binary(signed.bytes)
         }
-        for (entry, file) in zip(content.files, try content.moduleFiles()) {
-            let resource = AccessResource.module(file.file.module.path)
-            resources[resource] = resources[resource] == true || entry.isPrivate
-        }
-        for (resource, isPrivate) in resources {
-            let admission = try? await access.admit(request, to: resource).verdict().get()
-            guard let admission, !isPrivate || admission.includesPrivate else {
-                let remedy =
-                    isForMembers
-                    ? "grant it the cluster role private" : "grant it to the site's upstream.parent_user"
-                return .text(.forbidden, "this site may not pull all of the rollout's content; \(remedy)")
-            }
+        guard try await content.denied(to: request, by: access, prefetcher) == nil else {
+            let remedy =
+                isForMembers
+                ? "grant it the cluster role private"
+                : "grant it to "
+                    + (enrolled.map { "site:\($0.site) at the head office" }
+                        ?? "the site's upstream.parent_user")
+            return .text(.forbidden, "this site may not pull all of the rollout's content; \(remedy)")
         }
         return Self.binary(signed.bytes)
     }

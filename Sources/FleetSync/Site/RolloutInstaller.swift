@@ -67,9 +67,11 @@ struct RolloutInstaller: Sendable {
         if isNewMachine, !isDue(rollout), let released = missingRelease {
             _ = try await catchUp(with: released)
         }
-        do { return try await install(rollout, report: report) } catch let
-            failure as Prefetcher.Failure
-        {
+        do {
+            let progress = try await install(rollout, report: report)
+            if progress.state == .complete { try rollout.content.checkClients(environment) }
+            return progress
+        } catch let failure as Prefetcher.Failure {
             // The new revision may lift the distributed rule that denies its content.
             let settings = rollout.content.settings ?? ""
             guard failure.isDenial, environment.acceptsSettings, var next = record,

@@ -84,7 +84,7 @@ package struct StatusViewer: Sendable {
 
 extension StatusViewer {
     /// Whether the caller may see the content and the history of rollouts.
-    package var seesRolloutContent: Bool { seesAllNames || admission.role == .admin }
+    package var seesRolloutContent: Bool { seesAllNames || admission.role?.includes(.deployer) == true }
 
     /// Returns the fleet's status as the caller may see it.
     package func view(of fleet: FleetStatus) -> FleetStatus {
