@@ -291,7 +291,7 @@ let package = Package(
             [
                 "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "OCI", "GoModule", "Access",
                 "Routing", "NIOCore", "NIOPosix", "CTOMLParser", "Fleet", "Certificates", "Sigstore",
-                "ObjectStorage", "FeatureSettings",
+                "ObjectStorage", "FeatureSettings", "SiteInventory",
             ], compact),
         library(
             "Selectors",

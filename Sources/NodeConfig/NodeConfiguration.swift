@@ -2,6 +2,7 @@ import FeatureSettings
 import HTTPFront
 import ObjectStorage
 import Routing
+import SiteInventory
 
 /// The parsed and validated configuration of a node.
 ///
@@ -39,6 +40,8 @@ package struct NodeConfiguration: Sendable, Equatable {
     /// The registry and module names learned from parents and peers at run time.
     package var inherited = NameTable()
     package var distributed = DistributedSettings()
+    /// Nil unless the node has joined a site with a site token. It contains the site's secret.
+    package var siteProfile: SiteProfile?
 }
 
 extension NodeConfiguration {
