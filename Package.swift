@@ -311,14 +311,24 @@ let package = Package(
         library(
             "NodeCluster",
             [
+                "SiteInventory",
                 "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange",
                 "PullThrough", "OCI", "Access", "Routing", "StatusReport", "FleetSync", "BucketStore",
                 "ProxyFront", "StatusUI", "NodeConfig", "NodeEnvironment", "NodeLogging",
                 "Logging", "NIOCore", "NIOPosix",
             ], compact),
         library(
+            "SiteClient",
+            [
+                "Support", "Certificates", "Upstream", "Gossip", "Access", "AutoTLS", "SiteInventory",
+                "NodeConfig",
+                "NodeEnvironment", "NodeCluster", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix",
+                "NIOSSL",
+            ], compact),
+        library(
             "NodeHealth",
             [
+                "SiteClient", "SiteInventory",
                 "Support", "Certificates", "HTTPFront", "Upstream", "ObjectStorage", "Gossip", "PeerExchange",
                 "OCI", "GoModule", "Routing", "StatusReport", "OCIClient", "HostedLog", "BucketStore",
                 "Replication", "NodeConfig", "NodeEnvironment", "NodeCluster", "Logging", "NIOCore",
@@ -360,6 +370,7 @@ let package = Package(
                 "RegistryCore", "Certificates", "AutoTLS", "Identity", "Sigstore", "ContentPolicy",
                 "VulnerabilityMirror", "ObjectStorage", "BucketStore", "CCryptoSetup", "CHeap", "CVersion",
                 "ArgumentParser", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix", "FeatureSettings",
+                "SiteClient",
             ], compact),
 
         // Helpers that use `@testable import` are test targets, so that release builds leave them out.

@@ -7,12 +7,19 @@ import Support
 /// methods block.
 package struct TLSDirectory: Sendable {
     package let path: String
+    /// The directory of the CAs that the node trusts. A site's CA is outside it, because it can certify the head
+    /// office's name.
+    private let trustPath: String
 
-    package init(dataDirectory: String) { path = dataDirectory + "/tls" }
+    /// - Parameter isEnrolled: whether the node has joined a site, whose CA is in `site/tls/`.
+    package init(dataDirectory: String, isEnrolled: Bool = false) {
+        trustPath = dataDirectory + "/tls"
+        path = isEnrolled ? dataDirectory + "/site/tls" : trustPath
+    }
 
     package var authorityFile: String { path + "/ca.crt" }
     /// The CAs of parents.
-    package var trustedFile: String { path + "/trusted.crt" }
+    package var trustedFile: String { trustPath + "/trusted.crt" }
     /// The node's certificate, followed by the CA's, and its key. The key never changes, so clients can pin it.
     package var settings: TLSSettings {
         TLSSettings(certificateFile: path + "/node.crt", keyFile: path + "/node.key")
@@ -24,7 +31,9 @@ package struct TLSDirectory: Sendable {
     package var isIssuer: Bool { access(authorityKeyFile, F_OK) == 0 }
     package var hasCertificate: Bool { access(settings.certificateFile, F_OK) == 0 }
     /// The files with CAs that the node trusts for its upstreams.
-    package var authorityFiles: [String] { [authorityFile, trustedFile].filter { access($0, R_OK) == 0 } }
+    package var authorityFiles: [String] {
+        [trustPath + "/ca.crt", trustedFile].filter { access($0, R_OK) == 0 }
+    }
 
     package var certificate: Certificate? { certificates(in: settings.certificateFile).first }
     package var authority: Certificate? { certificates(in: authorityFile).first }

@@ -16,14 +16,18 @@ package enum ConfigurationFile {
         _ path: String?, environment: [String: String] = ProcessInfo.processInfo.environment
     ) throws(ConfigurationError) -> (parsed: NodeConfiguration.Parsed, file: String?) {
         guard let file = find(path, environment) else {
-            return (try NodeConfiguration.parse("", environment: environment), nil)
+            return (
+                try NodeConfiguration.parse("", environment: environment, enrollment: SiteEnrollment.read),
+                nil
+            )
         }
         let main = try text(of: file)
         var dropIns: [(file: String, text: String)] = []
         for name in try dropInFiles(of: file) { dropIns.append((name, try text(of: name))) }
         return (
             try NodeConfiguration.parse(
-                main, environment: completing(environment, for: file), file: file, dropIns: dropIns), file
+                main, environment: completing(environment, for: file), file: file, dropIns: dropIns,
+                enrollment: SiteEnrollment.read), file
         )
     }
 

@@ -40,8 +40,17 @@ package struct NodeConfiguration: Sendable, Equatable {
     /// The registry and module names learned from parents and peers at run time.
     package var inherited = NameTable()
     package var distributed = DistributedSettings()
-    /// Nil unless the node has joined a site with a site token. It contains the site's secret.
-    package var siteProfile: SiteProfile?
+    /// Nil unless the node has joined a site with a site token. It contains secrets.
+    package var enrollment: SiteEnrollment?
+    /// Describes the explicit settings that replace those of the site, or that have no effect there.
+    package var siteConflicts: [String] = []
+
+    package var siteProfile: SiteProfile? { enrollment?.profile }
+
+    /// Whether the members of the node's cluster come from its site's profile.
+    package var isInSiteCluster: Bool {
+        cluster.secretFile == SiteEnrollment.Files(dataDirectory: node.dataDirectory).clusterSecret
+    }
 }
 
 extension NodeConfiguration {
@@ -66,14 +75,34 @@ extension NodeConfiguration {
     /// - Parameters:
     ///   - file: The path of the document, used only in messages.
     ///   - dropIns: More documents, which take precedence in their order.
+    ///   - enrollment: Returns the enrollment in a data directory, which provides more defaults.
     /// - Throws: `ConfigurationError` with every error and its line.
     package static func parse(
         _ text: String, environment: [String: String], file: String? = nil,
-        dropIns: [(file: String, text: String)] = []
+        dropIns: [(file: String, text: String)] = [],
+        enrollment: (String) throws(ConfigurationError) -> SiteEnrollment? = { _ in nil }
     ) throws(ConfigurationError) -> Parsed {
-        let document = try ConfigurationDocument(text, file: file, dropIns: dropIns)
-        let reader = ConfigurationReader(document.root, environment: environment)
-        let configuration = NodeConfiguration(reader, environment: environment)
+        var document = try ConfigurationDocument(text, file: file, dropIns: dropIns)
+        var reader = ConfigurationReader(document.root, environment: environment)
+        var configuration = NodeConfiguration(reader, environment: environment)
+        if let enrollment = try enrollment(configuration.node.dataDirectory) {
+            let defaults = SiteDefaults(
+                enrollment, under: configuration,
+                hasListen: document.root.node(at: ["node", "listen"]) != nil)
+            // The defaults replace some values, but must not hide the errors in them.
+            let hidden = reader.issues.filter { SiteDefaults.replacedKeys.contains($0.key) }
+            document = try ConfigurationDocument(
+                text, file: file, dropIns: dropIns + [(defaults.files.enrollment, defaults.text)])
+            reader = ConfigurationReader(document.root, environment: environment)
+            configuration = NodeConfiguration(reader, environment: environment)
+            for issue in hidden where !reader.issues.contains(issue) {
+                reader.report(issue.source, issue.key, issue.message)
+            }
+            (configuration.enrollment, configuration.siteConflicts) = (enrollment, defaults.conflicts)
+            (configuration.fleet.site, configuration.fleet.labels) = (
+                enrollment.profile.site.name, enrollment.profile.site.labels
+            )
+        }
         reader.reportUnknown()
         guard reader.issues.isEmpty else {
             throw ConfigurationError(
@@ -83,10 +112,10 @@ extension NodeConfiguration {
         return Parsed(
             configuration: configuration, keys: reader.keys, variables: reader.variables,
             warnings: reader.warnings.map(document.locate),
-            text: {
+            text: { [document] in
                 document.lines(file: file ?? "", overrides: environment.filter { variables.contains($0.key) })
                     .joined(separator: "\n")
-            }, isSet: { document.root.node(at: $0) != nil })
+            }, isSet: { [document] in document.root.node(at: $0) != nil })
     }
 
     /// Reads the sections in dependency order: a section is validated against earlier ones.
@@ -157,6 +186,7 @@ extension NodeConfiguration {
         report.taken = tlsReport.taken + report.taken
         report.needRestart += tlsReport.needRestart
         next.inherited = inherited
+        (next.enrollment, next.siteConflicts) = (enrollment, siteConflicts)
         return (next, report)
     }
 }

@@ -99,7 +99,18 @@ public final class HTTPUpstreamClient: UpstreamTransport {
 
     /// Returns a TLS configuration that trusts the CAs in the PEM files in addition to the system's.
     package static func tls(_ files: [String]) throws(UpstreamClientError) -> TLSConfiguration {
-        try UpstreamTLS(caFiles: files).extending(SystemCertificateAuthorities.tls, showsCertificate: false)
+        // The client script adds a site's CA to the system's, and that CA can certify the head office's name.
+        func isTrusted(_ authority: NIOSSLCertificate) -> Bool {
+            (try? authority.toDERBytes())?.contains(Array("site.edgenode.invalid".utf8)) != true
+        }
+        var system = SystemCertificateAuthorities.tls
+        if case .certificates(let all)? = system.trustRoots {
+            system.trustRoots = .certificates(all.filter(isTrusted))
+        }
+        system.additionalTrustRoots = system.additionalTrustRoots.map { roots in
+            if case .certificates(let all) = roots { .certificates(all.filter(isTrusted)) } else { roots }
+        }
+        return try UpstreamTLS(caFiles: files).extending(system, showsCertificate: false)
     }
 
     /// Closes every connection.

@@ -26,6 +26,12 @@ struct ClusterCommandContext {
     init(_ options: ConfigurationOptions) throws {
         configuration = try options.load().configuration
         let data = DataDirectory(configuration.node.dataDirectory)
+        guard !configuration.isInSiteCluster else {
+            throw CommandFailure(
+                .configuration,
+                "the head office manages this node's cluster with `edgenode site`; to leave the site, stop the node "
+                    + "and remove \(SiteEnrollment.Files(dataDirectory: data.path).directory)")
+        }
         try data.enter()
         folder = ClusterDirectory(data)
         admission = ClusterEnrollment(folder: folder, key: try data.loadOrCreateKey())
@@ -245,37 +251,4 @@ struct ClusterMembersCommand: AsyncParsableCommand {
     @OptionGroup var options: ConfigurationOptions
 
     func run() async throws { try await PeersCommand.show(options, json: false) }
-}
-
-struct JoinCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "join",
-        abstract: "Join a cluster with a token.",
-        discussion: """
-            Create the token with `edgenode cluster invite`. No member has to be online. Start or restart \
-            the node after joining. Use - to read the token from standard input, which keeps it out of the \
-            shell history.
-
-            EXAMPLES
-              edgenode join - < token
-              edgenode join edgenode-join-v1:...
-            """)
-
-    @Argument(help: ArgumentHelp("The token, or - for standard input.", valueName: "token"))
-    var token: String
-    @OptionGroup var options: ConfigurationOptions
-
-    func run() async throws {
-        var text = token
-        if token == "-" {
-            do throws(TextFileError) { text = try TextFile.firstLine(of: token) ?? "" } catch {
-                throw CommandFailure(error)
-            }
-        }
-        let location = try ClusterCommandContext(options)
-        let parsed = try ClusterToken(parsing: text)
-        try location.admission.join(parsed)
-        Terminal.show("joined the cluster \(ClusterID(root: parsed.root)), zone \(parsed.invitation.zone)")
-        Terminal.show("next: start or restart the node")
-    }
 }

@@ -46,9 +46,10 @@ struct DoctorCommand: AsyncParsableCommand {
         findings += machine.clock(served: await served(configuration))
         findings += machine.git()
         let cluster = ClusterChecks(configuration: configuration, key: key)
-        findings += cluster.papers()
+        findings += cluster.papers() + SiteChecks(configuration).local
         findings += await node(configuration, machine, cluster)
         if !offline {
+            findings += await SiteChecks(configuration).login()
             findings +=
                 await UpstreamChecks.findings(configuration, version: Version.text)
                 + BucketChecks.findings(configuration, version: Version.text)
@@ -147,9 +148,11 @@ struct DoctorCommand: AsyncParsableCommand {
             }
             return findings
         }
-        findings += members.sharedKeys.map {
-            .bad("key", $0, "on the cloned machine, remove node.key and cluster/, then invite it again")
-        }
+        let isSite = cluster.configuration.isInSiteCluster
+        let remedy =
+            isSite ? "join again with a new token" : "remove node.key and cluster/, then invite it again"
+        findings += members.sharedKeys.map { .bad("key", $0, "on the cloned machine, \(remedy)") }
+        if isSite, cluster.configuration.cluster.members.count == 1 { return findings }
         let connectivityProbes = try await client.connectivityProbes()
         let refusals = cluster.refusals(members)
         // A rejection shows that the network path works, so skip the connectivity findings.

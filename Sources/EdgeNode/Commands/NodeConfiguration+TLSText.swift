@@ -13,9 +13,32 @@ extension NodeConfiguration {
         if !node.listen.allSatisfy(\.isLoopback) {
             hosts = hosts.filter { !HostName.loopback.contains($0) } + hosts
         }
-        guard let host = hosts.first else { return nil }
+        guard let host = hosts.first(where: { !headOfficeHosts.contains($0) }) else { return nil }
         let port = (try? UpstreamURL(parsing: reachableFront()))?.origin.port ?? 4890
         return UpstreamOrigin(scheme: .https, host: "\(host)", port: port)
+    }
+
+    /// Returns the lines that tell how to connect a client to an enrolled node.
+    func siteClientInstructions() throws -> [String] {
+        guard let certificate = servedCertificate, let origin = secureOrigin else {
+            return ["", "On each client, run: curl -fsS https://HOST:PORT/client-config | sudo sh"]
+        }
+        let options = tls == nil ? "-fsSk --pinnedpubkey \(try certificate.publicKey.pin)" : "-fsS"
+        var lines = [
+            "", "On each client of this site, run:", "  curl \(options) \(origin)/client-config | sudo sh",
+        ]
+        if origin.isLoopback, !node.listen.allSatisfy(\.isLoopback) {
+            lines.append(
+                "This machine has no private address. For other machines, see \"Public addresses\" in docs/joining.md."
+            )
+        }
+        return lines
+    }
+
+    func warnIfAuthorityDiffers(from previous: Certificate?) {
+        guard tls == nil, let previous, previous.der != tlsDirectory.authority?.der else { return }
+        Terminal.printError(
+            "warning: this node's CA has changed; clients cannot connect until they run the command below")
     }
 
     /// Returns the text of `edgenode tls show`.
@@ -36,6 +59,7 @@ extension NodeConfiguration {
         if node.listen.allSatisfy(\.isLoopback) {
             lines.append("note         only this machine can connect; set node.listen = [\"0.0.0.0:4890\"]")
         }
+        if enrollment != nil { return lines + (try siteClientInstructions()) }
         return lines + [
             "", "On each client, install the CA and the settings. The pin verifies this node:",
             "  curl -fsSk --pinnedpubkey \(try certificate.publicKey.pin) \(origin)/client-config | sudo sh",

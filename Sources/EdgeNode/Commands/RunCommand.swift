@@ -4,6 +4,7 @@ import Glibc
 import NodeConfig
 import NodeEnvironment
 import NodeLogging
+import SiteClient
 import Upstream
 
 struct RunCommand: AsyncParsableCommand {
@@ -36,20 +37,31 @@ struct RunCommand: AsyncParsableCommand {
         let (events, happened) = AsyncStream<Event>.makeStream()
         Task { for await signal in signals { happened.yield(.signal(signal)) } }
         let path = options.config
-        let start = Task {
-            do {
-                let node = try await Node.start(
-                    configuration, output: output,
-                    reading: {
-                        let (parsed, file) = try ConfigurationFile.load(path)
-                        for warning in ConfigurationError(file: file, issues: parsed.warnings).lines {
-                            logger.warning("\(warning)")
-                        }
-                        return parsed.configuration
-                    }, progress: { manager.starting($0) })
-                happened.yield(.started(node))
-            } catch { happened.yield(.failed(error)) }
+        let reading: @Sendable () throws -> NodeConfiguration = {
+            let (parsed, file) = try ConfigurationFile.load(path)
+            for warning in ConfigurationError(file: file, issues: parsed.warnings).lines {
+                logger.warning("\(warning)")
+            }
+            return parsed.configuration
         }
+        func launch(_ configuration: NodeConfiguration, replacing previous: Node? = nil) -> Task<Void, Never>
+        {
+            Task {
+                // A stop signal cancels this task, which must not cut the shutdown short.
+                if let previous { await Task { await previous.stop() }.value }
+                do {
+                    let node = try await Node.start(
+                        configuration, output: output, reading: reading, progress: { manager.starting($0) })
+                    happened.yield(.started(node))
+                    if let next = await EnrollmentWatcher(configuration, logger: logger).next(
+                        reading: reading)
+                    {
+                        happened.yield(.enrolled(next))
+                    }
+                } catch { happened.yield(.failed(error)) }
+            }
+        }
+        var start = launch(configuration)
 
         var running: Node?
         waiting: for await event in events {
@@ -69,6 +81,9 @@ struct RunCommand: AsyncParsableCommand {
                 for url in node.front { logger.notice("serving", metadata: ["url": "\(url)"]) }
                 manager.ready()
                 ProgramPages.relinquish()
+            case .enrolled(let next):
+                logger.notice("restarting as a node of the site \(next.fleet.site)")
+                start = launch(next, replacing: running.take())
             case .failed(let error):
                 output.flush()
                 if start.isCancelled { return }
@@ -89,6 +104,7 @@ struct RunCommand: AsyncParsableCommand {
             }
         }
         guard let node = running else { return }
+        start.cancel()
         manager.stopping()
         logger.notice("stopping: finishing the responses in progress")
         let impatience = Task {
@@ -103,6 +119,8 @@ struct RunCommand: AsyncParsableCommand {
     /// The events that the command waits for.
     private enum Event: Sendable {
         case started(Node)
+        /// The running node has joined a site, and needs a restart with this configuration.
+        case enrolled(NodeConfiguration)
         case failed(any Error)
         case signal(Signals.Event)
     }

@@ -7,6 +7,7 @@ import HTTPFront
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
+import SiteClient
 import Support
 import Upstream
 
@@ -140,6 +141,7 @@ struct AuthorityOptions: ParsableArguments {
                 .configuration,
                 "this node has its own certificate; remove tls.certificate_file to use the built-in CA")
         }
+        guard configuration.enrollment == nil else { return try extendSiteAuthority(configuration) }
         let (data, directory) = (DataDirectory(configuration.node.dataDirectory), configuration.tlsDirectory)
         try data.enter()
         try Self.checkIssuer(configuration)
@@ -170,6 +172,20 @@ struct AuthorityOptions: ParsableArguments {
             )
         }
         try await Self.showRequests(of: members.filter { $0.state == "alive" }.map(\.node), in: directory)
+    }
+
+    private func extendSiteAuthority(_ configuration: NodeConfiguration) throws {
+        guard permit.isEmpty, shared.isEmpty else {
+            throw CommandFailure(
+                .usage,
+                "the head office sets the names of this site's certificates with: edgenode site set --certificate-name"
+            )
+        }
+        try DataDirectory(configuration.node.dataDirectory).enter()
+        let previous = configuration.tlsDirectory.authority
+        try configuration.installSiteFiles(extendingAuthority: true)
+        configuration.warnIfAuthorityDiffers(from: previous)
+        try configuration.describeTLS().forEach(Terminal.show)
     }
 
     /// Waits briefly for the requests of the members that are up, so that one command can grant them all.

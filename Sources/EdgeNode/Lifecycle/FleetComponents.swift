@@ -14,6 +14,7 @@ import OCI
 import Prefetch
 import PullThrough
 import Replication
+import SiteClient
 import StatusReport
 import Support
 import Synchronization
@@ -26,6 +27,7 @@ struct FleetComponents: Sendable {
     let keeper: ImageKeeper
     let pins: ManagedPins
     let node: NodeID
+    private let profiles: ProfileUpdater
 
     /// Blocks.
     init(
@@ -40,7 +42,7 @@ struct FleetComponents: Sendable {
             [content = persistent.hosting.content] names, owner in
             if let node = content.tables.node { try await content.setUses(names, by: owner, on: node) }
         }
-        node = key.id
+        (node, profiles) = (key.id, persistent.profiles)
         keeper = ImageKeeper(pins: pins, file: folder.keptImages, logger: logger)
         service = FleetService(
             directory: folder.fleet, key: key, records: records, pins: pins,
@@ -104,6 +106,11 @@ struct FleetComponents: Sendable {
                 .object.size
         }
         environment.checkIn = { [sites = serving.enrollment] in await sites.checkIn($0, address: $1) }
+        if let profile = configuration.siteProfile {
+            environment.timeZone = profile.site.timeZone
+            environment.profileOffered = { [profiles = persistent.profiles] in profiles.offer($0) }
+            environment.clusterAddress = { [cluster = persistent.cluster] in cluster?.advertisedAddress }
+        }
         environment.keptNames = { keeper.namesInUse.value }
         environment.protect = { [content = persistent.hosting.content] patterns, denied, signed in
             try await content.setUses(
@@ -157,7 +164,9 @@ struct FleetComponents: Sendable {
 
     /// Adds this node's rollouts and kept images to its status.
     func complete(_ status: inout NodeStatus) async {
-        let (rollouts, problems) = (await service.progress, await service.problems)
+        let (rollouts, problems) = (
+            await service.progress, await service.problems + [profiles.problem.value].compactMap(\.self)
+        )
         if !rollouts.isEmpty || !problems.isEmpty {
             status.site = NodeStatus.Site(name: service.siteName, rollouts: rollouts, problems: problems)
         }

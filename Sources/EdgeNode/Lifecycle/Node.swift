@@ -12,6 +12,7 @@ import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import NodeLogging
+import SiteClient
 import Support
 import Warming
 
@@ -84,6 +85,10 @@ package final class Node: Sendable {
         do { configuration.distributed = try DistributedSettings(records.settings) } catch {
             logger.critical("the settings of a rollout are invalid and are ignored: \(error)")
         }
+        do { try configuration.installSiteFiles() } catch {
+            logger.error("failed to update the site's certificate and credentials: \(error)")
+        }
+        for conflict in configuration.siteConflicts { logger.warning("\(conflict)") }
         let secrets = try NodeSecrets.read(for: configuration)
         let token = RunFile.newToken()
         let bandwidth = BandwidthLimiter(configuration.effectiveRates)
@@ -185,6 +190,11 @@ package final class Node: Sendable {
                 group.addTask { await parts.names.run() }
                 group.addTask { await parts.certificates.run() }
                 group.addTask { await parts.followRotations() }
+                group.addTask {
+                    await parts.profiles.run(
+                        logger: logger, configuration: { parts.configuration },
+                        reload: { _ = try await reloader.reload() })
+                }
                 group.addTask { await warming.run() }
                 group.addTask { await parts.runFleet { try await reloader.apply(distributed: $0) } }
                 group.addTask { await HeapTuning.trimPeriodically() }

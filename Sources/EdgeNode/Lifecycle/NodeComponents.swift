@@ -24,6 +24,7 @@ import ProxyFront
 import PullThrough
 import Replication
 import Routing
+import SiteClient
 import StatusReport
 import StatusUI
 import Support
@@ -201,6 +202,8 @@ final class NodeComponents: Sendable {
     /// Takes part in rotations of the cluster's keys until the task is cancelled.
     func followRotations() async { await persistent.cluster?.rotation.run() }
 
+    var profiles: ProfileUpdater { persistent.profiles }
+
     var names: NameLearner { persistent.names }
 
     /// Returns the current content endpoints, or nil if they still use `table` as their inherited
@@ -298,7 +301,7 @@ final class NodeComponents: Sendable {
         await removeShadowedModules(last, next)
         serve(by: next)
         if configuration.cluster.members != last.configuration.cluster.members {
-            persistent.cluster?.gossip.setStaticMembers(configuration.cluster.members)
+            persistent.cluster?.setStaticMembers(of: configuration.cluster)
         }
         persistent.bandwidth.setSchedule(configuration.effectiveRates)
         persistent.deltas.configure(configuration.deltaSettings)

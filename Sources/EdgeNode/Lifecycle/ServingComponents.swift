@@ -26,6 +26,7 @@ import ProxyFront
 import PullThrough
 import Routing
 import Selectors
+import SiteClient
 import StatusReport
 import StatusUI
 import Support
@@ -47,6 +48,7 @@ struct PersistentComponents: Sendable {
     let output: LogOutput
     /// Recent failures to serve clients.
     let failures = ServingFailures()
+    let profiles = ProfileUpdater()
     let hosting: HostingService
     let deltas: DeltaService
     let history: TrafficHistory

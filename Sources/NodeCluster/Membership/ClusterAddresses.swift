@@ -16,7 +16,8 @@ package struct ClusterAddresses: Sendable {
 
     private let settings: ClusterSettings
     private let port: UInt16
-    private let seeds: [(address: String, node: NodeID?)]
+    /// Shared by all copies of this value.
+    private let seeds: Watched<[(address: String, node: NodeID?)]>
     /// The last resolved addresses of each seed host name. A host can have several, both IPv4 and IPv6.
     private var names: [String: [Endpoint]] = [:]
     /// The host names whose failed resolution has already been logged.
@@ -25,8 +26,10 @@ package struct ClusterAddresses: Sendable {
     package init(_ settings: ClusterSettings, seeds: [(address: String, node: NodeID?)] = []) {
         self.settings = settings
         port = UInt16(clamping: settings.listen.port)
-        self.seeds = seeds
+        self.seeds = Watched(seeds)
     }
+
+    func replaceSeeds(_ new: [(address: String, node: NodeID?)]) { seeds.update { $0 = new } }
 
     /// Returns the IPv4 and IPv6 endpoints at which peers reach this node. The result is empty while the node
     /// listens on no interface address other than loopback.
@@ -59,7 +62,7 @@ package struct ClusterAddresses: Sendable {
 
     /// The seeds with known addresses, one entry per address.
     package var known: [GossipConfiguration.Seed] {
-        seeds.flatMap { seed in
+        seeds.value.flatMap { seed in
             let endpoints = Endpoint(parsing: seed.address).map { [$0] } ?? names[seed.address] ?? []
             return endpoints.map { GossipConfiguration.Seed(endpoint: $0, node: seed.node) }
         }
@@ -86,12 +89,13 @@ package struct ClusterAddresses: Sendable {
                 "no interface has an \(isNarrow ? "IPv4 " : "")address yet, so peers cannot reach this node\(remedy)"
             )
         }
-        let named = seeds.map(\.address).filter { Endpoint(parsing: $0) == nil }
         // An unresponsive DNS server blocks the resolving thread for a long time.
         let thread = NIOThreadPool(numberOfThreads: 1)
-        if !named.isEmpty { thread.start() }
         defer { thread.shutdownGracefully { _ in } }
-        await PeriodicTask.run {
+        while !Task.isCancelled {
+            let current = seeds.value
+            let named = current.map(\.address).filter { Endpoint(parsing: $0) == nil }
+            if !named.isEmpty { thread.start() }
             // One live peer is enough to learn about all the others.
             let met = gossip.members.filter { $0.state == .alive }.map(\.endpoint)
             forget(besides: met)
@@ -102,7 +106,9 @@ package struct ClusterAddresses: Sendable {
                     tell(self)
                 }
             }
-            return own().isEmpty ? Self.shortPause : Self.pause
+            _ = try? await seeds.wait(within: own().isEmpty ? Self.shortPause : Self.pause) {
+                !$0.elementsEqual(current, by: ==)
+            }
         }
     }
 

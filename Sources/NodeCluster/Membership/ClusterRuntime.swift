@@ -11,6 +11,7 @@ import NodeLogging
 import PeerExchange
 import PullThrough
 import Routing
+import SiteInventory
 import Support
 
 /// This node's cluster services: gossip, connections to peers, and the server for peers. It starts in two
@@ -91,6 +92,10 @@ package final class ClusterRuntime: Sendable {
             try join(token, files, key: key, logger: output.logger("cluster"))
         }
         guard files.isJoined || !settings.members.isEmpty else { return nil }
+        if configuration.isInSiteCluster, configuration.enrollment?.key != "\(key.id)" {
+            throw ClusterStartupError(
+                "\(folder.key) is not the key that joined the site; run edgenode join again")
+        }
         let (credentials, seeds) = try credentials(settings, files, key: key)
         let revocations: RevocationList?
         do { revocations = try files.readRevocations() } catch { throw ClusterStartupError(error.message) }
@@ -183,8 +188,10 @@ package final class ClusterRuntime: Sendable {
                 metadata: ["file": "\(file)"])
         }
         do throws(CommandFailure) {
-            let token = try ClusterToken(
-                parsing: try NodeSecrets.token(in: file, key: "cluster.join_token_file"))
+            let text = try NodeSecrets.token(in: file, key: "cluster.join_token_file")
+            // A site token needs the head office, so the node uses it after it has started.
+            if text.hasPrefix(SiteToken.prefix) { return }
+            let token = try ClusterToken(parsing: text)
             try ClusterEnrollment(folder: files, key: key).join(token)
             logger.notice(
                 "joined the cluster",
@@ -263,6 +270,27 @@ package final class ClusterRuntime: Sendable {
         }
     }
 
+    /// Applies a changed static member list, and contacts the new addresses.
+    package func setStaticMembers(of settings: ClusterSettings) {
+        gossip.setStaticMembers(settings.members)
+        addresses.replaceSeeds(Self.seeds(settings, own: credentials.key.id))
+    }
+
+    /// The address that this node advertises, or nil while the machine has none.
+    package var advertisedAddress: String? {
+        gossip.certifiedRecord.record.endpoints.first { !addresses.none.contains($0) }?.description
+    }
+
+    /// Returns the addresses of the other static members, and `cluster.seeds`.
+    private static func seeds(_ settings: ClusterSettings, own: NodeID) -> [(address: String, node: NodeID?)]
+    {
+        let listed = settings.members.compactMap { member -> (address: String, node: NodeID?)? in
+            guard member.key != own, let address = member.address else { return nil }
+            return (address, member.key)
+        }
+        return listed + settings.seeds.map { ("\($0)", nil) }
+    }
+
     /// Leaves the cluster gracefully and releases all resources.
     package func stop() async {
         await gossip.stop()
@@ -275,7 +303,6 @@ package final class ClusterRuntime: Sendable {
     private static func credentials(
         _ settings: ClusterSettings, _ files: ClusterDirectory, key: NodeKey
     ) throws -> (ClusterCredentials, [(address: String, node: NodeID?)]) {
-        let configured = settings.seeds.map { (address: "\($0)", node: NodeID?.none) }
         guard settings.members.isEmpty else {
             let secret: ClusterSecret
             do throws(CommandFailure) {
@@ -285,13 +312,9 @@ package final class ClusterRuntime: Sendable {
                 if error.status == .badData { throw ClusterStartupError(error.message) }
                 throw error
             }
-            let listed = settings.members.compactMap { member -> (address: String, node: NodeID?)? in
-                guard member.key != key.id, let address = member.address else { return nil }
-                return (address, member.key)
-            }
             do {
                 let credentials = try ClusterCredentials(key: key, secret: secret, members: settings.members)
-                return (credentials, listed + configured)
+                return (credentials, seeds(settings, own: key.id))
             } catch {
                 throw CommandFailure(
                     .configuration, "this node cannot take part in its cluster: \(error)")
@@ -309,7 +332,9 @@ package final class ClusterRuntime: Sendable {
         do {
             let credentials = try ClusterCredentials(
                 key: key, keyring: keyring, root: membership.root, certificate: membership.certificate)
-            return (credentials, membership.seeds.map { ($0.address, $0.node) } + configured)
+            return (
+                credentials, membership.seeds.map { ($0.address, $0.node) } + seeds(settings, own: key.id)
+            )
         } catch {
             throw ClusterStartupError("\(files.membership) is not valid for this node: \(error)")
         }

@@ -15,7 +15,8 @@ package struct NodeFiles {
         "cluster/root.key", "cluster/secret", membership, "cluster/state", "cluster/revocations",
         "cluster/rotations",
         "identity/revocations", "tls/ca.key", "tls/ca.crt", "tls/ca.names", "tls/trusted.crt", "tls/node.key",
-        "tls/node.crt", "tls/grants.json", key,
+        "tls/node.crt", "tls/grants.json", "site/login.token", "site/head-office.crt", "site/cluster.secret",
+        "site/enrollment.json", key,
     ]
 
     package let folder: DataDirectory
@@ -41,7 +42,9 @@ package struct NodeFiles {
     /// Makes the directory that of the node in `files`. No node may be running.
     /// - Returns: the directory to which the previous identity was moved, if there was one.
     package func installIdentity(from files: [String: [UInt8]]) throws -> String? {
-        let previous = [Self.key, "cluster", "tls"].filter { access("\(folder.path)/\($0)", F_OK) == 0 }
+        let previous = [Self.key, "cluster", "tls", "site"].filter {
+            access("\(folder.path)/\($0)", F_OK) == 0
+        }
         var aside: String?
         if !previous.isEmpty {
             let path = "\(folder.path)/replaced-identity-\(Int(Date.now.timeIntervalSince1970))"

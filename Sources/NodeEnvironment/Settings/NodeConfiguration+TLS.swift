@@ -7,7 +7,9 @@ import Support
 
 /// The TLS settings that also depend on the data directory and on the machine. These properties block.
 extension NodeConfiguration {
-    package var tlsDirectory: TLSDirectory { TLSDirectory(dataDirectory: node.dataDirectory) }
+    package var tlsDirectory: TLSDirectory {
+        TLSDirectory(dataDirectory: node.dataDirectory, isEnrolled: enrollment != nil)
+    }
 
     /// The operator's certificate, or else that of the built-in CA.
     package var servedTLS: TLSSettings? {
@@ -22,7 +24,11 @@ extension NodeConfiguration {
 
     /// How to add a name to the node's certificate from the built-in CA.
     package var missingNameRemedy: String {
-        tlsDirectory.isIssuer
+        guard enrollment == nil else {
+            return
+                "once the site has the name (edgenode site set --certificate-name, at the head office), run here: sudo edgenode tls init"
+        }
+        return tlsDirectory.isIssuer
             ? "see --permit and --shared of edgenode tls init"
             : "on the issuer, run: edgenode tls grant KEY NAME (`edgenode key` here prints KEY)"
     }
@@ -35,7 +41,18 @@ extension NodeConfiguration {
     }
 
     /// The CAs that are trusted for upstreams in addition to the system's.
-    var upstreamAuthorities: [String] { upstream.caFiles + tlsDirectory.authorityFiles }
+    package var upstreamAuthorities: [String] { upstream.caFiles + tlsDirectory.authorityFiles }
+
+    /// The DNS names of the head office's registries, for which an enrolled node answers too.
+    package var headOfficeHosts: [HostName] {
+        (siteProfile?.registryHosts ?? []).compactMap { HostName(String($0.prefix { $0 != ":" })) }
+            .filter { !$0.isAddress && !HostName.loopback.contains($0) }
+    }
+
+    /// The names that the head office assigns to the certificates of this node's site.
+    package var siteHosts: [HostName] {
+        (siteProfile?.site.certificateNames ?? []).compactMap { HostName($0) } + headOfficeHosts
+    }
 
     /// The names and addresses for the node's certificate, best first.
     package var ownHosts: [HostName] {
@@ -52,6 +69,12 @@ extension NodeConfiguration {
                 name, name.prefix { $0 != "." } + ".internal", "localhost", "127.0.0.1", "::1",
             ]
         var seen: Set<HostName> = []
-        return (https.names + others.compactMap(HostName.init)).filter { seen.insert($0).inserted }
+        var hosts = https.names + others.compactMap(HostName.init)
+        if enrollment != nil {
+            hosts =
+                (addresses + listened).compactMap { HostName($0) } + https.names + siteHosts
+                + HostName.loopback
+        }
+        return hosts.filter { seen.insert($0).inserted }
     }
 }

@@ -43,7 +43,8 @@ package struct ClusterChecks {
             let secret = try ClusterDirectory.readSecret(configuration.cluster.secretFile ?? "")
             let credentials = try ClusterCredentials(
                 key: key, secret: secret, members: configuration.cluster.members)
-            return [.good("cluster", "\(credentials.cluster), with members listed in the configuration")]
+            let source = configuration.isInSiteCluster ? "the site's profile" : "the configuration"
+            return [.good("cluster", "\(credentials.cluster), with members listed in \(source)")]
         } catch {
             return [.bad("cluster", "\(error)")]
         }
@@ -93,8 +94,10 @@ package struct ClusterChecks {
         (report.refusedBy ?? []).map {
             .bad(
                 "membership", "\($0.address): \($0.reason)",
-                "if this node should be a member, create a token for it with `edgenode cluster invite`. "
-                    + folder.leaving("join with that token"))
+                configuration.isInSiteCluster
+                    ? "that node learns the site's nodes from the head office; check `edgenode site show` there"
+                    : "if this node should be a member, create a token for it with `edgenode cluster invite`. "
+                        + folder.leaving("join with that token"))
         }
     }
 

@@ -148,10 +148,13 @@ package struct MachineChecks {
         }
         if configuration.tls == nil, let certificate = configuration.servedCertificate {
             // Most machines have addresses that no client uses, so those count only if nothing else is covered.
-            let isLocalOnly = Set(certificate.hosts).isSubset(of: HostName.loopback)
-            let missing = (isLocalOnly ? configuration.ownHosts : configuration.https.names).filter {
-                !certificate.covers($0)
-            }
+            let isLocalOnly = Set(certificate.hosts).isSubset(
+                of: HostName.loopback + configuration.headOfficeHosts)
+            let missing =
+                (isLocalOnly ? configuration.ownHosts : configuration.https.names + configuration.siteHosts)
+                .filter {
+                    !certificate.covers($0)
+                }
             if !missing.isEmpty {
                 findings.append(
                     .warning(

@@ -68,6 +68,20 @@ struct ParentChecks {
         return [.good("parent", "\(parent.base) is reachable (\(span) ms)\(what)")] + findings
     }
 
+    /// Requests a blob that does not exist. Only a parent that permits the pull looks for it.
+    private func anonymousPullRejection(at parent: Upstream) async -> String? {
+        let location = parent.base.appending(
+            "v2/library/alpine/blobs/sha256:" + String(repeating: "0", count: 64))
+        let url = UpstreamURL(origin: location.origin, path: location.path, query: "ns=\(Self.registry)")
+        do throws(UpstreamFailure) {
+            try await client.get(UpstreamRequest(url, limit: 1 << 20)).body.cancel()
+            return nil
+        } catch {
+            guard case .refused(let refusal) = error else { return "\(error)" }
+            return refusal.isNotFound ? nil : refusal.words
+        }
+    }
+
     /// Returns the reason why the parent would not serve this kind of content, or nil if it would.
     private func rejectionReason(_ trial: ConnectivityProbe, at parent: Upstream) async -> String? {
         let location = parent.base.appending(trial.path)
@@ -84,6 +98,10 @@ struct ParentChecks {
                 "the parent does not report which content is public, so this node would treat all of it as private; upgrade the parent if it is an older release"
         } catch {
             guard case .refused(let refusal) = error else { return "\(error)" }
+            // A parent that has logins challenges every anonymous client at /v2/, even if it serves them.
+            if trial.isOfRegistry, refusal.status == 401, !refusal.authenticated {
+                return await anonymousPullRejection(at: parent)
+            }
             // Some sites' proxies do not have this particular module.
             return refusal.isNotFound && trial.what == "modules" ? nil : refusal.words
         }

@@ -1,0 +1,111 @@
+import SiteInventory
+import Support
+import Upstream
+
+/// Translates a node's enrollment into settings that fill the gaps of its configuration (docs/joining.md).
+struct SiteDefaults {
+    /// The clients that may pull private content without a login.
+    private static let networks = [
+        "127.0.0.0/8", "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "::1/128", "fc00::/7",
+    ]
+
+    /// The keys for which `text` has a value even if the configuration has an invalid one.
+    static let replacedKeys = ["upstream.parent", "upstream.ca_files", "fleet.trusted_keys"]
+
+    /// A TOML document that is read after the configuration files.
+    private(set) var text = ""
+    /// The explicit settings that replace those of the site, or that have no effect.
+    private(set) var conflicts: [String] = []
+    let files: SiteEnrollment.Files
+    private let enrollment: SiteEnrollment
+    private let explicit: NodeConfiguration
+
+    /// - Parameter explicit: the configuration without the enrollment.
+    init(_ enrollment: SiteEnrollment, under explicit: NodeConfiguration, hasListen: Bool) {
+        (self.enrollment, self.explicit) = (enrollment, explicit)
+        files = SiteEnrollment.Files(dataDirectory: explicit.node.dataDirectory)
+        if !hasListen {
+            let address = ListenAddress(
+                trusted: ClusterSettings.everywhere(), port: ListenAddress.standard.port)
+            set("node.listen", ["\(address)"])
+        }
+        addParents()
+        addFleet()
+        addCluster()
+        addAccessRule()
+    }
+
+    private mutating func set(_ key: String, _ value: String) {
+        text += "\(key) = \(StringLiteral.quoted(value))\n"
+    }
+
+    private mutating func set(_ key: String, _ values: [String]) {
+        text += "\(key) = [\(values.map { StringLiteral.quoted($0) }.joined(separator: ", "))]\n"
+    }
+
+    private mutating func addParents() {
+        let upstream = explicit.upstream
+        let origins = enrollment.parents.compactMap { try? UpstreamURL(parsing: $0).origin }
+        if upstream.parents.isEmpty { set("upstream.parent", enrollment.parents) }
+        if enrollment.authority != nil { set("upstream.ca_files", upstream.caFiles + [files.authority]) }
+        if !upstream.parents.allSatisfy({ origins.contains($0.origin) }) {
+            conflicts.append("upstream.parent is not the site's head office, so the site's login is not used")
+        } else if upstream.parentTokenFile != nil {
+            conflicts.append("upstream.parent_token_file replaces the site's login")
+        } else if upstream.parentUser != nil {
+            conflicts.append("upstream.parent_user and parent_password_file replace the site's login")
+        } else {
+            set("upstream.parent_token_file", files.login)
+        }
+    }
+
+    private mutating func addFleet() {
+        let (fleet, site) = (explicit.fleet, enrollment.profile.site)
+        set("fleet.site", site.name)
+        set("fleet.labels", site.labels)
+        set(
+            "fleet.trusted_keys",
+            Set(fleet.trustedKeys.map(\.description) + enrollment.profile.signers).sorted())
+        if !fleet.site.isEmpty, fleet.site != site.name {
+            conflicts.append("fleet.site has no effect, because the head office names the site")
+        }
+        if !Set(fleet.labels).isSubset(of: site.labels) {
+            conflicts.append("fleet.labels has no effect, because the head office sets the labels")
+        }
+        if !fleet.reports { conflicts.append("fleet.report = false keeps rollouts from this node") }
+    }
+
+    private mutating func addCluster() {
+        guard explicit.cluster.members.isEmpty, explicit.cluster.revocationMaxAge == .zero else {
+            let key = explicit.cluster.members.isEmpty ? "cluster.revocation_max_age" : "[[cluster.member]]"
+            return conflicts.append("\(key) keeps this node out of the site's cluster")
+        }
+        set("cluster.secret_file", files.clusterSecret)
+        // A change of the node's own entry would require a restart, so that entry has no address.
+        let others = enrollment.profile.site.nodes.filter { $0.key != enrollment.key }
+        for (key, address) in [(enrollment.key, nil)] + others.map({ ($0.key, $0.address) }) {
+            text += "[[cluster.member]]\n"
+            set("key", key)
+            set("roles", ["private"])
+            if let address, (try? ListenAddress(parsing: address)) != nil { set("address", address) }
+        }
+    }
+
+    private mutating func addAccessRule() {
+        let content = hasOwnSources ? enrollment.profile.hostedContent : ["*"]
+        guard !content.isEmpty else { return }
+        text += "[[access.rule]]\n"
+        set("content", content)
+        set("who", Self.networks.map { "network:" + $0 })
+        set("grant", "private")
+    }
+
+    /// Whether the node can have private content that the head office did not grant to the site.
+    private var hasOwnSources: Bool {
+        let (registry, go, upstream) = (explicit.registry, explicit.go, explicit.upstream)
+        return !registry.hosted.isEmpty
+            || registry.entries.contains { $0.hasOwnWay || $0.upstream.push != nil }
+            || !go.hosted.isEmpty || !go.git.isEmpty || !go.hosts.isEmpty || !go.private.patterns.isEmpty
+            || [upstream.netrcFile, upstream.parentTokenFile, upstream.parentUser].contains { $0 != nil }
+    }
+}

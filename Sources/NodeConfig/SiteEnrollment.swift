@@ -1,0 +1,56 @@
+import Glibc
+import SiteInventory
+import Support
+
+/// What a node saves when it joins a site (docs/store-format.md). The other files in `site/` are derived from it.
+package struct SiteEnrollment: Codable, Sendable, Equatable {
+    /// The paths in `site/` of a data directory.
+    package struct Files: Sendable {
+        package let directory: String
+
+        package init(dataDirectory: String) { directory = dataDirectory + "/site" }
+
+        package var enrollment: String { directory + "/enrollment.json" }
+        package var login: String { directory + "/login.token" }
+        package var authority: String { directory + "/head-office.crt" }
+        package var clusterSecret: String { directory + "/cluster.secret" }
+    }
+
+    private static let currentVersion = 1
+
+    private var version = SiteEnrollment.currentVersion
+    /// Identifies the token and the machine, so that a repeated `edgenode join` is recognized.
+    package var id: String
+    /// The node's public key.
+    package var key: String
+    /// The bearer token for the head office.
+    package var login: String
+    /// The head office's built-in CA, as PEM.
+    package var authority: String?
+    /// The URL in the token, if the profile did not list it.
+    package var url: String?
+    package var profile: SiteProfile
+
+    package init(id: String, key: String, login: String, profile: SiteProfile) {
+        (self.id, self.key, self.login, self.profile) = (id, key, login, profile)
+    }
+
+    /// The URLs of the head office, in the order in which they are tried.
+    package var parents: [String] { [url].compactMap(\.self) + profile.parents.filter { $0 != url } }
+
+    /// Returns nil if the node has not joined a site, or if this user may not enter its data directory. Blocks.
+    package static func read(in dataDirectory: String) throws(ConfigurationError) -> SiteEnrollment? {
+        guard access(dataDirectory, X_OK) == 0 else { return nil }
+        let file = Files(dataDirectory: dataDirectory).enrollment
+        var problem = "was written by a later release; upgrade this node"
+        do {
+            let found = try StateFile(file).read(SiteEnrollment.self)
+            if found?.version ?? currentVersion == currentVersion { return found }
+        } catch let error as TextFileError {
+            problem = error.reason
+        } catch {
+            problem = "is corrupt; remove it, and join again with a token from `edgenode site replace`"
+        }
+        throw ConfigurationError(file: file, issues: [ConfigurationIssue(.document, key: "", problem)])
+    }
+}

@@ -1,0 +1,71 @@
+import Gossip
+import Logging
+import NodeConfig
+import NodeEnvironment
+import SiteInventory
+import Support
+
+/// Tells a running node when it has joined a site. A reload cannot change its key, listeners or cluster.
+package struct EnrollmentWatcher: Sendable {
+    private let started: NodeConfiguration
+    private let logger: Logger
+
+    /// - Parameter started: the configuration with which the node started.
+    package init(_ started: NodeConfiguration, logger: Logger) {
+        (self.started, self.logger) = (started, logger)
+    }
+
+    /// Waits for a new enrollment, and returns the configuration to restart with, or nil if the task is cancelled.
+    package func next(reading: @escaping @Sendable () throws -> NodeConfiguration) async -> NodeConfiguration?
+    {
+        async let _: Void = joinWithTokenFile(reading)
+        var next: NodeConfiguration?
+        await PeriodicTask.run(after: .seconds(1)) {
+            do {
+                next = try await StateFile.onThread { isEnrolledAnew ? try reading() : nil }
+            } catch {
+                logger.error("the node has joined a site, but its configuration is invalid: \(error)")
+                return .seconds(30)
+            }
+            return next == nil ? .seconds(2) : nil
+        }
+        return next
+    }
+
+    /// Blocks.
+    private var isEnrolledAnew: Bool {
+        let data = DataDirectory(started.node.dataDirectory)
+        guard let saved = try? SiteEnrollment.read(in: data.path),
+            saved.login != started.enrollment?.login || saved.profile.secret != started.siteProfile?.secret
+        else { return false }
+        // The key is replaced last.
+        return (try? NodeKeyFile.load(from: data.key))?.id.description == saved.key
+    }
+
+    /// Retries until the node has joined with the site token in `cluster.join_token_file`.
+    private func joinWithTokenFile(_ reading: @escaping @Sendable () throws -> NodeConfiguration) async {
+        guard let file = started.cluster.joinTokenFile, started.enrollment == nil else { return }
+        var (backoff, last) = (Backoff(initial: .seconds(1), maximum: .seconds(60)), "")
+        await PeriodicTask.run {
+            // `ClusterRuntime` reports a missing or unreadable file, and handles cluster tokens.
+            let text = try? await StateFile.onThread {
+                try NodeSecrets.token(in: file, key: "cluster.join_token_file")
+            }
+            guard let text else { return backoff.next() }
+            guard text.hasPrefix(SiteToken.prefix) else { return nil }
+            do {
+                let enroller = try await StateFile.onThread {
+                    try SiteEnroller(try SiteToken(parsing: text), site: nil, configuration: try reading())
+                }
+                _ = try await enroller.enroll()
+                return nil
+            } catch {
+                if last != "\(error)", !Task.isCancelled {
+                    logger.error("failed to join the site; retrying: \(error)")
+                }
+                last = "\(error)"
+                return backoff.next()
+            }
+        }
+    }
+}

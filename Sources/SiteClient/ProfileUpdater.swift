@@ -1,0 +1,64 @@
+import Logging
+import NodeConfig
+import NodeEnvironment
+import SiteInventory
+import Support
+
+/// Fetches and applies the node's profile when the head office offers another one.
+package struct ProfileUpdater: Sendable {
+    private let offered = Watched<[UInt8]?>(nil)
+    /// Why the latest profile is not applied.
+    package let problem = Watched<String?>(nil)
+
+    package init() {}
+
+    /// Takes the profile's hash from a reply of the head office.
+    package func offer(_ hash: [UInt8]) { offered.update { $0 = hash } }
+
+    /// Runs until the task is cancelled.
+    /// - Parameters:
+    ///   - configuration: returns the active configuration.
+    ///   - reload: reloads it, and with it the saved profile.
+    package func run(
+        logger: Logger, configuration: @escaping @Sendable () -> NodeConfiguration,
+        reload: @Sendable () async throws -> Void
+    ) async {
+        guard configuration().enrollment != nil else { return }
+        // The hashes can differ for good, for example if the head office runs a later release.
+        var backoff = Backoff(initial: .seconds(1), maximum: .seconds(300))
+        await PeriodicTask.run {
+            guard let hash = try? await offered.wait(until: { $0 != nil }) else { return nil }
+            offered.update { $0 = nil }
+            var failure: String?
+            do {
+                if hash == configuration().siteProfile?.hash {
+                    backoff.reset()
+                } else if try await Self.download(for: configuration()) {
+                    try await reload()
+                    try await StateFile.onThread { try configuration().installSiteFiles() }
+                    logger.notice("applied the site's new profile")
+                }
+            } catch {
+                failure = "failed to apply the site's new profile: \(error)"
+            }
+            if let failure, failure != problem.value, !Task.isCancelled { logger.warning("\(failure)") }
+            problem.update { [failure] in $0 = failure }
+            return backoff.next()
+        }
+    }
+
+    /// Returns whether it has saved a profile that differs from the active one.
+    private static func download(for configuration: NodeConfiguration) async throws -> Bool {
+        guard var enrollment = configuration.enrollment else { return false }
+        let client = try await StateFile.onThread { try HeadOfficeClient(configuration) }
+        enrollment.profile = try await client.profile(for: enrollment)
+        guard enrollment != configuration.enrollment else { return false }
+        return try await StateFile.onThread { [enrollment] in
+            let data = DataDirectory(configuration.node.dataDirectory)
+            // The node may have joined again in the meantime.
+            guard try SiteEnrollment.read(in: data.path)?.login == enrollment.login else { return false }
+            try enrollment.save(in: data)
+            return true
+        }
+    }
+}

@@ -1,0 +1,129 @@
+import Access
+import AutoTLS
+import Certificates
+import Glibc
+import Gossip
+import NodeCluster
+import NodeConfig
+import NodeEnvironment
+import SiteInventory
+import Support
+import Upstream
+
+/// Enrolls this node in a site. An attempt that fails or is interrupted can be repeated, also with a single-use token.
+package struct SiteEnroller: Sendable {
+    private let configuration: NodeConfiguration
+    private let token: SiteToken
+    private let base: UpstreamURL
+    private let name: String
+    private let site: String
+    private let id: String
+
+    private var data: DataDirectory { DataDirectory(configuration.node.dataDirectory) }
+    private var files: SiteEnrollment.Files { SiteEnrollment.Files(dataDirectory: data.path) }
+    /// The new node key, until the head office has accepted it.
+    private var pendingKey: String { "\(files.directory)/pending-\(id).key" }
+
+    /// Checks that the node can join. Blocks.
+    /// - Parameter site: the name of the site to create, for a token that enrolls many sites.
+    package init(_ token: SiteToken, site: String?, configuration: NodeConfiguration) throws {
+        guard let name = configuration.node.shownName else {
+            throw CommandFailure(
+                .configuration, "the host name is not a valid node name; change it, or set node.name")
+        }
+        (self.configuration, self.token, self.name, self.site) = (configuration, token, name, site ?? name)
+        base = try UpstreamURL(parsing: token.url)
+        let machine = (try? TextFile("/etc/machine-id").text) ?? ""
+        let parts = [token.secret, self.site, name, machine, configuration.node.dataDirectory]
+        id = String(SiteToken.hash(of: parts.joined(separator: "\n")).prefix(32))
+        let cluster = ClusterDirectory(data)
+        guard !cluster.isJoined else {
+            throw CommandFailure(
+                .configuration, "this node is a member of a cluster. " + cluster.leaving("join a site"))
+        }
+        let tls = configuration.tlsDirectory
+        if tls.isIssuer, let own = tls.authority, own.fingerprint == token.fingerprint {
+            throw CommandFailure(
+                .usage, "this node is the head office; run the command on a node of the site")
+        }
+        if let problem = HostsFile.problem(resolving: base.origin.host) {
+            throw CommandFailure(.configuration, problem)
+        }
+    }
+
+    /// Enrolls the node and saves the result.
+    package func enroll() async throws -> SiteEnrollment {
+        var client = try await StateFile.onThread { try HeadOfficeClient(configuration) }
+        if let current = try await refreshed(client) {
+            try await StateFile.onThread { try current.save(in: data) }
+            return current
+        }
+        var authority: String?
+        let authorityFile = StateFile(files.directory + "/pending.crt")
+        defer { unlink(authorityFile.path) }
+        if let fingerprint = token.fingerprint {
+            let pem = try await client.authority(of: base, fingerprint: fingerprint).pem
+            try await authorityFile.save(Array(pem.utf8))
+            client.trust(authorityFile.path)
+            authority = pem
+        }
+        var enrollment = try await join(client, key: try await StateFile.onThread { try loadKey() })
+        enrollment.authority = authority
+        try await StateFile.onThread { [enrollment] in try commit(enrollment) }
+        return enrollment
+    }
+
+    /// Returns the current enrollment if it was made with the same token on the same machine, and is still valid.
+    private func refreshed(_ client: HeadOfficeClient) async throws -> SiteEnrollment? {
+        guard var current = configuration.enrollment, current.id == id,
+            try await StateFile.onThread({ "\(try data.loadOrCreateKey().id)" }) == current.key
+        else { return nil }
+        do { current.profile = try await client.profile(for: current) } catch is HeadOfficeClient.Refusal {
+            return nil
+        }
+        return current
+    }
+
+    /// A node that was set up by hand keeps the key by which others know it. Any other key may be a copy from a disk
+    /// image, or may have been revoked.
+    private var keepsKey: Bool {
+        !configuration.cluster.members.isEmpty && !configuration.isInSiteCluster
+            || configuration.enrollment == nil
+                && (!configuration.parents.isEmpty || !configuration.hostedTables.isEmpty)
+    }
+
+    private func loadKey() throws -> NodeKey {
+        mkdir(files.directory, 0o700)
+        return keepsKey ? try data.loadOrCreateKey() : try NodeKeyFile.loadOrCreate(at: pendingKey)
+    }
+
+    private func join(_ client: HeadOfficeClient, key: NodeKey) async throws -> SiteEnrollment {
+        let login = AccessToken.sitePrefix + Base64URL.encode(Blake2b.random(32))
+        var request = JoinRequest(
+            token: token.secret, key: "\(key.id)", name: name, credentialHash: SiteToken.hash(of: login))
+        (request.site, request.address) = (
+            site, ClusterAddresses(configuration.cluster).own().first?.description
+        )
+        request.signature = Base64URL.encode(key.sign(request.signedBytes))
+        let profile: SiteProfile
+        do { profile = try await client.join(request, at: base) } catch let refusal
+            as HeadOfficeClient.Refusal
+        {
+            unlink(pendingKey)
+            throw CommandFailure(.noPermission, "the head office refused to enroll this node: \(refusal)")
+        }
+        var enrollment = SiteEnrollment(id: id, key: request.key, login: login, profile: profile)
+        if !profile.parents.contains(token.url) { enrollment.url = token.url }
+        return enrollment
+    }
+
+    private func commit(_ enrollment: SiteEnrollment) throws {
+        try enrollment.save(in: data)
+        guard !keepsKey, let key = try StateFile(pendingKey).read() else { return }
+        if let previous = try StateFile(data.key).read() {
+            try StateFile(files.directory + "/previous.key").write(previous)
+        }
+        try StateFile(data.key).write(key)
+        unlink(pendingKey)
+    }
+}
