@@ -12,7 +12,7 @@ struct RolloutCreateCommand: AsyncParsableCommand {
         commandName: "create", abstract: "Create a rollout, or its next revision.",
         discussion: """
             Sources are those of `edgenode warm`. Tags are resolved to digests now, and every site gets the same. If \
-            nothing has changed, no revision is created. With --url, the role admin is required.
+            nothing has changed, no revision is created. A login needs the role deployer.
 
             EXAMPLES
               edgenode rollout create till --from site/till:4.2 --to 'shop-*' --canary shop-oslo
