@@ -9,11 +9,17 @@ static const char *const files[][2] = {
     {"containers.sh", (const char[]){
 #embed "scripts/containers.sh"
     , 0}},
+    {"cri-config-path.awk", (const char[]){
+#embed "scripts/cri-config-path.awk"
+    , 0}},
     {"detect.sh", (const char[]){
 #embed "scripts/detect.sh"
     , 0}},
     {"docker.sh", (const char[]){
 #embed "scripts/docker.sh"
+    , 0}},
+    {"etc-hosts.sh", (const char[]){
+#embed "scripts/etc-hosts.sh"
     , 0}},
     {"files.sh", (const char[]){
 #embed "scripts/files.sh"
@@ -50,6 +56,15 @@ static const char *const files[][2] = {
     , 0}},
     {"records.sh", (const char[]){
 #embed "scripts/records.sh"
+    , 0}},
+    {"site-containerd.sh", (const char[]){
+#embed "scripts/site-containerd.sh"
+    , 0}},
+    {"site-docker.sh", (const char[]){
+#embed "scripts/site-docker.sh"
+    , 0}},
+    {"site-go.sh", (const char[]){
+#embed "scripts/site-go.sh"
     , 0}},
     {"system-ca.sh", (const char[]){
 #embed "scripts/system-ca.sh"

@@ -78,7 +78,7 @@ package struct ClientConfigResponder: Responder {
                 throw CommandFailure(
                     .usage, "specify the URL that clients use to reach the node: ?url=http://<host>:<port>")
             }
-            urls = [address]
+            urls = metadata.nodes(startingWith: address)
         }
         let name = request.target.dropFirst(ClientSetupInfo.path.count + 1)
         if name == "go" {
@@ -105,7 +105,7 @@ package struct ClientConfigResponder: Responder {
         if let client { return try ClientScript(client, settings) }
         let query = request.query.map { "?" + $0 } ?? ""
         return ClientScript(
-            everyClientOf: settings,
+            everyClientOf: settings, go: ClientSettings(metadata, nodes: urls),
             goCommand:
                 "eval \"$(curl -fsS \(ShellText.argument("\(settings.nodes[0])\(ClientSetupInfo.path)/go\(query)")))\""
         )

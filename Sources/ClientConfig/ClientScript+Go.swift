@@ -24,4 +24,11 @@ extension ClientScript {
             (form == .shell ? script : "(\nset -e\n\(script))\n")
             + settings.notes.map(ShellText.comment).joined()
     }
+
+    /// Returns the call of the shell function that stores the settings for all users.
+    static func configuringAllUsers(_ settings: ClientSettings) -> String {
+        let file = ["GOPROXY", "GONOSUMDB", "GOSUMDB"].map { "\($0)=\(TerminalText.line(settings.value(of: $0)))" }
+        let arguments = [ClientScript(settings, form: .goEnv).text, file.joined(separator: "\n")]
+        return "configure_go \(arguments.map { ShellText.quoted($0) }.joined(separator: " "))\n"
+    }
 }

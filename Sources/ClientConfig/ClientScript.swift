@@ -14,11 +14,14 @@ package struct ClientScript: Sendable, Equatable {
         var lines: String
 
         init(_ client: ContainerClient, _ settings: MirrorSettings) throws(CommandFailure) {
-            var lines = try settings.files(for: client).map { settings.command(installing: $0, for: client) }
+            let site = settings.siteCommands(for: client)
+            var lines = site.before
+            lines += try settings.files(for: client).map { settings.command(installing: $0, for: client) }
             lines += settings.ownHosts(for: client).map { "put \($0.arguments)" }
             lines += settings.authorityPlaces(for: client).map {
                 "authority \(ShellText.argument($0.source)) \(ShellText.argument($0.path))"
             }
+            lines += site.after
             lines.append(
                 "finish \(settings.recordName(of: client))\(settings.hasAllRegistries ? " prune" : "")")
             lines += settings.notes(for: client, isWritten: true).map {
@@ -35,11 +38,13 @@ package struct ClientScript: Sendable, Equatable {
     }
 
     /// Creates a script that sets up every client installed on the machine where it runs.
-    /// - Parameter goCommand: the command that the script tells go users to run.
-    package init(everyClientOf settings: MirrorSettings, goCommand: String) {
+    /// - Parameters:
+    ///   - go: the settings that the script stores for all users at an enrolled site.
+    ///   - goCommand: the command that the script tells go users to run elsewhere.
+    package init(everyClientOf settings: MirrorSettings, go: ClientSettings, goCommand: String) {
         var lines = ""
         for client in ContainerClient.allCases {
-            lines += "\nif detect \(client.rawValue); then\n"
+            lines += "\nif detect \(client.rawValue)\(settings.site == nil ? "" : " site"); then\n"
             do throws(CommandFailure) {
                 lines += try Part(client, settings).lines
             } catch {
@@ -47,16 +52,17 @@ package struct ClientScript: Sendable, Equatable {
             }
             lines += "fi\n"
         }
+        if settings.site != nil { lines += Self.configuringAllUsers(go) }
         let names = ContainerClient.allCases.map(\.rawValue).joined(separator: ", ")
         lines +=
-            "finish_detection \(ShellText.quoted(TerminalText.lines(goCommand))) \(ShellText.quoted(names))\n"
+            "finish_detection \(ShellText.quoted(settings.site == nil ? TerminalText.lines(goCommand) : "")) \(ShellText.quoted(names))\n"
         let files = ContainerClient.allCases.map(\.scriptFile) + ["detect.sh"]
         self.init("every client on this machine", settings, files: files, lines)
     }
 
     private init(_ subject: String, _ settings: MirrorSettings, files: [String], _ lines: String) {
         let nodes = settings.nodes.map(\.description)
-        let functions = ScriptFiles.text(of: files + (settings.authority == nil ? [] : ["system-ca.sh"]))
+        let functions = ScriptFiles.text(of: files + settings.siteScriptFiles + (settings.authority == nil ? [] : ["system-ca.sh"]))
         self.init(
             "Settings for \(subject): images are pulled from \(nodes.joined(separator: ", ")) first.",
             nodes: nodes,

@@ -2,8 +2,10 @@ import FoundationEssentials
 import Logging
 import NIOPosix
 import NodeConfig
+import NodeEnvironment
 import OCI
 import Routing
+import SiteInventory
 import Support
 import Upstream
 
@@ -23,6 +25,16 @@ package struct ClientSetupInfo: Codable, Sendable, Equatable {
         package var key: String
     }
 
+    /// The facts about an enrolled site.
+    package struct Site: Codable, Sendable, Equatable {
+        /// The addresses of the site's other nodes.
+        package var peers: [String]
+        /// The registry names that the nodes' certificates cover.
+        package var registryHosts: [String]
+        /// The ports on which the node serves clients.
+        package var ports: [Int]
+    }
+
     package var registries: [Registry]
     /// The registry for image names that do not specify one.
     package var defaultRegistry: String?
@@ -33,14 +45,32 @@ package struct ClientSetupInfo: Codable, Sendable, Equatable {
     package var hostsImages: Bool?
     /// The built-in CA that has issued the node's certificate, as PEM.
     package var authority: String?
+    package var site: Site?
+
+    /// Returns a node's URL, followed by those of the site's other nodes, which are assumed to use the same port.
+    package func nodes(startingWith url: String) -> [String] {
+        guard let site, let first = try? UpstreamURL(parsing: url).origin else { return [url] }
+        return [url] + site.peers.filter { $0 != first.host }.map { "\(UpstreamOrigin(scheme: first.scheme, host: $0, port: first.port))" }
+    }
 }
 
 extension NodeConfiguration {
     /// The complete, unfiltered setup information.
     package var clientFacts: ClientSetupInfo {
         var facts = clientFacts { _ in true }
-        facts.authority = builtInAuthority
+        (facts.authority, facts.site) = (builtInAuthority, clientSite)
         return facts
+    }
+
+    /// Nil unless the node is enrolled.
+    var clientSite: ClientSetupInfo.Site? {
+        guard let siteProfile else { return nil }
+        let own = Set(ownHosts.map(\.description))
+        let addresses = siteProfile.site.nodes.compactMap(\.address).compactMap { try? UpstreamURL(parsing: "https://\($0)").origin.host }
+        // Few clients accept an IPv6 address.
+        return ClientSetupInfo.Site(
+            peers: Set(addresses).subtracting(own).filter { !$0.contains(":") }.sorted(),
+            registryHosts: siteProfile.registryHosts, ports: node.listen.map { Int($0.port) })
     }
 
     /// The CA of the node's certificate as PEM, unless that is the operator's own. Blocks.
@@ -50,7 +80,7 @@ extension NodeConfiguration {
     package func clientFacts(where isTold: (ClientSetupProvider.Part) -> Bool) -> ClientSetupInfo {
         let upstreams = registry.entries.map(\.upstream).filter { isTold(.registry($0)) }
         return ClientSetupInfo(
-            registries: upstreams.flatMap { Self.registries(of: $0) },
+            registries: upstreams.flatMap { Self.registries(of: $0) } + parentRegistries(where: isTold),
             defaultRegistry: defaultRegistry.flatMap { host in
                 upstreams.contains { $0.host == host || $0.aliases.contains(host) } ? host.text : nil
             },
@@ -60,6 +90,18 @@ extension NodeConfiguration {
             },
             hostsImages: registry.hosted.isEmpty && upstream.parents.isEmpty ? nil : true
         )
+    }
+
+    /// Returns the DNS names of the parents' hosted registries.
+    private func parentRegistries(where isTold: (ClientSetupProvider.Part) -> Bool) -> [ClientSetupInfo.Registry] {
+        let hosted = inherited.registries.filter { $0.isHosted && isTold(.hostedRegistry($0.host)) }.map(\.host)
+        let listed = Set(registry.entries.flatMap { [$0.upstream.host] + $0.upstream.aliases })
+        var names = hosted.filter { !$0.isShort }
+        // These names are in the parent's certificate, so they are no secret.
+        names += inherited.hosts.filter { !hosted.contains($0) }
+        return names.filter { !listed.contains($0) }.flatMap {
+            Self.registries(of: RegistryUpstream(host: $0, endpoints: upstream.parents))
+        }
     }
 
     /// Returns one entry for each name that clients use for the registry. Clients already know Docker Hub's

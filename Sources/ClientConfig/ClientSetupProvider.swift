@@ -10,11 +10,13 @@ import Routing
 package struct ClientSetupProvider: Sendable {
     package enum Part {
         case registry(RegistryUpstream)
+        case hostedRegistry(RegistryHost)
         case privateModules(ModulePattern)
         case sumDatabase(SumDBSettings)
     }
 
     package let authority: String?
+    private let site: ClientSetupInfo.Site?
     private let configuration: NodeConfiguration
     /// The non-public registries for which the node has credentials, and the names of such checksum
     /// databases.
@@ -23,6 +25,7 @@ package struct ClientSetupProvider: Sendable {
 
     package init(_ configuration: NodeConfiguration, secrets: NodeSecrets) throws {
         (self.configuration, authority) = (configuration, configuration.builtInAuthority)
+        site = configuration.clientSite
         // The names of the well-known public registries are not secret.
         let known = Set(PublicRegistries.all.map(\.upstream.host))
         closedRegistries = Set(
@@ -39,13 +42,14 @@ package struct ClientSetupProvider: Sendable {
             switch part {
             case .registry(let upstream):
                 scope.gives(closedRegistries.contains(upstream.host) ? .private : .public, of: upstream.host)
+            case .hostedRegistry(let host): scope.gives(.private, of: host)
             case .privateModules(let pattern): scope.gives(.private, of: pattern)
             case .sumDatabase(let database):
                 !closedDatabases.contains(database.name)
                     || database.patterns.patterns.contains { scope.gives(.private, of: $0) }
             }
         }
-        facts.authority = authority
+        (facts.authority, facts.site) = (authority, site)
         return facts
     }
 }

@@ -157,11 +157,12 @@ extension MirrorSettings {
                 "to end the fallback, set disable-default-registry-endpoint: true in /etc/rancher/\(client.rawValue)/config.yaml"
             )
         }
+        let isApplied = isWritten && site != nil
         switch client {
         case .docker:
-            notes.append(
+            if !isApplied { notes.append(
                 (isWritten ? "now run" : "merge it into an existing /etc/docker/daemon.json, then")
-                    + ": systemctl reload docker")
+                    + ": systemctl reload docker") }
             if !isHubDefault {
                 notes.append(
                     "docker does not name the registry when it pulls Docker Hub images from a mirror, but this"
@@ -169,9 +170,11 @@ extension MirrorSettings {
             }
             notes.append(
                 "docker before release 29, or without its containerd image store, mirrors docker.io only;"
-                    + " pull from other registries as \(nodes[0].authority)/quay.io/...")
+                    + " pull from \(isApplied && !redirectableRegistries.isEmpty ? "other public" : "other") registries as \(nodes[0].authority)/quay.io/...")
         case .containerd:
             guard hostsFolder == Self.standardHostsFolder else { break }
+            defer { notes.append("ctr reads these files with --hosts-dir /etc/containerd/certs.d") }
+            if isApplied { break }
             notes.append(
                 """
                 for Kubernetes, set config_path in /etc/containerd/config.toml, then: systemctl restart containerd
@@ -187,7 +190,6 @@ extension MirrorSettings {
             notes.append(
                 "containerd rejects config_path together with registry.mirrors or registry.configs.*.tls: move those into"
                     + " hosts.toml files first")
-            notes.append("ctr reads these files with --hosts-dir /etc/containerd/certs.d")
         case .podman:
             if !isWritten {
                 notes.append("for rootless podman, put the file in ~/.config/containers/registries.conf.d/")

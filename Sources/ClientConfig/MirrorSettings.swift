@@ -20,6 +20,8 @@ package struct MirrorSettings: Sendable, Equatable {
     package let authority: ClientFile?
     /// Whether clients also need the nodes' own addresses, for hosted images.
     let hostsImages: Bool
+    /// Set at an enrolled site, where the script leaves no step to the user.
+    let site: ClientSetupInfo.Site?
     /// Whether the user has not restricted the settings to some registries.
     let hasAllRegistries: Bool
     /// Whether the script replaces other files without asking.
@@ -70,6 +72,7 @@ package struct MirrorSettings: Sendable, Equatable {
         }
         self.caFile = caFile ?? authority?.path
         (hostsImages, hasAllRegistries) = (metadata.hostsImages == true, names.isEmpty)
+        site = metadata.site
         isHubDefault = metadata.defaultRegistry == RegistryHost.dockerHub.text
         var known: [Registry] = []
         for registry in metadata.registries {
@@ -149,6 +152,12 @@ package struct MirrorSettings: Sendable, Equatable {
         case .microk8s: "/var/snap/microk8s/current/args/certs.d"
         case .docker, .podman, .criO, .buildkit, .k3s, .rke2: nil
         }
+    }
+
+    /// The registries under whose own names the nodes answer with a certificate that the script makes trusted.
+    var redirectableRegistries: [RegistryHost] {
+        guard let site, authority != nil else { return [] }
+        return registries.map(\.name).filter { site.registryHosts.contains($0.text) }
     }
 
     /// The nodes from which hosted images can be pulled only if clients are told to use plain HTTP.

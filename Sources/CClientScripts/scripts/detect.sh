@@ -5,12 +5,12 @@
 PATH=$PATH:/usr/local/bin:/usr/sbin:/sbin:/opt/rke2/bin:/snap/bin
 found=
 has() { command -v "$1" >/dev/null 2>&1; }
-# detect CLIENT: prints a heading if the client is installed, and fails otherwise.
+# detect CLIENT [site]: prints a heading if the client is installed, and fails otherwise.
 detect() {
     case $1 in
     docker) has dockerd ;;
-    # Ignore the containerd that comes with docker, unless another program pulls through it.
-    containerd) has containerd && { has kubelet || has nerdctl || ! has dockerd; } ;;
+    # Ignore the containerd that comes with docker, unless another program pulls through it or this is a site.
+    containerd) has containerd && { [ "$2" ] || has kubelet || has nerdctl || ! has dockerd; } ;;
     podman) has podman || has buildah || has skopeo ;;
     buildkit) has buildkitd ;;
     cri-o) has crio ;;
@@ -19,10 +19,10 @@ detect() {
     found=yes
     echo "$1:"
 }
-# finish_detection GO_COMMAND CLIENTS: tells go users what to run, and reports a machine without any client.
+# finish_detection GO_COMMAND CLIENTS: tells go users what to run, if anything, and reports a machine without any client.
 finish_detection() {
     if has go; then
-        printf 'go: run this as each user, or add it to ~/.profile:\n  %s\n' "$1"
+        [ -z "$1" ] || printf 'go: run this as each user, or add it to ~/.profile:\n  %s\n' "$1"
     elif [ -z "$found" ]; then
         echo "no supported client is installed: go, $2" >&2
         status=1

@@ -61,7 +61,10 @@ struct ClientNodeOptions: ParsableArguments {
     /// - Parameter caFile: the CA of the nodes' certificates.
     func metadata(caFile: String? = nil) async throws -> (ClientSetupInfo, urls: [String]) {
         let (configuration, file) = try options.load()
-        guard !url.isEmpty else { return (configuration.clientFacts, [configuration.reachableFront()]) }
+        guard !url.isEmpty else {
+            let facts = configuration.clientFacts
+            return (facts, facts.nodes(startingWith: configuration.reachableFront()))
+        }
         guard file == nil else { return (configuration.clientFacts, url) }
         var reasons: [String] = []
         for text in url {

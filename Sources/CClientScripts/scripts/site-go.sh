@@ -1,0 +1,47 @@
+# shellcheck shell=sh
+# Stores the go settings for every user of a machine. go has no system-wide file that survives an upgrade.
+# shellcheck disable=SC2016 # The user's shell expands the commands.
+. ./files.sh
+
+# sudo drops the usual location of go from the path.
+PATH=$PATH:/usr/local/go/bin
+# as_user COMMANDS: runs them as $user, so that root follows no link in a home directory.
+as_user() { (cd / && env -i PATH="$PATH" GO_PATH="$PATH" GOTOOLCHAIN=local su -s /bin/sh -c 'PATH=$GO_PATH;'"$1" "$user"); }
+read_go_env() { as_user '[ ! -e ~/.config/go/env ] || cat ~/.config/go/env' </dev/null; }
+# configure_go SCRIPT FILE: runs SCRIPT as root and as each regular user. FILE has the settings for future users.
+configure_go() {
+    command -v go >/dev/null || return 0
+    echo go:
+    put /etc/skel/.config/go/env "$2"
+    finish go prune
+    [ -z "$root" ] && [ -w "$state" ] || return 0
+    users=$(awk -F: '$3 == 0 || $3 >= 1000 && $3 < 65534 { print $1 }' /etc/passwd)
+    for user in $(printf '%s\n' "$users" "${SUDO_USER-}" | sort -u); do
+        as_user '[ -w ~ ]' </dev/null 2>/dev/null || continue
+        copies=$state/go/$user
+        # GONOPROXY=none would override a GOPRIVATE that the user's shell exports.
+        if mkdir -p "$copies" && { [ -e "$copies/original" ] || read_go_env >"$copies/original"; } &&
+            as_user "$1"'[ $? = 0 ] && { [ "$(go env GOPRIVATE)$(go env GONOPROXY)" != none ] || go env -u GONOPROXY; }' </dev/null &&
+            read_go_env >"$copies/written"; then
+            printf '%s\n' "configured go for $user"
+        else
+            refuse "cannot configure go for $user; as that user run: curl -fsS '${nodes%% *}/client-config/go?form=go-env' | sh"
+        fi
+    done
+}
+# Restores each variable that the user has not changed since.
+restore_go() {
+    for copies in "$state"/go/*; do
+        user=${copies##*/}
+        [ -z "$root" ] && [ -f "$copies/written" ] && text=$(read_go_env 2>/dev/null) || continue
+        printf '%s\n' "$text" | awk -F= '
+            part == "original" { original[$1] = $0; next }
+            part == "written" { if ($1 ~ /^GO((NO)?(PROXY|SUMDB)|PRIVATE)$/) written[$0]; next }
+            { present[$1] }
+            !($0 in written) { print; next }
+            $1 in original { print original[$1] }
+            END { if ("GONOPROXY" in original && !("GONOPROXY" in present)) print original["GONOPROXY"] }
+        ' part=original "$copies/original" part=written "$copies/written" part=current - |
+            as_user 'cat >~/.config/go/env' && printf '%s\n' "restored the go settings of $user"
+    done
+}
