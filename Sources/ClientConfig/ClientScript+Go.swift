@@ -27,7 +27,9 @@ extension ClientScript {
 
     /// Returns the call of the shell function that stores the settings for all users.
     static func configuringAllUsers(_ settings: ClientSettings) -> String {
-        let file = ["GOPROXY", "GONOSUMDB", "GOSUMDB"].map { "\($0)=\(TerminalText.line(settings.value(of: $0)))" }
+        let file = ["GOPROXY", "GONOSUMDB", "GOSUMDB"].map {
+            "\($0)=\(TerminalText.line(settings.value(of: $0)))"
+        }
         let arguments = [ClientScript(settings, form: .goEnv).text, file.joined(separator: "\n")]
         return "configure_go \(arguments.map { ShellText.quoted($0) }.joined(separator: " "))\n"
     }

@@ -62,7 +62,8 @@ package struct ClientScript: Sendable, Equatable {
 
     private init(_ subject: String, _ settings: MirrorSettings, files: [String], _ lines: String) {
         let nodes = settings.nodes.map(\.description)
-        let functions = ScriptFiles.text(of: files + settings.siteScriptFiles + (settings.authority == nil ? [] : ["system-ca.sh"]))
+        let functions = ScriptFiles.text(
+            of: files + settings.siteScriptFiles + (settings.authority == nil ? [] : ["system-ca.sh"]))
         self.init(
             "Settings for \(subject): images are pulled from \(nodes.joined(separator: ", ")) first.",
             nodes: nodes,

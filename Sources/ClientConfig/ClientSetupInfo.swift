@@ -50,7 +50,10 @@ package struct ClientSetupInfo: Codable, Sendable, Equatable {
     /// Returns a node's URL, followed by those of the site's other nodes, which are assumed to use the same port.
     package func nodes(startingWith url: String) -> [String] {
         guard let site, let first = try? UpstreamURL(parsing: url).origin else { return [url] }
-        return [url] + site.peers.filter { $0 != first.host }.map { "\(UpstreamOrigin(scheme: first.scheme, host: $0, port: first.port))" }
+        return [url]
+            + site.peers.filter { $0 != first.host }.map {
+                "\(UpstreamOrigin(scheme: first.scheme, host: $0, port: first.port))"
+            }
     }
 }
 
@@ -66,7 +69,9 @@ extension NodeConfiguration {
     var clientSite: ClientSetupInfo.Site? {
         guard let siteProfile else { return nil }
         let own = Set(ownHosts.map(\.description))
-        let addresses = siteProfile.site.nodes.compactMap(\.address).compactMap { try? UpstreamURL(parsing: "https://\($0)").origin.host }
+        let addresses = siteProfile.site.nodes.compactMap(\.address).compactMap {
+            try? UpstreamURL(parsing: "https://\($0)").origin.host
+        }
         // Few clients accept an IPv6 address.
         return ClientSetupInfo.Site(
             peers: Set(addresses).subtracting(own).filter { !$0.contains(":") }.sorted(),
@@ -93,8 +98,11 @@ extension NodeConfiguration {
     }
 
     /// Returns the DNS names of the parents' hosted registries.
-    private func parentRegistries(where isTold: (ClientSetupProvider.Part) -> Bool) -> [ClientSetupInfo.Registry] {
-        let hosted = inherited.registries.filter { $0.isHosted && isTold(.hostedRegistry($0.host)) }.map(\.host)
+    private func parentRegistries(where isTold: (ClientSetupProvider.Part) -> Bool) -> [ClientSetupInfo
+        .Registry]
+    {
+        let hosted = inherited.registries.filter { $0.isHosted && isTold(.hostedRegistry($0.host)) }.map(
+            \.host)
         let listed = Set(registry.entries.flatMap { [$0.upstream.host] + $0.upstream.aliases })
         var names = hosted.filter { !$0.isShort }
         // These names are in the parent's certificate, so they are no secret.

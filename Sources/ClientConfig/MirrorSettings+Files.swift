@@ -160,9 +160,11 @@ extension MirrorSettings {
         let isApplied = isWritten && site != nil
         switch client {
         case .docker:
-            if !isApplied { notes.append(
-                (isWritten ? "now run" : "merge it into an existing /etc/docker/daemon.json, then")
-                    + ": systemctl reload docker") }
+            if !isApplied {
+                notes.append(
+                    (isWritten ? "now run" : "merge it into an existing /etc/docker/daemon.json, then")
+                        + ": systemctl reload docker")
+            }
             if !isHubDefault {
                 notes.append(
                     "docker does not name the registry when it pulls Docker Hub images from a mirror, but this"
@@ -170,7 +172,8 @@ extension MirrorSettings {
             }
             notes.append(
                 "docker before release 29, or without its containerd image store, mirrors docker.io only;"
-                    + " pull from \(isApplied && !redirectableRegistries.isEmpty ? "other public" : "other") registries as \(nodes[0].authority)/quay.io/...")
+                    + " pull from \(isApplied && !redirectableRegistries.isEmpty ? "other public" : "other") registries as \(nodes[0].authority)/quay.io/..."
+            )
         case .containerd:
             guard hostsFolder == Self.standardHostsFolder else { break }
             defer { notes.append("ctr reads these files with --hosts-dir /etc/containerd/certs.d") }

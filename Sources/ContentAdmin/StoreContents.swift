@@ -52,12 +52,14 @@ package struct StoreContents: ContentsAccess {
     func list(_ query: ContentQuery, _ form: ContentListFormat, for viewer: StatusViewer?) async throws
         -> any BodyProducer
     {
-        ContentListBody(try await ContentEnumerator(query, in: store, for: viewer), query, form)
+        var query = query
+        query.names = query.names.map(names.withoutHost)
+        return ContentListBody(try await ContentEnumerator(query, in: store, for: viewer), query, form)
     }
 
     /// Resolves a name. Hosted images keep their names even if their registry is no longer configured.
     func target(named name: String) async throws -> ContentTarget {
-        if let hosted = hosting.content.target(named: name) { return hosted }
+        if let hosted = hosting.content.target(named: names.withoutHost(name)) { return hosted }
         return try await names.cached(name, in: store)
     }
 

@@ -90,6 +90,11 @@ package struct PinPattern: Sendable {
         return image.repository.referenceName(of: image.manifest).text
     }
 
+    /// Drops the DNS name of the hosted registries from a name or a pattern, because stored names lack it.
+    package func withoutHost(_ text: String) -> String {
+        (try? directory.removingHost(from: text.removing(prefix: "oci:") ?? text)) ?? text
+    }
+
     /// Parses an image name as written, without applying aliases and rewrites.
     package func written(_ text: String) throws(CommandFailure) -> ImageReference {
         do throws(RegistryNameError) { return try directory.image(parsing: text) } catch {
@@ -120,16 +125,21 @@ package struct PinPattern: Sendable {
     /// Checks that container clients resolve a name from a manifest as this node does.
     /// - Parameter isStrict: whether a mismatch is an error if there is a name to use instead.
     /// - Returns: a warning if they do not.
-    package func checkClientName(_ text: String, isStrict: Bool) throws(CommandFailure) -> String? {
-        guard let registry = text.firstSegment, directory.shortNames.contains(registry) else { return nil }
+    package func checkClientName(of line: SelectorFile.Line, isStrict: Bool) throws(CommandFailure) -> String?
+    {
+        guard line.isForClients, case .image(let text) = subject(line.name), let registry = text.firstSegment,
+            directory.shortNames.contains(registry)
+        else { return nil }
         let problem =
             "clients read \(text) as the Docker Hub image docker.io/\(text), not as an image of the registry \"\(registry)\""
+        let location = line.location.map { "\($0): " } ?? ""
         guard let name = clientName(for: text) else {
             return
-                "\(problem); set registry.hosts = [\"HOST:PORT\"] on the node that has this registry, and write HOST:PORT/\(text)"
+                "\(location)\(problem); set registry.hosts = [\"HOST:PORT\"] on the node that has this registry, and write HOST:PORT/\(text)"
         }
-        if isStrict { throw CommandFailure(.badData, "\(problem); write \(name)") }
-        return "\(problem); write \(name)"
+        // A chart may put a registry before an inferred name.
+        if isStrict, !line.isInferred { throw CommandFailure(.badData, "\(problem); write \(name)") }
+        return "\(location)\(problem); write \(name)"
     }
 
     /// Returns the name that clients need for an image whose registry has a short name, if there is one.

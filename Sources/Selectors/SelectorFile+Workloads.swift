@@ -22,7 +22,9 @@ extension SelectorFile {
         let file = try WorkloadFile(text, kind: kind, named: name, variables: variables)
         warnings += file.warnings
         return file.images.map {
-            Line(name: "oci:\($0.name)", location: "\(name):\($0.line)", isInferred: $0.isInferred)
+            Line(
+                name: "oci:\($0.name)", location: "\(name):\($0.line)", isInferred: $0.isInferred,
+                isForClients: true)
         }
     }
 

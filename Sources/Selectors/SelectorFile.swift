@@ -19,8 +19,11 @@ package enum SelectorFile {
 
         /// Whether the name is only presumed to be an image, so that a node that cannot serve it skips it.
         package let isInferred: Bool
+        /// Whether container clients read the name too, as in a manifest.
+        package let isForClients: Bool
 
-        package init(name: String, location: String?, isInferred: Bool = false) {
+        package init(name: String, location: String?, isInferred: Bool = false, isForClients: Bool = false) {
+            self.isForClients = isForClients
             (self.name, self.location, self.isInferred) = (name, location, isInferred)
         }
 

@@ -6,7 +6,7 @@ import Workloads
 extension KeepSettings {
     /// Reads the sources and returns the images that they name. Blocks.
     package func images(_ parser: PinPattern, warn: (String) -> Void) throws(CommandFailure) -> [String] {
-        var request = WarmRequest()
+        var request = WarmRequest(isStrict: false)
         for source in sources { try request.add(source, parser) }
         request.warnings.forEach(warn)
         guard request.modules.items.isEmpty else {

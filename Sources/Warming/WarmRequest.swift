@@ -16,11 +16,18 @@ package struct WarmRequest {
     package private(set) var pins: [ImageReference: String] = [:]
     /// The images and tag selectors as they were written.
     package private(set) var imageNames: [SelectorFile.Line] = []
-    /// The places in the sources that may name an image and were skipped.
+    /// The places in the sources that may name an image and were skipped, or that clients read differently.
     package private(set) var warnings: [String] = []
 
-    /// - Parameter platforms: empty for all platforms.
-    package init(platforms: [Platform] = []) { images = ImageList(platforms) }
+    private let isStrict: Bool
+
+    /// - Parameters:
+    ///   - platforms: empty for all platforms.
+    ///   - isStrict: whether to refuse a name that clients read differently. Configured sources only warn, so that
+    ///     an upgrade keeps their pins.
+    package init(platforms: [Platform] = [], isStrict: Bool = true) {
+        (images, self.isStrict) = (ImageList(platforms), isStrict)
+    }
 
     /// Adds a module, an image, or a file that lists them.
     package mutating func add(_ subject: String, _ parser: PinPattern) throws(CommandFailure) {
@@ -69,6 +76,7 @@ package struct WarmRequest {
     }
 
     private mutating func add(_ line: SelectorFile.Line, _ parser: PinPattern) throws(CommandFailure) {
+        if let warning = try parser.checkClientName(of: line, isStrict: isStrict) { warnings.append(warning) }
         switch parser.subject(line.name) {
         case .module(let text): try modules.add(parsing: text)
         case .image(let text):

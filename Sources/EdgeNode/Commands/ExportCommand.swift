@@ -160,6 +160,9 @@ struct ExportCommand: AsyncParsableCommand {
         case .list(let lines):
             for line in lines {
                 do throws(CommandFailure) {
+                    if let warning = try parser.checkClientName(of: line, isStrict: true) {
+                        Terminal.printError("warning: \(warning)")
+                    }
                     if line.isInferred { _ = try parser.parse(line.name) }
                     try add(named: line.name, to: &request, parser)
                 } catch {

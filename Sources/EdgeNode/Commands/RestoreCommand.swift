@@ -9,6 +9,7 @@ import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import Replication
+import Selectors
 import Support
 
 struct RestoreCommand: AsyncParsableCommand {
@@ -82,8 +83,11 @@ struct RestoreCommand: AsyncParsableCommand {
             if dryRun { return try await show(chosen, of: repository) }
             return try await restore(chosen, from: repository)
         }
+        // A dry run needs no configuration.
+        let parser = try? PinPattern(options.load().configuration)
         let selections = try await suggestingOthers {
-            try await RestoreSelection.find(names, in: numbers, of: repository)
+            try await RestoreSelection.find(
+                names.map { parser?.withoutHost($0) ?? $0 }, in: numbers, of: repository)
         }
         guard !dryRun else {
             for selection in selections {

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Replication
+import Selectors
 import Support
 
 struct UndeleteCommand: AsyncParsableCommand {
@@ -23,9 +24,11 @@ struct UndeleteCommand: AsyncParsableCommand {
     @OptionGroup var options: ConfigurationOptions
 
     func run() async throws {
+        let configuration = try options.load().configuration
+        let parser = try PinPattern(configuration)
         let request = UndeleteRequest(
-            name: name.map { TextDecoding.word($0) }, isDryRun: dryRun || name == nil)
-        let report = try await StoreAccess.withStore(try options.load().configuration) {
+            name: name.map { parser.withoutHost(TextDecoding.word($0)) }, isDryRun: dryRun || name == nil)
+        let report = try await StoreAccess.withStore(configuration) {
             try await $0.undelete(request)
         }
         if json {
