@@ -21,8 +21,6 @@ package final class EnrollmentService: Sendable {
         /// Blocks.
         let address: @Sendable () -> Address
         package var signers: @Sendable () -> [NodeID] = { [] }
-        /// Returns the URLs of the other head office nodes.
-        package var otherURLs: @Sendable () -> [String] = { [] }
         package var registryHosts: [String] = []
         package var hostedContent: [String] = []
 
@@ -32,14 +30,29 @@ package final class EnrollmentService: Sendable {
     /// Returns the latest report of each node whose site name passes the test.
     package typealias Reports = @Sendable ((String) -> Bool) -> [SignedReport]
 
+    private struct Replicas: Sendable {
+        let urls: @Sendable () -> [String]
+    }
+
     let store: InventoryStore
     private let office: HeadOffice
     private let logger: Logger
+    private let replicas = Watched<Replicas?>(nil)
     private let lastAddress = Mutex<(value: Address, expires: ContinuousClock.Instant)?>(nil)
 
     package init(_ store: InventoryStore, office: HeadOffice, logger: Logger) {
         (self.store, self.office, self.logger) = (store, office, logger)
     }
+
+    /// Adds the other head office nodes to the parents in each profile.
+    package func connect(otherURLs: @escaping @Sendable () -> [String]) {
+        replicas.update { $0 = Replicas(urls: otherURLs) }
+    }
+
+    /// The names in a profile that come from this node's configuration.
+    package var hostedNames: [String] { office.registryHosts + office.hostedContent }
+
+    package func ownURL() async throws -> String? { try await address().url }
 
     private static var now: Int64 { Int64(time(nil)) }
 
@@ -73,7 +86,8 @@ package final class EnrollmentService: Sendable {
             else { throw JoinRefusal.site("this node was removed from its site") }
             // Sorted, so that every head office node computes the same profile.
             let parents =
-                site.settings.parent.map { [$0] } ?? url.map { Set([$0] + office.otherURLs()).sorted() }
+                site.settings.parent.map { [$0] }
+                ?? url.map { Set([$0] + (replicas.value?.urls() ?? [])).sorted() }
             guard let parents else {
                 throw CommandFailure(
                     .unavailable, "the head office has no TLS certificate; run edgenode tls init there")

@@ -19,7 +19,7 @@ struct RestoreCommand: AsyncParsableCommand {
         discussion: """
             Without names, the newest snapshot is merged into the node: lost content returns and corrupt blobs are \
             repaired, but later deletions and pushes stay in effect. An empty data directory also gets the node's \
-            keys, cluster membership, rollouts, pins and queued pushes.
+            keys, cluster membership, sites, rollouts, pins and queued pushes.
 
             A NAME is a repository, a tag, REPOSITORY@DIGEST, a module or MODULE@VERSION. It is pushed again from \
             the newest snapshot that has it, even if it was deleted since. Works with or without a running node. \
@@ -160,7 +160,7 @@ struct RestoreCommand: AsyncParsableCommand {
                 if restoresQueue { try target.addLogins(from: files) }
             }
             if RolloutBackup.isAmong(snapshot.files.keys) {
-                notes += try await restoreRollouts(
+                notes += try await restoreFleet(
                     from: try await repository.files(of: snapshot), to: target.folder,
                     hasKey: installsIdentity || key == savedKey, isRunning: isRunning)
             }
@@ -188,7 +188,7 @@ struct RestoreCommand: AsyncParsableCommand {
     }
 
     /// Returns notes for the operator.
-    private func restoreRollouts(
+    private func restoreFleet(
         from files: [String: [UInt8]], to folder: DataDirectory, hasKey: Bool, isRunning: Bool
     ) async throws -> [String] {
         let backup = RolloutBackup(dataDirectory: folder.path)
@@ -196,11 +196,13 @@ struct RestoreCommand: AsyncParsableCommand {
         let obstacle: String? =
             !hasKey
             ? "it belongs to the key in the backup" : isRunning ? "stop the node and repeat the command" : nil
-        if obstacle == nil, !lists.isEmpty { try await backup.install(lists, from: files) }
-        return lists.map(\.rollout).filter { !$0.removed }.map { rollout in
-            obstacle.map { "rollout \(rollout.name) was not restored: \($0)" }
-                ?? "restored revision \(rollout.revision) of rollout \(rollout.name)"
-        }
+        if obstacle == nil { try await backup.install(lists, from: files) }
+        let notes = try InventoryBackup(dataDirectory: folder.path).restore(from: files, obstacle: obstacle)
+        return notes
+            + lists.map(\.rollout).filter { !$0.removed }.map { rollout in
+                obstacle.map { "rollout \(rollout.name) was not restored: \($0)" }
+                    ?? "restored revision \(rollout.revision) of rollout \(rollout.name)"
+            }
     }
 
     private func checkAge(of snapshot: Snapshot) throws {

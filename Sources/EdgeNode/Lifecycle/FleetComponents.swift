@@ -1,5 +1,6 @@
 import ChunkStore
 import DeltaTransfer
+import Enrollment
 import Fleet
 import FleetSync
 import Gossip
@@ -48,6 +49,13 @@ struct FleetComponents: Sendable {
             directory: folder.fleet, key: key, records: records, pins: pins,
             Self.environment(serving, persistent, keeper),
             logger: logger)
+        serving.enrollment.connect { [service] in service.headOfficeURLs }
+    }
+
+    /// Applies a new configuration.
+    func configure(_ serving: ServingComponents, _ persistent: PersistentComponents) {
+        serving.enrollment.connect { [service] in service.headOfficeURLs }
+        service.configure(Self.environment(serving, persistent, keeper))
     }
 
     private static func prefetcher(_ serving: ServingComponents, _ persistent: PersistentComponents)
@@ -111,6 +119,8 @@ struct FleetComponents: Sendable {
             environment.profileOffered = { [profiles = persistent.profiles] in profiles.offer($0) }
             environment.clusterAddress = { [cluster = persistent.cluster] in cluster?.advertisedAddress }
         }
+        environment.wanBytes = { [metrics = persistent.metrics] in Int64(metrics.received.overWAN) }
+        environment.configureReplication(of: persistent.sites, serving)
         environment.keptNames = { keeper.namesInUse.value }
         environment.protect = { [content = persistent.hosting.content] patterns, denied, signed in
             try await content.setUses(

@@ -220,7 +220,9 @@ final class NodeComponents: Sendable {
     func joinCluster() async throws {
         guard let cluster = persistent.cluster else { return }
         let logger = persistent.output.logger("peers")
-        let front = TunnelServer(secret: persistent.commandSecret) { [weak self] _ in self?.presentFront }
+        let front = TunnelServer(secret: persistent.commandSecret) { [weak self] peer in
+            self.map { $0.fleet.service.responder(for: peer, over: $0.presentFront) }
+        }
         let content = StoreContent(
             persistent.coordinator, names: .all, tunnelServer: front,
             hosting: { [content = persistent.hosting.content] in await content.answer($0, from: $1) },
@@ -323,7 +325,7 @@ final class NodeComponents: Sendable {
         memberFront.withLock { $0 = nil }
         persistent.names.follow(next.configuration, over: next.transport)
         status.follows(next.upstreams)
-        fleet.service.configure(FleetComponents.environment(next, persistent, fleet.keeper))
+        fleet.configure(next, persistent)
         succeeds.yield(next)
     }
 

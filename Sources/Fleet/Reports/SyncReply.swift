@@ -10,6 +10,8 @@ package struct SyncReply: Sendable, Equatable {
     package var time: Int64?
     /// The hash of an enrolled node's current profile.
     package var profileHash: [UInt8]?
+    /// The rollouts whose lists the node should return, because the sender has lost them.
+    package var wanted: [String] = []
 
     package init(to report: NodeReport, sequence: UInt64, rollouts: some Sequence<Rollout>) {
         self.sequence = sequence
@@ -31,6 +33,8 @@ package struct SyncReply: Sendable, Equatable {
         }
         writer.writeOptional(time)
         writer.writeBlock(profileHash ?? [])
+        if !wanted.isEmpty { writer.writeNumber(wanted.count) }
+        for name in wanted { writer.writeText(name) }
         return writer.bytes
     }
 
@@ -48,5 +52,9 @@ package struct SyncReply: Sendable, Equatable {
         time = try reader.readOptional()
         let hash = try reader.readBlock(limit: 64)
         profileHash = hash.isEmpty ? nil : Array(hash)
+        if reader.isAtEnd { return }
+        for _ in 0..<(try reader.readCount(limit: 4 * Rollout.countLimit)) {
+            wanted.append(try reader.readText(limit: 63))
+        }
     }
 }

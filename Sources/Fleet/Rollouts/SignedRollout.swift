@@ -10,6 +10,13 @@ package struct SignedRollout: Sendable, Equatable {
     package let signer: NodeID
     package let bytes: [UInt8]
 
+    /// The digest of the rollout alone, which is the same for every signer.
+    package var payloadDigest: Digest {
+        Digest(
+            of: Array(
+                bytes.dropFirst(Self.magic.count + NodeID.byteCount).dropLast(NodeKey.signatureByteCount)))
+    }
+
     /// - Throws: `CommandFailure.usage` if the rollout is invalid.
     package init(_ rollout: Rollout, key: NodeKey) throws {
         if let defect = rollout.defect { throw CommandFailure(.usage, defect) }

@@ -56,6 +56,13 @@ package struct FleetTable: Sendable {
         return before - reportCount
     }
 
+    /// Takes the newer rows of enrolled nodes from the table of another head office node.
+    package mutating func merge(_ other: FleetTable, of inventory: SiteDirectory) {
+        for (node, row) in other.rows where inventory.site(ofNode: "\(node)") != nil {
+            if row.signed.report.sequence > rows[node]?.signed.report.sequence ?? 0 { rows[node] = row }
+        }
+    }
+
     package mutating func remove(_ node: NodeID) { rows[node] = nil }
 
     /// Returns the reports of revoked keys. That of a cluster member stays until its site has another node, because

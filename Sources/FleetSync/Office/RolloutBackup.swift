@@ -4,8 +4,8 @@ import Support
 
 import class FoundationEssentials.FileManager
 
-/// The files of `fleet/` that a head office cannot get from anywhere else: its drafts, its signed lists, and the
-/// reports that tell it which sites exist. They are named by their paths relative to the data directory. Calls block.
+/// The files of `fleet/` that a head office cannot get from anywhere else: its inventory, drafts and signed lists,
+/// and the last reports of its sites. They are named by their paths relative to the data directory. Calls block.
 package struct RolloutBackup {
     private typealias Drafts = [String: RolloutPublisher.Record]
 
@@ -16,18 +16,23 @@ package struct RolloutBackup {
     package init(dataDirectory: String) { self.dataDirectory = dataDirectory }
 
     /// Whether the files of a snapshot include those of a head office.
-    package static func isAmong(_ paths: some Sequence<String>) -> Bool { paths.contains(drafts) }
+    package static func isAmong(_ paths: some Sequence<String>) -> Bool {
+        paths.contains { $0 == drafts || $0 == InventoryBackup.path }
+    }
 
     private func file(_ path: String) -> StateFile { StateFile("\(dataDirectory)/\(path)") }
 
     private static func path(ofList name: String) -> String { "fleet/\(name)\(RolloutLibrary.suffix)" }
 
-    /// Returns nothing if the node has never created a rollout.
+    /// Returns nothing if the node has never added a site or created a rollout.
     package func read() throws -> [String: [UInt8]] {
-        guard FileManager.default.fileExists(atPath: file(Self.drafts).path) else { return [:] }
+        var files: [String: [UInt8]] = [:]
+        files[InventoryBackup.path] = try InventoryBackup(dataDirectory: dataDirectory).read()
+        guard !files.isEmpty || FileManager.default.fileExists(atPath: file(Self.drafts).path) else {
+            return [:]
+        }
         let lists = try FileManager.default.contentsOfDirectory(atPath: "\(dataDirectory)/fleet")
             .filter { $0.hasSuffix(RolloutLibrary.suffix) }.map { "fleet/\($0)" }
-        var files: [String: [UInt8]] = [:]
         // A running node writes a draft before its list, so in this order every list has its draft.
         for path in lists + [Self.drafts, Self.reports] { files[path] = try file(path).read() }
         return files
@@ -47,12 +52,12 @@ package struct RolloutBackup {
         }.sorted { $0.rollout.name < $1.rollout.name }
     }
 
-    /// Writes lists with their drafts. No node may be running.
+    /// Writes lists with their drafts, and the reports if the node has none. No node may be running.
     package func install(_ lists: [SignedRollout], from files: [String: [UInt8]]) async throws {
         let saved = Self.decode(files[Self.drafts])
         var drafts = Self.decode(try file(Self.drafts).read())
         for list in lists { drafts[list.rollout.name] = saved[list.rollout.name] }
-        try await file(Self.drafts).save(json: drafts)
+        if !lists.isEmpty { try await file(Self.drafts).save(json: drafts) }
         if let reports = files[Self.reports], try file(Self.reports).read() == nil {
             try await file(Self.reports).save(reports)
         }

@@ -19,6 +19,25 @@ actor RolloutPublisher {
         var withdrawn: Set<Int> = []
         /// The recent revisions for `rollout history`, oldest first. Nil in a file of release 0.3.0.
         var log: [RolloutHistory.Revision]?
+        /// The number of changes to the draft that created no revision. A record that was rebuilt from a site's list
+        /// has -1, so that a peer's original wins.
+        var edits: Int?
+
+        /// Makes `rollout` the current revision, and drops those that a rollback no longer needs.
+        mutating func append(_ rollout: Rollout, after current: Rollout?) {
+            // Of the rollbacks only the current one is kept, since the revisions that they restore have the same content.
+            history.removeAll { $0.restores != nil }
+            if let current, !current.promoted { withdrawn.insert(current.revision) }
+            if let restored = rollout.restores {
+                withdrawn.formUnion(history.map(\.revision).filter { $0 > restored })
+                withdrawn.remove(restored)
+            }
+            while history.count > RolloutPublisher.historyLimit - (rollout.restores == nil ? 1 : 0) {
+                history.remove(at: history.firstIndex { withdrawn.contains($0.revision) } ?? 0)
+            }
+            withdrawn.formIntersection(history.map(\.revision))
+            history.append(rollout)
+        }
     }
 
     private static let historyLimit = 3
@@ -27,17 +46,17 @@ actor RolloutPublisher {
     private static let (serialLead, revisionLead): (Int64, Int) = (366 * 86400, 10_000)
 
     /// The reason why the last scheduled resolution of each rollout failed.
-    private(set) var refreshFailures: [String: String] = [:]
-    private let key: NodeKey
-    private let library: RolloutLibrary
+    var refreshFailures: [String: String] = [:]
+    let key: NodeKey
+    let library: RolloutLibrary
     private let table: Watched<FleetTable>
     private let started = (wall: Int64(Date.now.timeIntervalSince1970 * 1000), steady: ContinuousClock.now)
     private let pins: ManagedPins
-    private let environment: Watched<FleetEnvironment>
+    let environment: Watched<FleetEnvironment>
     private let file: StateFile
-    private let logger: Logger
-    private let lock = AsyncMutex()
-    private var records: [String: Record] = [:]
+    let logger: Logger
+    let lock = AsyncMutex()
+    private(set) var records: [String: Record] = [:]
     private var refreshed: [String: ContinuousClock.Instant] = [:]
     private var canariesComplete: [String: (id: UInt64, since: ContinuousClock.Instant)] = [:]
 
@@ -203,6 +222,7 @@ actor RolloutPublisher {
             try await sign(next, draft: draft, author: context.author)
         } else {
             var record = records[name] ?? Record(draft: draft, history: [next])
+            if record.draft != draft { record.edits = max(0, record.edits ?? 0) + 1 }
             record.draft = draft
             try await save(record, for: name)
         }
@@ -327,27 +347,15 @@ actor RolloutPublisher {
         }
     }
 
-    private func sign(_ rollout: Rollout, draft: RolloutDraft, author: String?) async throws {
+    func sign(_ rollout: Rollout, draft: RolloutDraft, author: String?) async throws {
         let signed = try SignedRollout(rollout, key: key)
         let before = records[rollout.name]
         var log = self.history(of: rollout.name) ?? RolloutHistory(name: rollout.name)
         log.record(rollout, author: author)
-        // Of the rollbacks only the current one is kept, since the revisions that they restore have the same content.
-        var (history, withdrawn) = (
-            (before?.history ?? []).filter { $0.restores == nil }, before?.withdrawn ?? []
-        )
-        if let current = own(rollout.name), !current.promoted { withdrawn.insert(current.revision) }
-        if let restored = rollout.restores {
-            withdrawn.formUnion(history.map(\.revision).filter { $0 > restored })
-            withdrawn.remove(restored)
-        }
-        while history.count > Self.historyLimit - (rollout.restores == nil ? 1 : 0) {
-            history.remove(at: history.firstIndex { withdrawn.contains($0.revision) } ?? 0)
-        }
-        withdrawn.formIntersection(history.map(\.revision))
-        try await save(
-            Record(draft: draft, history: history + [rollout], withdrawn: withdrawn, log: log.revisions),
-            for: rollout.name)
+        var record = before ?? Record(draft: draft, history: [])
+        record.append(rollout, after: own(rollout.name))
+        (record.draft, record.log, record.edits) = (draft, log.revisions, nil)
+        try await save(record, for: rollout.name)
         do { try await library.add(signed) } catch {
             try await save(before, for: rollout.name)
             throw error
@@ -355,7 +363,7 @@ actor RolloutPublisher {
         logger.notice("signed revision \(rollout.revision) of rollout \(rollout.name)")
     }
 
-    private func save(_ record: Record?, for name: String) async throws {
+    func save(_ record: Record?, for name: String) async throws {
         let prefetcher = environment.value.prefetcher
         let patterns = try (record?.history ?? []).flatMap { try $0.content.pins(prefetcher) }
         let tags = try prefetcher.tagNames(of: (record?.history ?? []).flatMap(\.content.imageReferences))
@@ -438,6 +446,13 @@ actor RolloutPublisher {
         }
     }
 
+    var hasDueRefresh: Bool { records.keys.contains(where: isRefreshDue) }
+
+    private func isRefreshDue(_ name: String) -> Bool {
+        guard let seconds = records[name]?.draft.refreshSeconds, own(name) != nil else { return false }
+        return refreshed[name].map { .now - $0 >= .seconds(seconds) } ?? hasHeardFromSites
+    }
+
     /// Resolves the images of the rollouts that are due, and creates revisions for those that have changed.
     func refresh() async {
         for name in records.keys {
@@ -446,9 +461,7 @@ actor RolloutPublisher {
     }
 
     private func refresh(_ name: String) async {
-        guard let draft = records[name]?.draft, let seconds = draft.refreshSeconds, own(name) != nil,
-            refreshed[name].map({ .now - $0 >= .seconds(seconds) }) ?? hasHeardFromSites
-        else { return }
+        guard let draft = records[name]?.draft, isRefreshDue(name) else { return }
         // The tags of a restored node may be older than those of its sites.
         guard lostList(of: name) == nil else {
             refreshed[name] = .now

@@ -129,7 +129,11 @@ package struct FleetResponder: Responder {
         }
         let change: RolloutChange
         switch (verb, parts.count) {
-        case ("create", 1): change = try await fleet.publisher.create(name, try await draft(request), context)
+        case ("create", 1):
+            let draft = try await draft(request)
+            change = try await fleet.replicator.change { [context] in
+                try await fleet.publisher.create(name, draft, context)
+            }
         case ("plan", 2):
             return try Self.json(await fleet.publisher.plan(name, try await draft(request), context))
         case ("remove", 1):
@@ -140,14 +144,21 @@ package struct FleetResponder: Responder {
                 break
             }
             let isReported = fleet.table.value.rows.values.contains { $0.signed.report.rollouts[name] != nil }
-            change = try await fleet.publisher.remove(name, isReported: isReported)
-        case ("promote", 2): change = try await fleet.publisher.promote(name, context)
+            change = try await fleet.replicator.change {
+                try await fleet.publisher.remove(name, isReported: isReported)
+            }
+        case ("promote", 2):
+            change = try await fleet.replicator.change { [context] in
+                try await fleet.publisher.promote(name, context)
+            }
         case ("rollback", 2):
             let revision = fields.values("revision").first.map { Int($0) ?? 0 }
             if fleet.publisher.own(name) != nil || revision != nil || context.expectedRevision != nil
                 || fleet.list(named: name) == nil
             {
-                change = try await fleet.publisher.rollBack(name, to: revision, context)
+                change = try await fleet.replicator.change { [context] in
+                    try await fleet.publisher.rollBack(name, to: revision, context)
+                }
             } else {
                 try caller.demand(.admin, "to roll back only this node", request)
                 change = RolloutChange(

@@ -13,6 +13,7 @@ package final class FleetService: Sendable {
     let library: RolloutLibrary
     let table: Watched<FleetTable>
     let publisher: RolloutPublisher
+    let replicator: FleetReplicator
     let agent: SiteAgent
     private let node: NodeID
     private let records: SiteRecords
@@ -42,6 +43,9 @@ package final class FleetService: Sendable {
         publisher = RolloutPublisher(
             key: key, directory: directory, library: library, table: table, pins: pins,
             environment: environment,
+            logger: logger)
+        replicator = FleetReplicator(
+            node: node, directory: directory, publisher: publisher, table: table, environment: environment,
             logger: logger)
         reporter = Reporter(
             key: key, library: library, agent: agent, table: table, environment: environment, logger: logger)
@@ -78,10 +82,15 @@ package final class FleetService: Sendable {
             }
             group.addTask {
                 await PeriodicTask.run(every: .seconds(1), starting: .afterInterval) {
-                    await self.publisher.refresh()
+                    guard await self.publisher.hasDueRefresh, await self.replicator.runsRefreshes else {
+                        return
+                    }
+                    // If a peer stays busy, the refresh is still due at the next tick.
+                    try? await self.replicator.exclusively { await self.publisher.refresh() }
                 }
             }
             group.addTask { await self.dropRevokedNodes() }
+            group.addTask { await self.replicator.run() }
             group.addTask { await self.keepTableSaved() }
             group.addTask { await self.followSettings(apply) }
         }
@@ -124,14 +133,16 @@ package final class FleetService: Sendable {
 
     /// The sites that report to this node, and the sites of the inventory and cluster members that should.
     package var status: FleetStatus {
-        let (lists, table) = (library.lists.value.values, table.value)
+        let (lists, peers) = (library.lists.value.values, environment.value.headOfficePeers.map(\.node))
+        var table = table.value
+        for peer in peers { table.remove(peer) }
         let isOffice = environment.value.cluster.map {
             $0.isParent || $0.gossip.credentials.roles.contains(.rollout)
         }
         let hasOwn = lists.contains { $0.signer == node && !$0.rollout.removed }
         let revoked = Set(revocations.value?.keys ?? [])
         let members = (isOffice == true || hasOwn ? environment.value.cluster?.gossip.members ?? [] : [])
-            .filter { !revoked.contains($0.node) }.map { member in
+            .filter { !revoked.contains($0.node) && !peers.contains($0.node) }.map { member in
                 let name = member.name ?? String("\(member.node)".dropFirst(NodeID.prefix.count).prefix(12))
                 return FleetTable.Member(
                     member.node, name: name, site: FleetEnvironment.defaultSite(zone: member.zone, node: name)
@@ -149,8 +160,14 @@ package final class FleetService: Sendable {
 
     /// Returns the latest report of each node that claims one of these sites.
     package func reports(ofSites isIncluded: (String) -> Bool) -> [SignedReport] {
-        table.value.rows.values.filter { isIncluded($0.signed.report.site.name) }.map(\.signed)
+        let peers = environment.value.headOfficePeers.map(\.node)
+        return table.value.rows.values.filter {
+            isIncluded($0.signed.report.site.name) && !peers.contains($0.signed.node)
+        }.map(\.signed)
     }
+
+    /// The URLs of the head office's other nodes, to which enrolled sites can fail over.
+    package var headOfficeURLs: [String] { replicator.peerURLs }
 
     package var siteName: String { environment.value.site.name }
 
@@ -170,6 +187,7 @@ package final class FleetService: Sendable {
                 contact.refusal.map { "the parent \(parent.name) refuses this node's reports: \($0)" }
             }
             if let problem = environment.value.timeZoneProblem { problems.append(problem) }
+            problems += await replicator.problems
             let unrelayed = (table.value.rows.isEmpty ? [:] : await reporter.rejectionReasons).map {
                 "rollout \($0) is not passed on to this node's sites: \($1)"
             }

@@ -8,7 +8,7 @@ import SiteInventory
 import Support
 import Upstream
 
-/// Serves `GET /api/v1/fleet/sync`, where sites hand in reports and fetch signed lists.
+/// Serves `/api/v1/fleet/sync`, where sites hand in reports, and fetch or return signed lists.
 package struct SyncResponder: Responder {
     package static let path = Uplink.path
 
@@ -20,9 +20,12 @@ package struct SyncResponder: Responder {
         (self.fleet, self.isForMembers) = (fleet, isForMembers)
     }
 
+    package func takesUpload(_ method: HTTPMethod, _ target: String) -> Bool { method == .post }
+
     package func respond(to request: Request) -> Answer {
-        guard request.method == .get else {
-            return .now(.text(.methodNotAllowed, "only GET is allowed", headers: ["Allow": "GET"]))
+        guard request.method == .get || request.method == .post else {
+            return .now(
+                .text(.methodNotAllowed, "only GET and POST are allowed", headers: ["Allow": "GET, POST"]))
         }
         return .later {
             let (fields, environment) = (QueryFields(request.query), fleet.environment.value)
@@ -34,6 +37,7 @@ package struct SyncResponder: Responder {
                             .demand(.viewer, "to report to this node", request)
                     }
                 }
+                if request.method == .post { return try await fleet.recoverList(from: request) }
                 if let name = fields.values("rollout").first {
                     return try await list(name, request, environment.access)
                 }
@@ -70,6 +74,7 @@ package struct SyncResponder: Responder {
         var reply = SyncReply(
             to: report, sequence: row?.signed.report.sequence ?? 0, rollouts: fleet.library.rollouts)
         if record != nil {
+            reply.wanted = fleet.lostLists(in: report)
             // Clones would change the address back and forth.
             let isCurrent = outcome == .recorded && row?.isCloned == false
             reply.profileHash = await environment.checkIn(

@@ -104,6 +104,7 @@ actor Reporter {
 
     private func loop(_ uplink: Uplink, _ health: @Sendable () async -> NodeReport.Health) async {
         var forwarded: [NodeID: UInt64] = [:]
+        var returned: [String: ContinuousClock.Instant] = [:]
         var last = Contact()
         var (names, reportsSinceChange) = (Set<String>?.none, 0)
         while !Task.isCancelled {
@@ -127,6 +128,7 @@ actor Reporter {
                 isUrgent = reply.sequence > sequence
                 sequence = max(sequence, reply.sequence)
                 if last.outage != nil { agent.wake() }
+                await returnLists(for: reply, to: uplink, &returned)
                 try await fetchLists(reply.offers, from: uplink)
                 try await forward(to: uplink, &forwarded)
             } catch let refusal as Uplink.Refusal where refusal.status < 500 {
@@ -193,7 +195,26 @@ actor Reporter {
                 "report=\(Base64URL.encode(signed.bytes))", limit: 64 << 10, environment.value))
     }
 
+    /// Uploads the lists that a restored head office asks for, and the removals of rollouts that it offers again.
+    /// - Parameter retries: when to repeat each upload that has failed.
+    private func returnLists(
+        for reply: SyncReply, to uplink: Uplink, _ retries: inout [String: ContinuousClock.Instant]
+    ) async {
+        guard reply.profileHash != nil else { return }
+        for (name, list) in library.lists.value where retries[name].map({ $0 <= .now }) ?? true {
+            guard reply.wanted.contains(name) || reply.offers[name] ?? .max < list.rollout.serial else {
+                continue
+            }
+            do { try await uplink.upload(list, environment.value) } catch {
+                logger.debug("failed to return rollout \(name) to the head office: \(error)")
+                retries[name] = .now + environment.value.interval * 20
+            }
+        }
+    }
+
     private func fetchLists(_ offers: [String: UInt64], from uplink: Uplink) async throws {
+        // The nodes of a head office replicate their rollouts instead of installing them.
+        if case .member(let node) = uplink, environment.value.isHeadOfficePeer(node) { return }
         await agent.noteOffers(Set(offers.keys))
         for (name, serial) in offers {
             do {

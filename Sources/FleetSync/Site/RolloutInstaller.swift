@@ -139,9 +139,18 @@ struct RolloutInstaller: Sendable {
         let files = try content.moduleFiles()
         var survey = try await prefetcher.survey(content.imageReferences, files: files)
         if switchesEarly { try await switchTags(to: revision) }
+        if revision == rollout, record?.active.id != revision.id {
+            await records.transfers.begin(
+                revision, plainBytes: isReplica(of: revision) ? survey.neededBytes : 0)
+        }
         if !survey.missing.isEmpty, isReplica(of: revision) {
             try await checkSpace(for: survey, of: content)
-            guard try await fetch(survey, during: window(of: revision), report: report) else {
+            let isFetched = try await records.transfers.measure(
+                revision, limit: survey.neededBytes, counter: environment.wanBytes
+            ) {
+                try await fetch(survey, during: window(of: revision), report: report)
+            }
+            guard isFetched else {
                 return Self.progress(.waiting, survey, waitingForWindow(of: revision).detail)
             }
             survey = try await prefetcher.survey(content.imageReferences, files: files)

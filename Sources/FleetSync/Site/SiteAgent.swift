@@ -60,8 +60,17 @@ actor SiteAgent {
                 guard workers[signed.rollout.name]?.serial != signed.rollout.serial else { continue }
                 await restart(signed.rollout.name) {}
             }
-            let serials = lists.mapValues(\.rollout.serial)
-            _ = try? await library.lists.wait { $0.mapValues(\.rollout.serial) != serials }
+            for (name, signed) in lists
+            where signed.signer == node && (workers[name] != nil || records.records.value[name] != nil) {
+                // The node has become one of the rollout's publishers, whose tags must not be pinned.
+                do {
+                    try await restart(name) { try await self.installer(for: signed.rollout).release() }
+                } catch {
+                    logger.error("failed to release the installed revision of \(name): \(error)")
+                }
+                entries.update { $0[name] = nil }
+            }
+            _ = try? await library.lists.wait { $0 != lists }
         }
         for worker in workers.values { worker.task.cancel() }
         for worker in workers.values { await worker.task.value }
@@ -187,6 +196,8 @@ actor SiteAgent {
     private nonisolated func publish(_ progress: RolloutProgress, of rollout: Rollout) {
         var progress = progress
         progress.activeRevision = records.records.value[rollout.name]?.active.revision
+        let transfer = records.transfers.entry(for: rollout)
+        (progress.wanBytes, progress.plainBytes) = (transfer?.wanBytes, transfer?.plainBytes)
         let entry =
             rollout.removed && progress.state != .failed
             ? nil : NodeReport.Entry(serial: rollout.serial, progress)

@@ -16,6 +16,7 @@ package final class SiteRecords: Sendable {
     }
 
     let records: Watched<[String: Record]>
+    let transfers: TransferLedger
     private let file: StateFile
     /// The rollouts that were waiting at this node's first report and are not installed yet; nil before that report.
     let initialRollouts: Watched<Set<String>?>
@@ -24,6 +25,7 @@ package final class SiteRecords: Sendable {
 
     /// Blocks.
     package init(directory: String, logger: Logger) {
+        transfers = TransferLedger(directory: directory, logger: logger)
         file = StateFile("\(directory)/active.json")
         do { records = Watched(try file.read([String: Record].self) ?? [:]) } catch {
             logger.critical("\(directory)/active.json is corrupt; rollouts are activated again: \(error)")

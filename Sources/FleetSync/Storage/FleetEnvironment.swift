@@ -65,6 +65,10 @@ package struct FleetEnvironment: Sendable {
     package var deltaSize: @Sendable (Descriptor, Manifest, Repository, Set<Digest>) async -> Int64? = {
         _, _, _, _ in nil
     }
+    package var inventoryExchange = InventoryExchange()
+    package var failoverOffer: @Sendable () async throws -> FailoverOffer = { FailoverOffer() }
+    /// Returns the content bytes that the node has received over the WAN since its start.
+    package var wanBytes: @Sendable () -> Int64 = { 0 }
     package var reports = true
     package var requiresLogin = false
     package var acceptsSettings = true

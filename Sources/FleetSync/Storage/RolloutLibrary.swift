@@ -40,10 +40,10 @@ final class RolloutLibrary: Sendable {
     /// Stores a list whose signer is trusted.
     /// - Returns: false if the library already has it.
     @discardableResult
-    func add(_ signed: SignedRollout) async throws -> Bool {
+    func add(_ signed: SignedRollout, replacesSameSerial: Bool = false) async throws -> Bool {
         try await lock.locked {
             let (new, all) = (signed.rollout, lists.value)
-            if let known = all[new.name]?.rollout, known.serial >= new.serial {
+            if let known = all[new.name]?.rollout, known.serial >= new.serial + (replacesSameSerial ? 1 : 0) {
                 guard known != new else { return false }
                 throw Refusal(
                     description: known.removed

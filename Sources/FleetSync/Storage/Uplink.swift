@@ -39,10 +39,21 @@ enum Uplink: Hashable, Sendable {
         return environment.parents.map(Uplink.parent) + ordered.prefix(memberLimit).map { .member($0.node) }
     }
 
-    func get(_ query: String, limit: Int, _ environment: FleetEnvironment) async throws -> [UInt8] {
+    /// Returns a signed list to a head office that has lost it. The tunnel to a member cannot carry a request body.
+    func upload(_ list: SignedRollout, _ environment: FleetEnvironment) async throws(UpstreamFailure) {
+        guard case .parent(let parent) = self else { return }
+        var request = UpstreamRequest(parent.base.appending(Self.path), limit: 4096)
+        request.method = .change(
+            UpstreamWriteRequest(.post, contentType: "application/octet-stream", body: .bytes(list.bytes)))
+        _ = try await environment.transport.get(request).body.whole()
+    }
+
+    func get(_ query: String, at path: String = Uplink.path, limit: Int, _ environment: FleetEnvironment)
+        async throws -> [UInt8]
+    {
         switch self {
         case .parent(let parent):
-            let location = parent.base.appending(Self.path)
+            let location = parent.base.appending(path)
             var request = UpstreamRequest(
                 UpstreamURL(origin: location.origin, path: location.path, query: query), limit: Int64(limit))
             request.timeout = .seconds(20)
@@ -55,7 +66,7 @@ enum Uplink: Hashable, Sendable {
         case .member(let node):
             var bytes: [UInt8] = []
             while let network = environment.cluster?.network, bytes.count <= limit {
-                let request = TunneledRequest("\(Self.path)?\(query)", offset: Int64(bytes.count))
+                let request = TunneledRequest("\(path)?\(query)", offset: Int64(bytes.count))
                 let reply = try await network.tunnel(request, at: node, until: .now + .seconds(20))
                 guard reply.status == 200 else { throw Refusal(status: Int(reply.status), body: reply.body) }
                 bytes += reply.body

@@ -1,0 +1,24 @@
+/// The settings that decide whether sites can use one head office node in place of another.
+package struct FailoverOffer: Codable, Sendable {
+    /// Nil if the node has no TLS certificate.
+    package var url: String?
+    package var isLoopback = false
+    /// The hosted registries and modules, and the registries' DNS names.
+    package var hosted: [String] = []
+    /// Whether all hosted content is replicated or in a bucket.
+    package var isReplicated = true
+
+    package init() {}
+
+    /// Returns why the sites of the node with the offer `own` cannot use this one, or nil.
+    func obstacle(for own: FailoverOffer) -> String? {
+        if url == nil || isLoopback && !own.isLoopback {
+            return
+                "it has no HTTPS address that sites can reach; check its node.listen, and see edgenode tls grants"
+        }
+        if hosted != own.hosted {
+            return "give both nodes the same registry.hosts, [[registry.hosted]] and [[go.hosted]]"
+        }
+        return isReplicated && own.isReplicated ? nil : "set replicas = 2 in the hosted tables of both nodes"
+    }
+}
