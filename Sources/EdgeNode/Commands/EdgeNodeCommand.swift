@@ -59,7 +59,7 @@ struct EdgeNodeCommand: AsyncParsableCommand {
             let words = (isHelper ? ["credentials"] : []) + CommandLine.arguments.dropFirst()
             if let failure = unknownCommand(words) { throw failure }
             var command = try parseAsRoot(words)
-            if needsCallerAccess(command) { ProcessUser.keepFileAccess() }
+            try preparePrivileges(for: command)
             if var waiting = command as? any AsyncParsableCommand {
                 try await waiting.run()
             } else {
@@ -81,8 +81,18 @@ struct EdgeNodeCommand: AsyncParsableCommand {
         }
     }
 
-    private static func needsCallerAccess(_ command: any ParsableCommand) -> Bool {
-        (command as? any CallerFileCommand)?.needsCallerAccess == true
+    /// Must run before the first suspension. libdispatch then parks the main thread, and glibc no longer changes its user.
+    private static func preparePrivileges(for command: any ParsableCommand) throws {
+        guard geteuid() == 0 else { return }
+        if (command as? any CallerFileCommand)?.needsCallerAccess == true { ProcessUser.keepFileAccess() }
+        if let run = command as? RunCommand, let loaded = try? ConfigurationFile.load(run.options.config) {
+            let path = loaded.parsed.configuration.node.dataDirectory
+            try DataDirectory(path).becomeOwner(permanently: true)
+            guard geteuid() != 0 else { return }
+            // The defaults of both depend on HOME, which has changed.
+            setenv("EDGENODE_NODE_DATA_DIR", path, 1)
+            if let file = loaded.file { setenv("EDGENODE_CONFIG", file, 1) }
+        }
     }
 
     /// Returns a failure that suggests the intended command, or nil if the command exists or none is similar.
