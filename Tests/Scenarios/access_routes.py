@@ -74,11 +74,12 @@ NODE_ROWS = [
     Row('"/"', "/?image=mirror.test/public/app", reading("status"), {200, 404}),
     Row("statusPath", "/api/v1/fleet", reading("status"), {200}),
     Row("statusPath", "/api/v1/fleet?site=absent", {"DELETE": "administrator"}, {400}),
-    Row("rolloutsPath", "/api/v1/rollouts/absent", {"GET": "administrator", "POST": "administrator", "DELETE": "administrator"}, {400}),
+    Row("rolloutsPath", "/api/v1/rollouts/absent", {**reading("revisions"), "POST": "administrator", "DELETE": "administrator"}, {400}),
     Row("SiteChange.path", "/api/v1/sites?site=absent", {**reading("operator"), "POST": "administrator"}, {400}),
     Row("JoinRequest.path", "/api/v1/sites/join", {"POST": "nothing"}, {400}),
     # Only an enrolled node may read this.
     Row("SiteProfile.path", "/api/v1/sites/self", {}, set()),
+    Row("rolloutsPath", "/api/v1/rollouts/absent/plan", {"POST": "administrator"}, {400}),
     Row("SyncResponder.path", "/api/v1/fleet/sync?rollout=absent", {"GET": "settings"}, {404}),
     Row("Self.pinsPath", "/api/v1/pins?pattern=absent", {**reading("operator"), "POST": "operator", "DELETE": "operator"}, {200}),
     Row("Self.peersPath", "/api/v1/peers", reading("operator"), {200}),

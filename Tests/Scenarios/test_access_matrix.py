@@ -105,6 +105,8 @@ def is_allowed(need, caller, content, setup, is_branch):
             "status": sees_status,
             "operator": caller.role in ("operator", "admin"),
             "administrator": caller.role == "admin",
+            # Other logins need the right to pull everything; the model does not search for that.
+            "revisions": caller.role in ("deployer", "admin") or (None if caller.role else False),
             "login": is_valid,
             "exchange": caller.name == "person",
             "token": is_valid or caller.header is None,

@@ -3,10 +3,11 @@
 import os
 import subprocess
 
-from harness import PROGRAM, ROOT
+from harness import PROGRAM, ROOT, wait_until
 from layer_updates import APP, builds
 from requirements import PREVIOUS, needs_previous, needs_root
-from rollouts import RolloutScenario
+from rollouts import RolloutScenario, progress
+from upstreams import Image
 
 
 @needs_previous
@@ -33,6 +34,22 @@ class Mixed(RolloutScenario):
                 self.cut(shop)
                 self.assert_runs(shop, "v2", new)
                 self.assert_delta(shop)
+
+    def test_candidates_during_an_upgrade_of_the_head_office(self):
+        self.programs = [PREVIOUS, PREVIOUS, PROGRAM]
+        self.office(Image("1"), Image("2"), Image("3"))
+        self.create()
+        self.create("--canary", "absent", source=f"{APP}:v2")
+        self.hq.program = PROGRAM
+        for option in "--dry-run", "--if-revision=1":
+            words = ["rollout", "create", "till", "--from", f"{APP}:v3", "--to", "*", option]
+            self.assertIn("upgrade it", self.hq.command(*words, check=False).stderr)
+        self.restart(self.hq)
+        self.assertEqual(self.create("--canary", "shop-a", "--canary-time", "1h", source=f"{APP}:v3")["revision"], 3)
+        self.shop("shop-a")
+        self.reaches("shop-a", "complete")
+        self.shop("shop-b")
+        wait_until(lambda: progress(self.hq, "shop-b").get("active_revision") == 1, "the released revision")
 
     def test_remote_commands_work_in_both_directions(self):
         old, _ = builds()

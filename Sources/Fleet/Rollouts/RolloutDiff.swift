@@ -28,6 +28,8 @@ package struct RolloutDiff: Codable, Sendable, Equatable {
                 return Change(kind: kind, action: action, name: name, old: before[name], new: after[name])
             }
         }
+        // A rollback keeps the former canaries as targets.
+        if old?.delivery.targets == new.delivery.targets { changes.removeAll { $0.name == "--to" } }
     }
 
     /// Counts the images and modules and names the options, as in `1 changed, 2 dropped, --window`.
