@@ -49,7 +49,10 @@ class SiteScenario(Scenario):
         """Returns a node that has neither joined nor started."""
         node = self.node()
         node.environment["EDGENODE_CLUSTER_LISTEN"] = f"127.0.0.1:{free_port()}"
-        node.configure(f'[node]\nname = "{name}"\n{more}{FAST}')
+        # With `public = false`, a node ignores its parent's registries. A closed proxy port keeps it local instead.
+        node.environment["HTTPS_PROXY"] = f"http://127.0.0.1:{free_port()}"
+        registry = "" if "[registry]" in more else "[registry]\n"
+        node.configure(f'{registry}[node]\nname = "{name}"\n{more}{FAST}')
         node.ask = partial(ask_tls, node)
         return node
 
