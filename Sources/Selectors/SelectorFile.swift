@@ -37,7 +37,14 @@ package enum SelectorFile {
     /// - Parameter warnings: receives the places that may name an image and were skipped.
     /// - Throws: `CommandFailure` naming the file and the line that cannot be parsed.
     package init?(_ argument: String, warnings: inout [String]) throws(CommandFailure) {
-        let argument = Self.program(in: argument) ?? argument
+        let program = Self.program(in: argument)
+        var ignored: [String] = []
+        if let program, let location = try? Self.images(below: argument, warnings: &ignored).first?.location {
+            warnings.append(
+                "\(location): skipped all images below \(argument), which stands for \(program); "
+                    + "name that file and the manifests as separate sources")
+        }
+        let argument = program ?? argument
         guard !["http://", "https://"].contains(where: argument.hasPrefix) else {
             throw CommandFailure(
                 .usage, "\(argument) is a URL; name an image without its scheme, or download the list first")

@@ -52,7 +52,7 @@ class Pages(RolloutScenario):
         words = [
             "/usr/bin/chromium", "--headless", "--no-sandbox", "--disable-gpu", f"--user-data-dir={self.hq.folder}/chromium",
             "--disable-background-networking", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--no-proxy-server",
-            "--hide-scrollbars", f"--window-size={width},2400", "--dump-dom", self.frames.url,
+            "--hide-scrollbars", f"--window-size={width},{1000 if name == 'status-40' else 2400}", "--dump-dom", self.frames.url,
         ]
         if folder := os.environ.get("SCREENSHOTS"):
             words.append(f"--screenshot={folder}/{name}-{width}.png")
@@ -96,6 +96,7 @@ class Pages(RolloutScenario):
             page = self.expect(self.hq.ask("GET", f"/?{query}", token("operator")), 200).body.decode()
             self.assertEqual(re.findall(r'site=shop-(\d+)"', page), expected, query)
             self.assertNotIn("<script", page)
+        self.assertIn("96 % saved at 665 complete sites", self.hq.ask("GET", "/?rollout=till").body.decode())
         self.assertIn("&amp;state=offline&amp;sort=sites.0", self.hq.ask("GET", "/?fleet&state=offline").body.decode())
         self.assertEqual(self.view("site", "/?site=shop-012", 390)["tables"], 2)
         self.assertEqual(self.view("image", f"/?image={APP}", 390)["tables"], 1)

@@ -33,7 +33,7 @@ class AfterSetup(SiteScenario):
             "site=shop-oslo": ["has never reported"],
             "image=site/till": [f"docker pull {hq.host}/site/till:8-fix", "8-fix hosted 20", Image("9").digest],
             "rollout=till": [
-                "the others get revision 1", "22:00-06:00", "site/till:9 dropped", "site/till:8-fix added",
+                "the others get revision 1", "22:00-06:00", f"{hq.host}/site/till:9 dropped", "site/till:8-fix added",
                 "revision 2 candidate", "revision 1 released", "0 of 1 complete",
             ],
             "rollout=till&revision=1": [Image("9").digest, "Window any time"],
@@ -50,7 +50,7 @@ class AfterSetup(SiteScenario):
         for command in commands:
             self.assertIn("--pinnedpubkey", command)
             script = subprocess.run([*shlex.split(command), "--noproxy", "*"], capture_output=True, text=True, timeout=60, check=True)
-            self.assertIn("GOPROXY", script.stdout)
+            self.assertIn(f"https://127.0.0.1:{hq.port}", script.stdout)
 
 
 class WithMembers(RolloutScenario):

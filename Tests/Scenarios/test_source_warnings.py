@@ -91,3 +91,5 @@ class SourceWarnings(RolloutScenario):
         self.assertEqual(reported(hq.command("config", "check").stderr), expected)
         self.restart(hq)
         wait_until(lambda: reported(hq.log) == expected, "the node logs the warnings")
+        (top / "go.mod").write_text("module corp.test/till\n")
+        self.assertIn("operators.yaml:2: skipped all images below", hq.command("warm", top).stderr)

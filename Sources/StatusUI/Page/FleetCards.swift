@@ -41,7 +41,7 @@ enum FleetCards {
     }
 
     /// The bytes that a rollout's newest revision has cost, beside those of a plain pull.
-    static func transfer(of rollout: FleetStatus.Summary) -> String {
+    static func transfer(of rollout: FleetStatus.Summary, _ sites: [RolloutProgress]) -> String {
         var figures = unreported
         if let sent = rollout.wanBytes, let plain = rollout.plainBytes {
             func bar(_ bytes: Int64, _ tone: Table.Tone) -> String {
@@ -49,13 +49,22 @@ enum FleetCards {
                 return
                     "<div class=\"bar\"><i class=\"\(tone.rawValue)\" style=\"width:\(percent)%\"></i></div>"
             }
-            let saved = sent < plain ? "; \(Int(Double(plain - sent) / Double(plain) * 100)) % saved" : ""
             figures = """
                 <p class="big">\(Markup.bytes(sent)) <small>sent</small></p>\(bar(sent, .busy))\(bar(plain, .soft))
-                <p>\(Markup.bytes(plain)) for a plain pull\(saved)</p>
+                <p>\(Markup.bytes(plain)) for a plain pull</p>\(saving(at: sites))
                 """
         }
         return "<article><h2>WAN traffic</h2>\(figures)</article>"
+    }
+
+    /// Counts only complete sites, because the bytes that a site has yet to fetch are no saving.
+    private static func saving(at sites: [RolloutProgress]) -> String {
+        let complete = sites.filter { $0.state == .complete && $0.wanBytes != nil && $0.plainBytes != nil }
+        let sent = complete.compactMap(\.wanBytes).reduce(0, +)
+        let plain = complete.compactMap(\.plainBytes).reduce(0, +)
+        guard sent < plain else { return "" }
+        let percent = Int(Double(plain - sent) / Double(plain) * 100)
+        return "<p class=\"soft\">\(percent) % saved at \(pluralize(complete.count, "complete site"))</p>"
     }
 
     private static let unreported = "<p>No site has reported its traffic.</p>"

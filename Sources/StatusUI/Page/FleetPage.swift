@@ -44,6 +44,7 @@ struct FleetPage {
             fleet.sites.count > Self.fewSites
             ? "<p><a href=\"/?fleet\">All \(fleet.sites.count) sites</a></p>" : ""
         return overview + Markup.section("Sites", sites(limit: Self.fewSites) + more)
+            + "<h2 class=\"part\">This node</h2>"
     }
 
     var page: Page {

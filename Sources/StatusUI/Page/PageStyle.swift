@@ -23,7 +23,7 @@ extension Page {
         .cards{display:grid;grid-template-columns:repeat(auto-fit,minmax(min(100%,15.5rem),1fr));gap:1rem;margin-top:1rem}
         section,article{background:var(--card);border:1px solid var(--edge);border-radius:.5rem;padding:1rem;min-width:0}
         section{margin-top:1rem}
-        .big{font-size:1.6rem;line-height:1.2}
+        .part{font-size:1.3rem;margin:1.5rem 0 0}.big{font-size:1.6rem;line-height:1.2}
         svg{display:block;width:100%;height:6rem;border:solid var(--soft);border-width:0 0 1px 1px}.all{fill:transparent}g:hover .all{fill:var(--edge)}
         .served{fill:var(--served)}.line{fill:var(--line)}
         .key{display:inline-block;width:.8em;height:.8em;border-radius:.15em;margin-right:.3em}

@@ -12,6 +12,7 @@ struct RolloutPage {
     let history: RolloutHistory?
     /// Nil unless the viewer has asked for the list of sites.
     let filter: SiteFilter?
+    let registryHost: String?
     let order: Table.Order
 
     private var link: String { Table.link("rollout", rollout.name) }
@@ -36,16 +37,20 @@ struct RolloutPage {
                 "Canaries",
                 canaries.html(order, limit: Self.fewSites) + Self.rest(of: canaries, after: Self.fewSites))
             + content + revisions
+        let failed = rollout.states[RolloutProgress.State.failed.rawValue] ?? 0
+        let failures =
+            failed == 0
+            ? "" : " It failed at \(Markup.link(link + "&state=failed", pluralize(failed, "site")))."
         let tone: Table.Tone =
-            rollout.states[RolloutProgress.State.failed.rawValue] ?? 0 > 0
+            failed > 0
             ? .bad : rollout.sites > 0 && rollout.complete == rollout.sites ? .good : .busy
         return Page(
             title: rollout.name, refresh: true,
             """
             <h1>\(Markup.escaped(rollout.name)) <small>rollout</small></h1>
-            <div class="banner \(tone.rawValue)"><p class="state">Revision \(rollout.revision) \(state).</p>\
+            <div class="banner \(tone.rawValue)"><p class="state">Revision \(rollout.revision) \(state).\(failures)</p>\
             \(Self.origin(created: rollout.created, restores: rollout.restores, newest))</div>
-            <div class="cards">\(FleetCards.progress(of: rollout, title: "Sites"))\(FleetCards.transfer(of: rollout))\
+            <div class="cards">\(FleetCards.progress(of: rollout, title: "Sites"))\(FleetCards.transfer(of: rollout, sites.map(progress)))\
             <article><h2>Delivery</h2>\(Self.describe(rollout.delivery))</article></div>
             \(filter == nil ? details : "")\(Markup.section("Sites", siteList))
             """)
@@ -75,7 +80,7 @@ struct RolloutPage {
 
     private static func describe(_ delivery: Rollout.Delivery) -> String {
         func list(_ selectors: [SiteSelector]) -> String {
-            selectors.isEmpty ? "none" : selectors.map(\.rawValue).joined(separator: ", ")
+            selectors.isEmpty ? "none" : selectors.map(\.rawValue).joined(separator: " or ")
         }
         let rows: [(String, String)] = [
             ("Targets", list(delivery.targets)), ("Canaries", list(delivery.canaries)),
@@ -91,6 +96,15 @@ struct RolloutPage {
 
     // MARK: revisions
 
+    /// Returns the name by which clients pull an image. They would look for a short hosted name on Docker Hub.
+    private func qualified(_ image: String) -> String {
+        let registry = image.prefix { $0 != "/" }
+        guard let registryHost, registry != "localhost", !registry.contains(where: ".:".contains) else {
+            return image
+        }
+        return "\(registryHost)/\(image)"
+    }
+
     private func html(_ table: Table) -> String {
         table.html(order, limit: Self.nameLimit) + Self.rest(of: table, after: Self.nameLimit)
     }
@@ -99,7 +113,10 @@ struct RolloutPage {
         let images = Table(
             id: "images", heads: ["image", "digest"],
             rows: revision.images.map { image in
-                [Table.Cell(image.repository + (image.tag.map { ":\($0)" } ?? "")), Table.Cell(image.digest)]
+                [
+                    Table.Cell(qualified(image.repository) + (image.tag.map { ":\($0)" } ?? "")),
+                    Table.Cell(image.digest),
+                ]
             })
         let modules = html(
             Table(id: "modules", heads: ["module"], rows: revision.modules.map { [Table.Cell($0)] }))
@@ -124,7 +141,8 @@ struct RolloutPage {
                     change.kind == .image
                         ? value.split(separator: " ").map { $0.prefix(19) }.joined(separator: " ") : value
                 }
-                return [Table.Cell(change.name), Table.Cell(change.action.rawValue, tone: tone)]
+                let name = change.kind == .image ? qualified(change.name) : change.name
+                return [Table.Cell(name), Table.Cell(change.action.rawValue, tone: tone)]
                     + values.map { Table.Cell($0) }
             })
         return Markup.section(
