@@ -1,0 +1,91 @@
+"""The setup script of an enrolled site, run below a temporary root (docs/clients.md)."""
+
+import subprocess
+import tempfile
+import tomllib
+from pathlib import Path
+
+from harness import wait_until
+from ports import free_port
+from sites import SiteScenario
+
+HOSTS = "127.0.0.1 localhost\n198.51.100.1 hq.corp.example\n"
+CERTS = "/etc/containerd/certs.d"
+
+
+class Script(SiteScenario):
+    def open_shop(self, has_same_port=True):
+        port = free_port()
+        self.host = f"hq.corp.example:{port}"
+        self.head_office(f'[registry]\npublic = false\nhosts = ["{self.host}"]\n')
+        self.shop = self.machine("oslo-1")
+        if has_same_port:
+            self.shop.environment["EDGENODE_NODE_LISTEN"] = f"127.0.0.1:{port}"
+        self.shop.command("join", self.add_site("oslo"))
+        self.shop.start()
+        wait_until(lambda: self.host.encode() in self.shop.ask("GET", "/client-config/podman").body, "the shop learns the name", 30)
+
+    def till(self, files):
+        """Creates a root directory with these files in /etc."""
+        self.etc = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-"))) / "etc"
+        for name, text in {"hosts": HOSTS, **files}.items():
+            (self.etc / name).parent.mkdir(parents=True, exist_ok=True)
+            (self.etc / name).write_text(text)
+
+    def apply(self, target, status=0):
+        script = self.expect(self.shop.ask("GET", f"/client-config/{target}"), 200).body.decode()
+        result = subprocess.run(["sh", "-s", self.etc.parent], input=script, capture_output=True, text=True, timeout=60, check=False)
+        self.assertEqual(result.returncode, status, result.stderr)
+        return result.stdout + result.stderr
+
+    def read(self, name):
+        return (self.etc / name).read_text()
+
+    def test_docker_gets_entries_in_etc_hosts(self):
+        self.open_shop()
+        self.till({})
+        target = f"docker?url=https://10.0.0.1:{self.shop.port}&url=https://10.0.0.2:{self.shop.port}"
+        self.assertIn("maps hq.corp.example", self.apply(target))
+        self.assertNotIn("wrote", self.apply(target))
+        self.assertEqual(self.read("hosts"), "10.0.0.1 hq.corp.example # edgenode\n10.0.0.2 hq.corp.example # edgenode\n" + HOSTS)
+        self.assertIn("BEGIN CERTIFICATE", self.read(f"docker/certs.d/{self.host}/edgenode.crt"))
+        (self.etc / "hosts").write_text(self.read("hosts") + "10.0.0.9 printer\n")
+        self.apply("uninstall")
+        self.assertEqual(self.read("hosts"), HOSTS + "10.0.0.9 printer\n")
+
+        node = {"edgenode/cluster.toml": "", "nsswitch.conf": "hosts: files dns\n"}
+        self.till(node)
+        self.apply("docker")
+        self.assertEqual(self.read("hosts"), "127.0.0.1 hq.corp.example. # edgenode\n" + HOSTS)
+        for files in {"resolv.conf": "nameserver 127.0.0.53\n"}, {"nsswitch.conf": "hosts: files resolve dns\n"}:
+            self.till(node | files)
+            self.assertIn("would cut off edgenode", self.apply("docker", 73))
+            self.assertEqual(self.read("hosts"), HOSTS)
+
+    def test_another_port_is_a_problem_only_for_docker(self):
+        self.open_shop(has_same_port=False)
+        self.till({})
+        self.assertIn("do not listen on port", self.apply("docker", 73))
+        self.assertEqual(self.read("hosts"), HOSTS)
+        self.apply("podman")
+        self.assertIn(f'prefix = "{self.host}"', self.read("containers/registries.conf.d/edgenode.conf"))
+
+    def test_containerd_gets_its_config_path(self):
+        self.open_shop()
+        name, old, new = "containerd/config.toml", "io.containerd.grpc.v1.cri", "io.containerd.cri.v1.images"
+        for plugin, text in (
+            (old, f'version = 2\n[plugins."{old}".cni]\nbin_dir = "/usr/lib/cni"\n'),
+            (new, f"version = 3\n[plugins.'{new}'.registry]\n  config_path = ''\n[plugins.other]\nconfig_path = 'x'\n"),
+            (new, "version = 3\n"),
+            ("cri", 'root = "/data"\n'),
+        ):
+            self.till({name: text})
+            self.apply("containerd")
+            self.assertNotIn("config_path", self.apply("containerd"))
+            self.assertEqual(tomllib.loads(self.read(name))["plugins"][plugin]["registry"], {"config_path": CERTS})
+            self.apply("uninstall")
+            self.assertEqual(self.read(name), text)
+        for status, text in (0, 'disabled_plugins = ["cri"]\n'), (73, '[plugins.cri.registry.mirrors."docker.io"]\n'):
+            self.till({name: text})
+            self.apply("containerd", status)
+            self.assertEqual(self.read(name), text)
