@@ -42,6 +42,7 @@ package struct WarmRequest {
             programs += [file] + modules
         case .list(let lines):
             var failures: [CommandFailure] = []
+            let countBefore = imageNames.count
             for line in lines where failures.count < 20 {
                 do throws(CommandFailure) { try add(line, parser) } catch {
                     if line.isInferred {
@@ -50,6 +51,10 @@ package struct WarmRequest {
                         failures.append(line.failure(error))
                     }
                 }
+            }
+            if !lines.isEmpty, lines.allSatisfy(\.isInferred), imageNames.count == countBefore {
+                throw CommandFailure(
+                    .badData, (warnings + ["\(subject) names no usable image"]).joined(separator: "\n"))
             }
             if let first = failures.first {
                 throw CommandFailure(first.status, failures.map(\.message).joined(separator: "\n"))

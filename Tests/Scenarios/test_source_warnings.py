@@ -91,5 +91,9 @@ class SourceWarnings(RolloutScenario):
         self.assertEqual(reported(hq.command("config", "check").stderr), expected)
         self.restart(hq)
         wait_until(lambda: reported(hq.log) == expected, "the node logs the warnings")
+        (top / "values.yaml").write_text("image: unlisted.test/app:1\n")
+        for command in ["warm"], ["export", "--output", hq.folder / "empty.tar"], ["rollout", "create", "x", "--to", "*", "--from"]:
+            result = hq.command(*command, top / "values.yaml", check=False)
+            self.assertEqual((result.returncode, reported(result.stderr)), (65, ["values.yaml:1"]))
         (top / "go.mod").write_text("module corp.test/till\n")
         self.assertIn("operators.yaml:2: skipped all images below", hq.command("warm", top).stderr)

@@ -158,6 +158,7 @@ struct ExportCommand: AsyncParsableCommand {
             }
             for file in sums { add(file, to: &request) }
         case .list(let lines):
+            let countBefore = request.images.count
             for line in lines {
                 do throws(CommandFailure) {
                     if let warning = try parser.checkClientName(of: line, isStrict: true) {
@@ -169,6 +170,9 @@ struct ExportCommand: AsyncParsableCommand {
                     guard line.isInferred else { throw line.failure(error) }
                     Terminal.printError("warning: \(line.location ?? subject): skipped: \(error.message)")
                 }
+            }
+            if !lines.isEmpty, lines.allSatisfy(\.isInferred), request.images.count == countBefore {
+                throw CommandFailure(.badData, "\(subject) names no usable image")
             }
         }
     }
