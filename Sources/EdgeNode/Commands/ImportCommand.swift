@@ -2,6 +2,7 @@ import ArgumentParser
 import Bundles
 import Glibc
 import NodeConfig
+import NodeEnvironment
 import Support
 
 struct ImportCommand: AsyncParsableCommand {
@@ -15,8 +16,8 @@ struct ImportCommand: AsyncParsableCommand {
 
             Image digests, module checksums and bundle signatures are verified without network access. \
             Content that is already in the store is skipped, so you can rerun an interrupted import. Works \
-            with or without a running node; a running node must be able to read PATH. Exits with 1 if any \
-            content was refused.
+            with or without a running node; a running node must be able to read PATH, unless it is a file and \
+            you use sudo. Exits with 1 if any content was refused.
 
             An import into a hosted registry or of a hosted module is a push: it is replicated, overrides an \
             earlier deletion and cannot move an immutable tag.
@@ -51,13 +52,21 @@ struct ImportCommand: AsyncParsableCommand {
         let configuration = try options.load().configuration
         // The running node may have read its configuration before a key was added.
         let trusted = trust + configuration.import.trustedKeys.map(\.description)
-        let request = ImportRequest(
-            path: try Self.resolved(path), name: name, isPublic: isPublic, trusted: trusted)
+        let source = try Self.resolved(path)
         let line = ProgressLine()
         let summary = try await StoreAccess.withStore(configuration) { store in
-            try await store.importing(request) { progress in
-                let share = progress.total.map { "\(progress.done) of \($0)" } ?? "\(progress.done)"
-                line.show("importing: \(share) objects, \(ByteSize.rounded(progress.bytes)) read")
+            func importing(_ path: String) async throws -> ImportSummary {
+                let request = ImportRequest(path: path, name: name, isPublic: isPublic, trusted: trusted)
+                return try await store.importing(request) { progress in
+                    let share = progress.total.map { "\(progress.done) of \($0)" } ?? "\(progress.done)"
+                    line.show("importing: \(share) objects, \(ByteSize.rounded(progress.bytes)) read")
+                }
+            }
+            do { return try await importing(source) } catch let failure as CommandFailure {
+                guard failure.status == .noInput, store is NodeClient, ImportCopy.isPossible(of: source)
+                else { throw failure }
+                return try await ImportCopy.with(
+                    source, in: DataDirectory(configuration.node.dataDirectory), importing)
             }
         }
         line.end()

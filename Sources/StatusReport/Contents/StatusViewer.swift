@@ -89,7 +89,11 @@ extension StatusViewer {
     /// Returns the fleet's status as the caller may see it.
     package func view(of fleet: FleetStatus) -> FleetStatus {
         var view = seesMessages ? fleet : fleet.hidingMessages(behind: NodeStatus.hiddenMessage)
-        if !seesRolloutContent {
+        if seesRolloutContent {
+            // A deployer must learn why its rollout has failed.
+            view.rollouts = fleet.rollouts
+            for index in view.sites.indices { view.sites[index].rollouts = fleet.sites[index].rollouts }
+        } else {
             for index in view.rollouts.indices { view.rollouts[index].images = nil }
         }
         return view
