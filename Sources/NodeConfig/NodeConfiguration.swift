@@ -98,10 +98,7 @@ extension NodeConfiguration {
             for issue in hidden where !reader.issues.contains(issue) {
                 reader.report(issue.source, issue.key, issue.message)
             }
-            (configuration.enrollment, configuration.siteConflicts) = (enrollment, defaults.conflicts)
-            (configuration.fleet.site, configuration.fleet.labels) = (
-                enrollment.profile.site.name, enrollment.profile.site.labels
-            )
+            defaults.complete(&configuration)
         }
         reader.reportUnknown()
         guard reader.issues.isEmpty else {

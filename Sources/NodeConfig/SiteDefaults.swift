@@ -1,3 +1,4 @@
+import Gossip
 import SiteInventory
 import Support
 import Upstream
@@ -15,7 +16,7 @@ struct SiteDefaults {
     /// A TOML document that is read after the configuration files.
     private(set) var text = ""
     /// The explicit settings that replace those of the site, or that have no effect.
-    private(set) var conflicts: [String] = []
+    private var conflicts: [String] = []
     let files: SiteEnrollment.Files
     private let enrollment: SiteEnrollment
     private let explicit: NodeConfiguration
@@ -33,6 +34,38 @@ struct SiteDefaults {
         addFleet()
         addCluster()
         addAccessRule()
+        checkHostedContent()
+    }
+
+    /// Adds the enrollment to a configuration that was read with `text`, and restores the values that environment
+    /// variables must not override.
+    func complete(_ configuration: inout NodeConfiguration) {
+        let profile = enrollment.profile
+        (configuration.enrollment, configuration.siteConflicts) = (enrollment, conflicts)
+        (configuration.fleet.site, configuration.fleet.labels) = (profile.site.name, profile.site.labels)
+        let keys = configuration.fleet.trustedKeys
+        configuration.fleet.trustedKeys += profile.signers.compactMap { try? NodeID(parsing: $0) }.filter {
+            !keys.contains($0)
+        }
+        if enrollment.authority != nil, !configuration.upstream.caFiles.contains(files.authority) {
+            configuration.upstream.caFiles.append(files.authority)
+        }
+    }
+
+    private mutating func checkHostedContent() {
+        let (content, upstreams) = (enrollment.profile.hostedContent, explicit.go.upstreams)
+        let listed = explicit.registry.entries.map(\.upstream.host.text)
+        for name in content.filter({ $0.hasPrefix("oci/") }).map({ $0.dropFirst(4) })
+        where !explicit.registry.takesOthers && !listed.contains(String(name)) {
+            conflicts.append(
+                "registry.public = false blocks the head office's registry \(name), which has no [[registry.upstream]]"
+            )
+        }
+        if upstreams.entries.isEmpty || upstreams.endsWithOff,
+            content.contains(where: { $0.hasPrefix("go/") })
+        {
+            conflicts.append("\"off\" in go.upstreams blocks the head office's modules")
+        }
     }
 
     private mutating func set(_ key: String, _ value: String) {

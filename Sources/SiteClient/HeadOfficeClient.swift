@@ -1,5 +1,6 @@
 import AsyncHTTPClient
 import Certificates
+import Glibc
 import Logging
 import NIOCore
 import NIOPosix
@@ -21,9 +22,11 @@ package struct HeadOfficeClient: Sendable {
     private static let timeout = Duration.seconds(30)
 
     private var settings: HTTPUpstreamClient.Configuration
+    private let directory: String
 
     /// Blocks.
     package init(_ configuration: NodeConfiguration) throws {
+        directory = SiteEnrollment.Files(dataDirectory: configuration.node.dataDirectory).directory
         settings = HTTPUpstreamClient.Configuration(
             redirects: RedirectPolicy(configured: [], redirectHosts: [], onlyRedirectHosts: true))
         settings.proxies = try NodeSecrets.proxies(configuration.upstream)
@@ -31,8 +34,18 @@ package struct HeadOfficeClient: Sendable {
         settings.connectTimeout = max(configuration.upstream.connectTimeout, .seconds(10))
     }
 
-    /// Replaces the CAs that are trusted besides the system's.
-    mutating func trust(_ file: String) { settings.certificateAuthorities = [file] }
+    /// Runs `body` with a client that trusts only the system's CAs and `authority`, or with this one if that is nil.
+    func trusting<Value>(_ authority: String?, _ body: (HeadOfficeClient) async throws -> Value) async throws
+        -> Value
+    {
+        guard let authority else { return try await body(self) }
+        let file = StateFile("\(directory)/pending-\(getpid()).crt")
+        try await file.save(Array(authority.utf8))
+        defer { unlink(file.path) }
+        var client = self
+        client.settings.certificateAuthorities = [file.path]
+        return try await body(client)
+    }
 
     /// Returns the head office's CA. The download is authenticated by the fingerprint alone, and sends no secret.
     func authority(of base: UpstreamURL, fingerprint: Digest) async throws -> Certificate {
@@ -44,7 +57,7 @@ package struct HeadOfficeClient: Sendable {
         for file in settings.certificateAuthorities {
             if let known = find(in: try await StateFile(file).load() ?? []) { return known }
         }
-        guard let found = find(in: try await getUnverified(base.appending("client-config/ca.crt"))) else {
+        guard let found = find(in: try await downloadAuthority(from: base)) else {
             throw CommandFailure(
                 .badData,
                 "\(base.origin) does not have the CA that the token names, so the token was not sent; check that the "
@@ -53,7 +66,22 @@ package struct HeadOfficeClient: Sendable {
         return found
     }
 
-    private func getUnverified(_ url: UpstreamURL) async throws -> [UInt8] {
+    /// Returns another certificate for the key of the known CA, as `edgenode tls init` creates to permit more names.
+    /// The result is not authenticated until a connection has been verified with it.
+    func reissuedAuthority(for enrollment: SiteEnrollment) async throws -> Certificate? {
+        guard let known = Certificate.all(pem: enrollment.authority ?? "").first else { return nil }
+        for parent in enrollment.parents {
+            guard let bytes = try? await downloadAuthority(from: try UpstreamURL(parsing: parent)),
+                let found = Certificate.all(pem: String(decoding: bytes, as: UTF8.self)).first
+            else { continue }
+            if found.der != known.der, try found.publicKey.der == known.publicKey.der { return found }
+        }
+        return nil
+    }
+
+    /// Does not verify the server.
+    private func downloadAuthority(from base: UpstreamURL) async throws -> [UInt8] {
+        let url = base.appending("client-config/ca.crt")
         var tls = TLSConfiguration.makeClientConfiguration()
         tls.certificateVerification = .none
         var configuration = HTTPClient.Configuration.base(

@@ -1,3 +1,4 @@
+import Certificates
 import Logging
 import NodeConfig
 import NodeEnvironment
@@ -27,13 +28,14 @@ package struct ProfileUpdater: Sendable {
         // The hashes can differ for good, for example if the head office runs a later release.
         var backoff = Backoff(initial: .seconds(1), maximum: .seconds(300))
         await PeriodicTask.run {
-            guard let hash = try? await offered.wait(until: { $0 != nil }) else { return nil }
-            offered.update { $0 = nil }
+            let timeout = max(.seconds(5), configuration().fleet.interval * 4)
+            do { try await offered.wait(within: timeout) { $0 != nil } } catch { return nil }
+            let hash = offered.update { $0.take() }
             var failure: String?
             do {
                 if hash == configuration().siteProfile?.hash {
                     backoff.reset()
-                } else if try await Self.download(for: configuration()) {
+                } else if try await Self.download(for: configuration(), isUnreachable: hash == nil) {
                     try await reload()
                     try await StateFile.onThread { try configuration().installSiteFiles() }
                     logger.notice("applied the site's new profile")
@@ -43,15 +45,26 @@ package struct ProfileUpdater: Sendable {
             }
             if let failure, failure != problem.value, !Task.isCancelled { logger.warning("\(failure)") }
             problem.update { [failure] in $0 = failure }
-            return backoff.next()
+            return hash == nil ? .zero : backoff.next()
         }
     }
 
     /// Returns whether it has saved a profile that differs from the active one.
-    private static func download(for configuration: NodeConfiguration) async throws -> Bool {
+    /// - Parameter isUnreachable: whether reports get no reply. The cause may be that the head office has reissued
+    ///   its CA, so the profile is requested only in that case.
+    private static func download(for configuration: NodeConfiguration, isUnreachable: Bool) async throws
+        -> Bool
+    {
         guard var enrollment = configuration.enrollment else { return false }
         let client = try await StateFile.onThread { try HeadOfficeClient(configuration) }
-        enrollment.profile = try await client.profile(for: enrollment)
+        if isUnreachable {
+            guard let reissued = try await client.reissuedAuthority(for: enrollment) else { return false }
+            enrollment.authority = reissued.pem
+        }
+        enrollment.profile = try await client.trusting(isUnreachable ? enrollment.authority : nil) {
+            [enrollment] in
+            try await $0.profile(for: enrollment)
+        }
         guard enrollment != configuration.enrollment else { return false }
         return try await StateFile.onThread { [enrollment] in
             let data = DataDirectory(configuration.node.dataDirectory)

@@ -53,21 +53,17 @@ package struct SiteEnroller: Sendable {
 
     /// Enrolls the node and saves the result.
     package func enroll() async throws -> SiteEnrollment {
-        var client = try await StateFile.onThread { try HeadOfficeClient(configuration) }
+        let client = try await StateFile.onThread { try HeadOfficeClient(configuration) }
         if let current = try await refreshed(client) {
             try await StateFile.onThread { try current.save(in: data) }
             return current
         }
         var authority: String?
-        let authorityFile = StateFile(files.directory + "/pending.crt")
-        defer { unlink(authorityFile.path) }
         if let fingerprint = token.fingerprint {
-            let pem = try await client.authority(of: base, fingerprint: fingerprint).pem
-            try await authorityFile.save(Array(pem.utf8))
-            client.trust(authorityFile.path)
-            authority = pem
+            authority = try await client.authority(of: base, fingerprint: fingerprint).pem
         }
-        var enrollment = try await join(client, key: try await StateFile.onThread { try loadKey() })
+        let key = try await StateFile.onThread { try loadKey() }
+        var enrollment = try await client.trusting(authority) { try await join($0, key: key) }
         enrollment.authority = authority
         try await StateFile.onThread { [enrollment] in try commit(enrollment) }
         return enrollment

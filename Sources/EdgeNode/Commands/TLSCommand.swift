@@ -158,7 +158,7 @@ struct AuthorityOptions: ParsableArguments {
         try configuration.describeTLS().forEach(Terminal.show)
         if let earlier, earlier.der != issuer.authority.certificate.der {
             Terminal.printError(
-                "warning: the CA permits more names now; run the commands above again on all clients and sites"
+                "warning: the CA permits more names now; run the commands above again on all clients and sites, except for sites that joined with a token"
             )
         }
         guard ClusterDirectory(data).isJoined || !configuration.cluster.members.isEmpty else { return }
