@@ -17,6 +17,15 @@ package final class DatagramSocket: Sendable {
 
     private init(channel: any Channel, port: Int, isIPv6: Bool, descriptor: CInt) {
         (self.channel, self.port, self.isIPv6, self.descriptor) = (channel, port, isIPv6, descriptor)
+        // Releases the port even if this object is still referenced. The descriptor stays open, so that a late send
+        // cannot reach another file with the same number.
+        channel.closeFuture.whenComplete { [self] _ in
+            let placeholder = Glibc.open("/dev/null", O_RDONLY | O_CLOEXEC)
+            guard placeholder >= 0 else { return }
+            dup2(placeholder, self.descriptor)
+            _ = fcntl(self.descriptor, F_SETFD, FD_CLOEXEC)
+            close(placeholder)
+        }
     }
 
     deinit { close(descriptor) }
