@@ -170,6 +170,11 @@ actor FleetReplicator {
             }
         }
         if let failure { throw failure }
+        if let row = table.value.rows[peer] {
+            // The peer was a site until now.
+            try await environment.value.protect([], [], row.signed)
+            table.update { $0.remove(peer) }
+        }
         guard !synchronized.contains(peer) else { return }
         // Only new reports are forwarded, so those of sites that are offline now would be missing.
         let reports = try FleetTable(parsing: try await get("part=reports", from: peer))

@@ -137,7 +137,7 @@ package final class FleetService: Sendable {
         var table = table.value
         for peer in peers { table.remove(peer) }
         let isOffice = environment.value.cluster.map {
-            $0.isParent || $0.gossip.credentials.roles.contains(.rollout)
+            $0.isParent || $0.gossip.roles.contains(.rollout)
         }
         let hasOwn = lists.contains { $0.signer == node && !$0.rollout.removed }
         let revoked = Set(revocations.value?.keys ?? [])

@@ -54,6 +54,10 @@ package struct SyncResponder: Responder {
     private func recordReport(_ bytes: [UInt8], _ request: Request) async throws -> Response {
         let signed = try SignedReport(parsing: bytes)
         let (environment, key) = (fleet.environment.value, "\(signed.node)")
+        // Another head office node is no site. It connects only to forward the reports of sites.
+        if environment.isHeadOfficePeer(signed.node) {
+            return Self.binary(SyncReply(to: signed.report, sequence: 0, rollouts: []).encoded)
+        }
         let inventory = environment.inventory()
         if let reason = inventory.refusal(of: key, claiming: signed.report.site.name) {
             return refuse(signed.report, reason)

@@ -15,7 +15,7 @@ extension FleetEnvironment {
         package var merge: @Sendable ([UInt8]) async throws -> Void = { _ in }
     }
 
-    var hasHeadOfficeRoles: Bool { cluster?.gossip.credentials.roles.contains(.headOffice) == true }
+    var hasHeadOfficeRoles: Bool { cluster?.gossip.roles.contains(.headOffice) == true }
 
     /// The other nodes of this head office, also unreachable ones. Without an inventory, signers are independent.
     var headOfficePeers: [MemberView] {

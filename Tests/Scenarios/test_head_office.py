@@ -1,0 +1,216 @@
+"""A head office with an inventory: restored from a backup, and replicated between two nodes."""
+
+import json
+import shutil
+import tarfile
+import time
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+
+from harness import ROOT, wait_until
+from ports import free_port
+from rollouts import FAST, fleet, key_of, pins, progress, site_of
+from sites import SiteScenario, ask_tls
+from upstreams import Image
+
+TILL = "site/till"
+BUILDS = {number: Image(f"build {number}") for number in range(1, 5)}
+FIXTURES = ROOT / "Tests/Data/releases/fleet-replicas"
+
+
+def data(node):
+    return next(node.folder.rglob("node.key")).parent
+
+
+def rollout(office, verb, *words, name="till"):
+    return json.loads(office.command("rollout", verb, name, *words, "--json").stdout)
+
+
+def revisions(office):
+    return {summary["name"]: summary["revision"] for summary in fleet(office)["rollouts"]}
+
+
+def sites(office):
+    return [site["name"] for site in fleet(office)["sites"]]
+
+
+class OfficeScenario(SiteScenario):
+    def release(self, office, build, *words, name="till", tag="stable"):
+        self.expect(office.push(TILL, tag, BUILDS[build], self.hq.ci), 201)
+        return rollout(office, "create", "--from", f"{TILL}:{tag}", "--to", "*", *words, name=name)
+
+    def completes(self, office, site, name="till"):
+        try:
+            wait_until(lambda: progress(office, site, name).get("state") == "complete", f"{site} is complete", 30)
+        except AssertionError as error:
+            raise AssertionError(f"{error}: {site_of(office, site)}\n{office.log}") from None
+
+    def assert_serves(self, shop, build):
+        self.assertEqual(self.expect(shop.ask("GET", f"/v2/{TILL}/manifests/stable"), 200).body, BUILDS[build].manifest)
+
+    def shows(self, node, text):
+        wait_until(lambda: text in " ".join(node.command("status", check=False).stdout.split()), text, 30)
+
+
+class Restored(OfficeScenario):
+    def test_the_fleet_goes_on(self):
+        hq = self.head_office()
+        shop, offline = self.enrolled_shop("shop-a"), self.enrolled_shop("shop-b")
+        self.release(hq, 1)
+        self.completes(hq, "shop-b")
+        offline.stop()
+        self.release(hq, 2)
+        self.release(hq, 4, name="ended", tag="other")
+        self.completes(hq, "shop-a", "ended")
+        hq.command("backup", backup := hq.folder / "backup")
+        rollout(hq, "remove", name="ended")
+        self.release(hq, 4, name="later", tag="other")
+        self.release(hq, 3)
+        self.completes(hq, "shop-a")
+
+        hq.stop()
+        shutil.rmtree(data(hq))
+        self.assertIn("restored the site inventory", hq.command("restore", backup).stderr)
+        hq.start()
+        wait_until(lambda: revisions(hq) == {"till": 3, "later": 1}, "the shop returns the lost lists", 30)
+        self.completes(hq, "shop-a")
+        self.assert_serves(shop, 3)
+        self.assertRegex(hq.log, f"push its lost images again .*{BUILDS[3].digest}")
+        self.assertEqual(progress(hq, "shop-b")["state"], "pending")
+        self.assertEqual(hq.command("rollout", "wait", "till", "--timeout", "1s", check=False).returncode, 1)
+        self.assertNotEqual(hq.command("rm", "--yes", f"{TILL}@{BUILDS[1].digest}", check=False).returncode, 0)
+
+        self.assertFalse(self.release(hq, 3)["changed"])
+        self.assertEqual(rollout(hq, "rollback")["revision"], 4)
+        offline.start()
+        hq.command("rollout", "wait", "till", "--timeout", "30s")
+        for node in shop, offline:
+            self.assert_serves(node, 2)
+
+    def test_a_restore_keeps_later_changes_and_repairs_a_corrupt_inventory(self):
+        hq = self.head_office()
+        self.add_site("closed")
+        hq.command("backup", backup := hq.folder / "backup")
+        self.site("remove", "closed")
+        self.add_site("opened")
+        hq.stop()
+        hq.command("restore", backup)
+        hq.start()
+        self.assertEqual(sites(hq), ["opened"])
+
+        (data(hq) / "fleet/inventory.jsonl").write_text("corrupt\n")
+        self.assertEqual(hq.command("backup", backup, check=False).returncode, 65)
+        self.assertIn("inventory was not restored: stop the node", hq.command("restore", backup).stderr)
+        hq.stop()
+        hq.command("restore", backup)
+        hq.start()
+        self.assertEqual(sites(hq), ["closed"])
+        self.assertEqual((data(hq) / "fleet/inventory.jsonl.corrupt").read_text(), "corrupt\n")
+
+    def test_the_released_backup_is_restored(self):
+        hq = self.node()
+        hq.configure('[[registry.hosted]]\nname = "site"\n')
+        with tarfile.open(FIXTURES / "backup.tar.gz") as archive:
+            archive.extractall(hq.folder)
+        hq.command("restore", hq.folder / "backup")
+        hq.start()
+        self.assertEqual(sites(hq), ["shop-a"])
+        self.assertEqual(rollout(hq, "rollback")["details"]["images"][0]["digest"], BUILDS[1].digest)
+
+
+class Replicated(OfficeScenario):
+    def setUp(self):
+        """Follows docs/head-office-replicas.md."""
+        hq = self.head_office(FAST)
+        hq.stop()
+        hq.environment["EDGENODE_CLUSTER_LISTEN"] = f"127.0.0.1:{free_port()}"
+        settings = (hq.folder / "conf.d/setup.toml").read_text().replace(".hosted]]\n", ".hosted]]\nreplicas = 2\n")
+        hq.write("conf.d/setup.toml", f'{settings}[registry]\nhosts = ["{hq.host}"]\n')
+        hq.command("cluster", "init", "--zone", "office", "--role", "private", "--role", "rollout", "--role", "issuer")
+        hq.start()
+
+    def member(self, name, *roles):
+        node = self.node()
+        del node.environment["EDGENODE_NODE_LISTEN"]
+        node.environment["EDGENODE_CLUSTER_LISTEN"] = f"127.0.0.1:{free_port()}"
+        node.configure(f'[node]\nname = "{name}"\nlisten = ["127.0.0.1:{free_port()}"]\n{FAST}')
+        shutil.copytree(self.hq.folder / "conf.d", node.folder / "conf.d")
+        token = self.hq.command("cluster", "invite", "--zone", "office", *(f"--role={role}" for role in roles)).stdout
+        node.command("join", "-", stdin=token)
+        node.ask = partial(ask_tls, node)
+        node.start()
+        return node
+
+    def test_either_node_runs_the_fleet(self):
+        one = self.hq
+        shop, offline = self.enrolled_shop("shop-a"), self.enrolled_shop("shop-b")
+        self.release(one, 1)
+        one.command("rollout", "wait", "till", "--timeout", "30s")
+        offline.stop()
+        two = self.member("hq-2", "private", "rollout")
+        self.completes(two, "shop-b")
+        self.assertEqual((sites(one), sites(two)), (["shop-a", "shop-b"],) * 2)
+        wait_until(lambda: f":{two.port}" in shop.command("status").stdout, "the shop knows both nodes", 30)
+
+        def guarded(office, build):
+            self.expect(office.push(TILL, f"v{build}", BUILDS[build], one.ci), 201)
+            words = "--from", f"{TILL}:v{build}", "--to", "none", "--if-revision", "0"
+            return office.command("rollout", "create", "race", *words, check=False).returncode
+
+        with ThreadPoolExecutor() as pool:
+            self.assertEqual(sorted(pool.map(guarded, (one, two), (3, 4))), [0, 1])
+        rollout(two, "remove", name="race")
+        self.release(two, 2, "--canary", "shop-b")
+        self.assertEqual(revisions(one), {"till": 2})
+        rollout(one, "promote")
+        self.assertEqual(rollout(one, "history"), rollout(two, "history"))
+        self.assertEqual(pins(one), pins(two))
+        self.completes(two, "shop-a")
+
+        one.stop()
+        self.shows(two, "not replicated with hq")
+        self.assertIn("not replicated", "".join(self.release(two, 3)["notes"]))
+        self.completes(two, "shop-a")
+        self.assert_serves(shop, 3)
+        two.command("site", "remove", "shop-b")
+        self.assertEqual(rollout(two, "rollback")["revision"], 4)
+        two.command("rollout", "wait", "till", "--timeout", "30s")
+        self.assert_serves(shop, 2)
+        one.start()
+        wait_until(lambda: rollout(one, "history") == rollout(two, "history"), "the first node catches up", 30)
+        self.assertEqual(sites(one), ["shop-a"])
+
+    def test_changes_on_disconnected_nodes_get_distinct_numbers(self):
+        one, two = self.hq, self.member("hq-2", "private", "rollout")
+        self.add_site("shop-a")
+        self.release(one, 1)
+        wait_until(lambda: revisions(two) == {"till": 1} and (data(two) / "tls/node.crt").exists(), "the replica", 30)
+        two.stop()
+        first = self.release(one, 2)
+        one.stop()
+        two.start()
+        wait_until(lambda: time.time() > first["details"]["id"] + 1, "the next change is later")
+        self.assertEqual(self.release(two, 3)["revision"], first["revision"])
+        one.start()
+        wait_until(lambda: revisions(one) == revisions(two) == {"till": 3}, "both agree", 30)
+        for office in one, two:
+            digests = [entry["images"][0]["digest"] for entry in rollout(office, "history")["revisions"]]
+            self.assertEqual(digests, [BUILDS[number].digest for number in (1, 2, 3)])
+            self.assertIn("has two revisions 2", office.command("alarms", check=False).stdout)
+
+    def test_a_replica_needs_both_roles_and_the_same_tables(self):
+        self.add_site("shop-a")
+        other = self.member("other", "rollout")
+        wait_until(lambda: "last_seen_seconds" in site_of(self.hq, "office"), "the member reports as a site", 30)
+        self.release(self.hq, 1)
+        self.assertFalse((data(other) / "fleet/inventory.jsonl").exists())
+        self.hq.command("cluster", "grant", key_of(other), "private")
+        wait_until(lambda: sites(other) == ["shop-a"] and revisions(other) == {"till": 1}, "the member is a replica", 30)
+        other.write("conf.d/z.toml", '[registry]\nhosts = ["other.test"]\n')
+        other.command("reload")
+        self.shows(self.hq, "sites cannot fail over to other: give both nodes the same registry.hosts")
+        self.hq.command("cluster", "withdraw", key_of(other), "private")
+        wait_until(lambda: "office" in sites(self.hq), "the member is a site again", 30)
+        self.add_site("shop-b")
+        self.release(self.hq, 2)
+        self.assertNotIn("shop-b", (data(other) / "fleet/inventory.jsonl").read_text())
