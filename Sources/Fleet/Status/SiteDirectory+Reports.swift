@@ -13,7 +13,8 @@ extension SiteDirectory {
             return "this node was replaced or its site was removed; run edgenode join with a new token"
         }
         return sites[name].map { _ in
-            "this node is not enrolled in the site \(name); run edgenode join with a token of that site, or change fleet.site"
+            "this node is not enrolled in the site \(name); change fleet.site, join with a token of that site, "
+                + "or run edgenode site adopt \(name) --node \(key) at the head office"
         }
     }
 }

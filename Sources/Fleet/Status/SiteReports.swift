@@ -55,7 +55,8 @@ struct SiteReports {
     private func keyWarning(_ node: FleetStatus.Node, _ row: FleetRow) -> String? {
         let remedy =
             record == nil
-            ? "delete node.key on the copy and restart it" : "run edgenode join with a new token on the copy"
+            ? "give the copy a key of its own (docs/fleet.md)"
+            : "run edgenode join with a new token on the copy"
         if row.isCloned {
             return "node \(node.name) is cloned: several machines have used its key; \(remedy). "
                 + "If only one machine has the key now, run edgenode fleet forget \(node.key)"
@@ -151,15 +152,19 @@ struct SiteReports {
 
     private func progress(of source: Source, with rollout: Rollout) -> RolloutProgress {
         let entry = source.report.rollouts[rollout.name]
+        // A node decides by its own settings whether it is a target or a canary.
+        let claimed = source.report.site
+        let missesCanary =
+            !rollout.promoted && rollout.isCanary(record?.identity ?? claimed) && !rollout.isCanary(claimed)
         var progress = RolloutProgress(.pending)
         if source.isAmbiguous {
             progress.detail = "node \(source.node.name) is cloned; see edgenode fleet"
         } else if let entry, entry.serial > rollout.serial {
             progress = RolloutProgress(
                 .failed, "the node has a newer list of this name; create the rollout again")
-        } else if let entry, entry.serial >= rollout.id, entry.progress.state != .untargeted {
+        } else if let entry, entry.serial >= rollout.id, entry.progress.state != .untargeted, !missesCanary {
             return entry.progress
-        } else if !rollout.targets(source.report.site) {
+        } else if missesCanary || !rollout.targets(claimed) {
             progress.detail =
                 "fleet.site or fleet.labels on node \(source.node.name) differs from the inventory"
         }
