@@ -16,7 +16,7 @@ detect() {
     cri-o) has crio ;;
     *) has "$1" ;;
     esac || return
-    found=yes
+    found=yes brief=${2:+yes}
     echo "$1:"
 }
 # finish_detection GO_COMMAND CLIENTS: tells go users what to run, if anything, and reports a machine without any client.

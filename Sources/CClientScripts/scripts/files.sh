@@ -3,13 +3,20 @@
 # container client has.
 . ./records.sh
 
-wanted='' ca='' earlier_cas=''
+wanted='' ca='' earlier_cas='' brief=''
 
 # Prints a message once.
 say() {
     case $said in *"<$1>"*) return ;; esac
     said="$said<$1>"
     printf '%s\n' "$1" >&2
+}
+# report BEFORE AFTER: prints a message about $file. With $brief, one line stands for all registries.
+report() {
+    case $brief$file in
+    yes*/hosts.toml) say "$1${file%/*/*}/*/hosts.toml$2" 2>&1 ;;
+    *) printf '%s\n' "$1$file$2" ;;
+    esac
 }
 refuse() {
     say "$1"
@@ -31,10 +38,10 @@ settle() {
     claim
     if [ -s "$file" ] && [ "$(cat "$file")" = "$text" ]; then
         [ -e "$state/written$name" ] || { { is_generated || save original; } && save written; } 2>/dev/null
-        printf '%s\n' "$file is up to date"
+        report '' ' is up to date'
     elif [ ! -s "$file" ] || is_own || is_default || [ "$replace" ] ||
         ask "$file already exists with different content. Replace it and keep a backup as $file.old?"; then
-        write whole && printf '%s\n' "wrote $file"
+        write whole && report 'wrote ' ''
     else
         printf '%s already exists with different content; move it away, replace it with ?replace=yes, or merge this by hand:\n%s\n' \
             "$file" "$text" >&2
