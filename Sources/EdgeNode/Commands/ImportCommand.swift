@@ -63,7 +63,8 @@ struct ImportCommand: AsyncParsableCommand {
                 }
             }
             do { return try await importing(source) } catch let failure as CommandFailure {
-                guard failure.status == .noInput, store is NodeClient, ImportCopy.isPossible(of: source)
+                guard failure.message.contains("opens the path as its own user"), store is NodeClient,
+                    ImportCopy.isPossible(of: source)
                 else { throw failure }
                 return try await ImportCopy.with(
                     source, in: DataDirectory(configuration.node.dataDirectory), importing)

@@ -84,8 +84,18 @@ struct RolloutCreateCommand: AsyncParsableCommand {
         let parser = try PinPattern(await options.location.configuration(for: from))
         var request = WarmRequest()
         for source in from {
-            try request.add(
-                SelectorFile.isDirectory(source) && !source.contains("/") ? "./\(source)" : source, parser)
+            do {
+                try request.add(
+                    SelectorFile.isDirectory(source) && !source.contains("/") ? "./\(source)" : source, parser
+                )
+            } catch {
+                guard client.isRemote, error.message.contains(" is not among the registries") else {
+                    throw error
+                }
+                // A node does not name a private registry to a login that may not pull from it.
+                throw CommandFailure(
+                    error.status, "\(error), or grant it to this login with an [[access.rule]]")
+            }
         }
         draft.images = request.imageNames.map { RolloutDraft.Image(name: $0.name, location: $0.location) }
         draft.files = try await moduleFiles(request.modules, client)
