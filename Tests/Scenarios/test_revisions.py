@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from harness import ROOT, token_table, wait_until
 from layer_updates import APP, builds
 from rollouts import RolloutScenario, hours, pins, progress, site_of
+from sites import SiteScenario
 from upstreams import Image, ModuleProxy
 
 RELEASES = ROOT / "Tests/Data/releases"
@@ -153,3 +154,19 @@ class NewMachines(RevisionScenario):
         shop.start()
         self.activates("shop-b", 2)
         self.assert_runs(shop, "v1", Image("2"))
+
+
+class Enrolled(SiteScenario, RevisionScenario):
+    def test_a_replaced_machine_gets_the_released_hosted_image(self):
+        hq = self.head_office()
+        name = f"{hq.host}/site/till:stable"
+        self.enrolled_shop("shop-b").stop()
+        for build, words in ("good", []), ("untested", ["--canary", "shop-a"]):
+            self.expect(hq.push("site/till", "stable", Image(build), hq.ci), 201)
+            text = self.rollout("create", "--from", name, "--to", "shop-*", "--window", hours(3, 4), *words).stdout
+        for output in text, self.rollout("show").stdout:
+            self.assertIn(f"changed  {name}", output)
+        shop = self.join(self.site("replace", "shop-b")["token"], "spare")
+        self.activates("shop-b", 1)
+        hq.stop()
+        self.assert_runs(shop, "stable", Image("good"), "site/till")

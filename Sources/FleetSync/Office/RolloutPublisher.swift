@@ -179,9 +179,10 @@ actor RolloutPublisher {
 
     /// Describes the step from the newest revision to `next`, which may be that revision itself.
     private func change(to next: Rollout, _ context: ChangeContext, notes: [String]) -> RolloutChange {
-        let newest = history(of: next.name)?.revisions.last
+        let prefetcher = environment.value.prefetcher
+        let newest = history(of: next.name)?.revisions.last?.qualified(prefetcher)
         let same = newest?.id == next.id ? newest : nil
-        let details = same ?? RolloutHistory.Revision(next, author: context.author)
+        let details = same ?? RolloutHistory.Revision(next, author: context.author).qualified(prefetcher)
         return RolloutChange(
             name: next.name, revision: next.revision, changed: same == nil, notes: notes, details: details,
             diff: RolloutDiff(from: newest, to: details))

@@ -156,7 +156,12 @@ package final class FleetService: Sendable {
     }
 
     /// The revisions of a rollout. They name content and logins, so the caller must check who may see them.
-    package func history(of name: String) async -> RolloutHistory? { await publisher.history(of: name) }
+    package func history(of name: String) async -> RolloutHistory? {
+        guard var history = await publisher.history(of: name) else { return nil }
+        let prefetcher = environment.value.prefetcher
+        history.revisions = history.revisions.map { $0.qualified(prefetcher) }
+        return history
+    }
 
     /// Returns the latest report of each node that claims one of these sites.
     package func reports(ofSites isIncluded: (String) -> Bool) -> [SignedReport] {

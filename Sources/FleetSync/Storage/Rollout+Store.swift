@@ -35,3 +35,19 @@ extension Rollout.Content {
         return tags
     }
 }
+
+extension RolloutHistory.Revision {
+    /// Names hosted images as clients pull them. Clients would look for the short name on Docker Hub.
+    func qualified(_ prefetcher: Prefetcher) -> Self {
+        guard let host = prefetcher.directory.hosts.first else { return self }
+        var copy = self
+        for (index, image) in images.enumerated()
+        where !ImageReference.isHost(String(image.repository.prefix { $0 != "/" })) {
+            let name = "\(host)/\(image.repository)"
+            if (try? prefetcher.directory.removingHost(from: name)) != nil {
+                copy.images[index].repository = name
+            }
+        }
+        return copy
+    }
+}

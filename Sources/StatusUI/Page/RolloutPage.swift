@@ -12,7 +12,6 @@ struct RolloutPage {
     let history: RolloutHistory?
     /// Nil unless the viewer has asked for the list of sites.
     let filter: SiteFilter?
-    let registryHost: String?
     let order: Table.Order
 
     private var link: String { Table.link("rollout", rollout.name) }
@@ -96,15 +95,6 @@ struct RolloutPage {
 
     // MARK: revisions
 
-    /// Returns the name by which clients pull an image. They would look for a short hosted name on Docker Hub.
-    private func qualified(_ image: String) -> String {
-        let registry = image.prefix { $0 != "/" }
-        guard let registryHost, registry != "localhost", !registry.contains(where: ".:".contains) else {
-            return image
-        }
-        return "\(registryHost)/\(image)"
-    }
-
     private func html(_ table: Table) -> String {
         table.html(order, limit: Self.nameLimit) + Self.rest(of: table, after: Self.nameLimit)
     }
@@ -114,7 +104,7 @@ struct RolloutPage {
             id: "images", heads: ["image", "digest"],
             rows: revision.images.map { image in
                 [
-                    Table.Cell(qualified(image.repository) + (image.tag.map { ":\($0)" } ?? "")),
+                    Table.Cell(image.repository + (image.tag.map { ":\($0)" } ?? "")),
                     Table.Cell(image.digest),
                 ]
             })
@@ -141,8 +131,7 @@ struct RolloutPage {
                     change.kind == .image
                         ? value.split(separator: " ").map { $0.prefix(19) }.joined(separator: " ") : value
                 }
-                let name = change.kind == .image ? qualified(change.name) : change.name
-                return [Table.Cell(name), Table.Cell(change.action.rawValue, tone: tone)]
+                return [Table.Cell(change.name), Table.Cell(change.action.rawValue, tone: tone)]
                     + values.map { Table.Cell($0) }
             })
         return Markup.section(

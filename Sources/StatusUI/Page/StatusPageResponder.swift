@@ -109,7 +109,7 @@ struct StatusPageResponder: Responder {
         let page = RolloutPage(
             rollout: rollout, sites: fleet.sites.filter { $0.rollouts[name] != nil },
             history: rollout.images == nil ? nil : await sources.rolloutHistory(name),
-            filter: listsSites ? filter : nil, registryHost: sources.registryHost, order: order(query, fields)
+            filter: listsSites ? filter : nil, order: order(query, fields)
         )
         guard let revision else { return page.page }
         guard let found = Int(revision).flatMap(page.page(ofRevision:)) else {
