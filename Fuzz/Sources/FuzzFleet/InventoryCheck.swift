@@ -8,6 +8,9 @@ func checkInventory(_ input: [UInt8], key: NodeKey) {
     if let token = try? SiteToken(parsing: text) {
         precondition((try? SiteToken(parsing: token.text)) == token)
     }
+    if let profile = try? JSONCoding.decode(SiteProfile.self, from: input) {
+        precondition(profile.hash.count == 16)
+    }
     if var request = try? JSONCoding.decode(JoinRequest.self, from: input) {
         (request.key, request.signature) = ("\(key.id)", Base64URL.encode(key.sign(request.signedBytes)))
         var inventory = Inventory()
