@@ -5,6 +5,7 @@
 import http.client
 import json
 import os
+import re
 import resource
 import ssl
 import time
@@ -43,9 +44,11 @@ def measure(bench: Any) -> Result:
 
     def enroll(number: int) -> tuple[SimulatedSite, http.client.HTTPSConnection]:
         site = SimulatedSite(f"shop-{number}")
-        token = json.loads(run(command("site", "add", site.name, "--label", "region=north", "--json")))["token"]
         source = f"127.1.{number // 250}.{number % 250 + 1}"
         connection = http.client.HTTPSConnection("127.0.0.1", PORT, timeout=60, source_address=(source, 0), context=context)
+        change = {"action": "add", "name": site.name, "labels": ["region=north"]}
+        connection.request("POST", "/api/v1/sites", json.dumps(change), {"Authorization": f"Bearer {admin}"})
+        token = json.loads(body(connection))["token"]
         connection.request("POST", JOIN, join_request(site, token))
         body(connection)
         connection.close()
@@ -62,7 +65,7 @@ def measure(bench: Any) -> Result:
         f'sumdb = []\n[node]\ndata_dir = "{bench.folder}/data"\nlisten = ["127.0.0.1:{PORT}"]\n'
         '[go]\nupstreams = "off"\n[registry]\npublic = false\n'
     )
-    run(command("setup", "--name", "localhost"))
+    admin = re.findall(r"admin token\s+(\S+)", run(command("setup", "--name", "localhost")))[0]
     office = Program("edgenode", command("run"), f"{bench.folder}/log").wait_for_port(PORT)
     office.wait_until(lambda: "serving url" in Path(office.log).read_text())
     context = ssl.create_default_context(cafile=f"{bench.folder}/data/tls/ca.crt")
@@ -79,5 +82,8 @@ def measure(bench: Any) -> Result:
     if run(command("site", "list")).count(" enrolled ") != count:
         raise Failed("not all sites are enrolled")
     record("site list", "s", time.monotonic() - start)
+    start = time.monotonic()
+    run(command("site", "add", "shop-last"))
+    record("site add", "s", time.monotonic() - start)
     record("head office memory", "MB", peak_memory([office]) / 1e6)
     return result
