@@ -7,9 +7,6 @@ import Synchronization
 
 /// The inventory of a head office, kept in a journal of changes. A change takes effect after it is durable.
 package final class InventoryStore: SiteLogins {
-    /// The journal's name in the fleet directory. `exported` is a valid content for it.
-    package static let fileName = "inventory.jsonl"
-
     private struct State {
         var index: InventoryIndex
         var generation = 0
@@ -26,7 +23,7 @@ package final class InventoryStore: SiteLogins {
     private let writing = AsyncMutex()
 
     package init(directory: String, logger: Logger) async {
-        let file = StateFile("\(directory)/\(Self.fileName)")
+        let file = StateFile("\(directory)/inventory.jsonl")
         var (inventory, failure) = (Inventory(), String?.none)
         do {
             if let bytes = try await file.load() { inventory = try Inventory(parsing: bytes) }
@@ -40,17 +37,6 @@ package final class InventoryStore: SiteLogins {
         (self.file, self.failure) = (file, failure)
         state = Mutex(State(index: InventoryIndex(inventory)))
     }
-
-    /// Returns `exported` from the journal, or nil if there is none. Blocks. A node may be running.
-    package static func read(directory: String) throws -> [UInt8]? {
-        let file = StateFile("\(directory)/\(fileName)")
-        do { return try file.read().map { try Inventory(parsing: $0).encoded } } catch {
-            throw CommandFailure(.inputOutput, "cannot read the site inventory \(file.path): \(error)")
-        }
-    }
-
-    /// Increases with every change.
-    package var generation: Int { state.withLock { $0.generation } }
 
     package var isEmpty: Bool { read(\.inventory.isEmpty) }
 

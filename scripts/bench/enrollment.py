@@ -64,6 +64,8 @@ def measure(bench: Any) -> Result:
     config.write_text(
         f'sumdb = []\n[node]\ndata_dir = "{bench.folder}/data"\nlisten = ["127.0.0.1:{PORT}"]\n'
         '[go]\nupstreams = "off"\n[registry]\npublic = false\n'
+        # On a busy machine, opening all connections can take longer than the default timeout.
+        '[limits]\nidle_timeout = "10m"\n'
     )
     admin = re.findall(r"admin token\s+(\S+)", run(command("setup", "--name", "localhost")))[0]
     office = Program("edgenode", command("run"), f"{bench.folder}/log").wait_for_port(PORT)
