@@ -36,6 +36,11 @@ package struct ClusterChecks {
                 )
             ]
         }
+        if configuration.isInSiteCluster, configuration.enrollment?.key != "\(key.id)" {
+            return [
+                .bad("cluster", "node.key is not the key that joined the site", "run edgenode join again")
+            ]
+        }
         do {
             if folder.isJoined, configuration.cluster.members.isEmpty {
                 return try certificate(key, wall)
