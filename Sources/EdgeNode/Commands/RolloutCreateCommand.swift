@@ -5,6 +5,7 @@ import NodeConfig
 import Prefetch
 import Selectors
 import Support
+import Upstream
 import Warming
 
 struct RolloutCreateCommand: AsyncParsableCommand {
@@ -81,21 +82,14 @@ struct RolloutCreateCommand: AsyncParsableCommand {
             }
         }
         let client = try options.location.client()
-        let parser = try PinPattern(await options.location.configuration(for: from))
+        var configuration = try await options.location.configuration(for: from)
+        // This machine need not configure the registries of another node. Like a parent, that node decides on them.
+        if let url = options.location.url { configuration.upstream.parents = [try UpstreamURL(parsing: url)] }
+        let parser = try PinPattern(configuration)
         var request = WarmRequest()
         for source in from {
-            do {
-                try request.add(
-                    SelectorFile.isDirectory(source) && !source.contains("/") ? "./\(source)" : source, parser
-                )
-            } catch {
-                guard client.isRemote, error.message.contains(" is not among the registries") else {
-                    throw error
-                }
-                // A node does not name a private registry to a login that may not pull from it.
-                throw CommandFailure(
-                    error.status, "\(error), or grant it to this login with an [[access.rule]]")
-            }
+            try request.add(
+                SelectorFile.isDirectory(source) && !source.contains("/") ? "./\(source)" : source, parser)
         }
         draft.images = request.imageNames.map { RolloutDraft.Image(name: $0.name, location: $0.location) }
         draft.files = try await moduleFiles(request.modules, client)
