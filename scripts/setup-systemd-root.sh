@@ -4,7 +4,7 @@
 # shellcheck source=common.sh
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
-packages=systemd,systemd-sysv,dbus,sudo,curl,ca-certificates,iproute2,docker.io,podman,crun,netavark,dnsmasq-base,libisal2,libpsl5,libsodium23,libsqlite3-0
+packages=systemd,systemd-sysv,dbus,sudo,curl,ca-certificates,iproute2,docker.io,podman,crun,netavark,dnsmasq-base,procps,libisal2,libpsl5,libsodium23,libsqlite3-0
 target=$cache/systemd-root
 is_current "$target" "$packages" && exit
 say "bootstrapping a Debian root with systemd"

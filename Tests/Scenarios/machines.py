@@ -61,7 +61,7 @@ class Machine:
             # A debug build needs the toolchain's libraries.
             "shared": " ".join([*re.findall(r"=> (\S+)/libswiftCore", libraries), *map(str, shared)]),
             "name": name,
-            "hosts": "127.0.0.1 localhost\\n" + "".join(f"10.48.0.{n} {h}.corp.example {h}\\n" for n, h in enumerate(NAMES, 1)),
+            "hosts": f"127.0.0.1 localhost {'' if name in NAMES else name}\\n" + "".join(f"10.48.0.{n} {h}.corp.example {h}\\n" for n, h in enumerate(NAMES, 1)),
             "docker": '{"storage-driver": "vfs", "iptables": false, "ip-forward": false, "bridge": "none"}',
         }
         self.process = subprocess.Popen(["sh", "-c", BOOT], env=variables, stdin=subprocess.DEVNULL)
