@@ -40,8 +40,8 @@ class Pages(RolloutScenario):
                 site.rollouts[name] = Progress(serial)
                 if name == "till" and number % 6 in (2, 3):
                     site.rollouts[name] = Progress(serial, "fetching", chance.randrange(250 << 20))
-            if number == 12:
-                site.rollouts["till"].state, site.rollouts["till"].detail = "failed", "<script>no space</script>"
+            if detail := {12: "the disk is full", 50: "<script>no space</script>"}.get(number):
+                site.rollouts["till"].state, site.rollouts["till"].detail = "failed", detail
             self.expect(self.hq.ask("GET", site.report()), 200)
 
     def view(self, name, path, width):
@@ -90,7 +90,7 @@ class Pages(RolloutScenario):
             "fleet&state=offline": ["007"],
             "fleet&state=offline&label=region%3Dsouth": [],
             "fleet&label=region=south&name=P-00&sort=sites.0r": ["008", "006", "004", "002"],
-            "rollout=till&state=failed": ["012"],
+            "rollout=till&state=failed": ["050", "012"],  # The least progress comes first.
             "fleet&name=%22%3E%3Cscript%3E&label=%3Cscript%3E": [],
         }.items():
             page = self.expect(self.hq.ask("GET", f"/?{query}", token("operator")), 200).body.decode()

@@ -45,12 +45,17 @@ class AfterSetup(SiteScenario):
             for text in texts:
                 self.assertIn(text, page)
         self.expect(hq.ask("GET", "/?rollout=till&revision=3", admin), 404)
-        commands = re.findall(r"(curl [^|]+)\|", text_of(hq.ask("GET", "/", admin)))
+        self.check_client_commands(hq, admin)
+        self.check_client_commands(self.enrolled_shop("shop-bergen"))
+        self.assertIn("in sync", text_of(hq.ask("GET", "/?site=shop-bergen", admin)))
+
+    def check_client_commands(self, node, login=None):
+        commands = re.findall(r"(curl [^|]+)\|", text_of(node.ask("GET", "/", login)))
         self.assertEqual(len(commands), 2)
         for command in commands:
             self.assertIn("--pinnedpubkey", command)
             script = subprocess.run([*shlex.split(command), "--noproxy", "*"], capture_output=True, text=True, timeout=60, check=True)
-            self.assertIn(f"https://127.0.0.1:{hq.port}", script.stdout)
+            self.assertIn(f"https://127.0.0.1:{node.port}", script.stdout)
 
 
 class WithMembers(RolloutScenario):
