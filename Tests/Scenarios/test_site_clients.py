@@ -1,12 +1,14 @@
-"""The setup script of an enrolled site, run below a temporary root (docs/clients.md)."""
+"""The setup script of an enrolled site (docs/clients.md)."""
 
 import subprocess
 import tempfile
 import tomllib
 from pathlib import Path
 
-from harness import wait_until
+from harness import ROOT, wait_until
+from machines import Machine
 from ports import free_port
+from requirements import needs_root, needs_tools
 from sites import SiteScenario
 
 HOSTS = "127.0.0.1 localhost\n198.51.100.1 hq.corp.example\n"
@@ -89,3 +91,28 @@ class Script(SiteScenario):
             self.till({name: text})
             self.apply("containerd", status)
             self.assertEqual(self.read(name), text)
+
+    @needs_root
+    @needs_tools("systemd-root/.stamp", "go/1.27.3")
+    def test_go_is_configured_for_all_users_until_uninstall(self):
+        self.open_shop()
+        go = (ROOT / ".cache/go/1.27.3").resolve()
+        till = Machine(self, "client", shared=[go])
+
+        def apply(target):
+            return till.run("sh", self.shop.ask("GET", f"/client-config/{target}").body.decode())
+
+        def settings(user):
+            return till.run(f"su {user} -c '{go}/bin/go env GOPROXY GOPRIVATE'").split()
+
+        till.run(f"ln -s {go} /usr/local/go && useradd -m first && su first -c '{go}/bin/go env -w GOPROXY=off'")
+        self.assertEqual(apply("").count("/etc/docker/certs.d/*/hosts.toml"), 1)
+        till.run(f"useradd -m second && su first -c '{go}/bin/go env -w GOPRIVATE=own.example'")
+        url = f"https://10.0.0.2:{self.shop.port}"
+        apply(f"?url={url}")
+        till.run("useradd -m third")
+        users = "first", "second", "third", "root"
+        self.assertEqual([settings(user) for user in users], [[url, "own.example"]] + [[url]] * 3)
+        self.assertEqual(till.run("find /home -mindepth 1 -user root"), "")
+        apply("uninstall")
+        self.assertEqual([settings(user) for user in users], [["off", "own.example"]] + [["https://proxy.golang.org,direct"]] * 3)
