@@ -116,10 +116,16 @@ struct SiteDefaults {
         set("cluster.secret_file", files.clusterSecret)
         // A change of the node's own entry would require a restart, so that entry has no address.
         let others = enrollment.profile.site.nodes.filter { $0.key != enrollment.key }
+        if hasOwnSources, !others.isEmpty {
+            conflicts.append(
+                "a private source of its own, such as a hosted registry or an upstream's login, keeps this node from "
+                    + "sharing private content with the site's other nodes")
+        }
         for (key, address) in [(enrollment.key, nil)] + others.map({ ($0.key, $0.address) }) {
             text += "[[cluster.member]]\n"
             set("key", key)
-            set("roles", ["private"])
+            // The other nodes may serve all of their private content without a login.
+            if key == enrollment.key || !hasOwnSources { set("roles", ["private"]) }
             if let address, (try? ListenAddress(parsing: address)) != nil { set("address", address) }
         }
     }
@@ -136,7 +142,7 @@ struct SiteDefaults {
     /// Whether the node can have private content that the head office did not grant to the site.
     private var hasOwnSources: Bool {
         let (registry, go, upstream) = (explicit.registry, explicit.go, explicit.upstream)
-        return !registry.hosted.isEmpty
+        return !registry.hosted.isEmpty || !explicit.cluster.members.isEmpty
             || registry.entries.contains { $0.hasOwnWay || $0.upstream.push != nil }
             || !go.hosted.isEmpty || !go.git.isEmpty || !go.hosts.isEmpty || !go.private.patterns.isEmpty
             || [upstream.netrcFile, upstream.parentTokenFile, upstream.parentUser].contains { $0 != nil }

@@ -27,7 +27,7 @@ package struct SiteEnrollment: Codable, Sendable, Equatable {
     package var login: String
     /// The head office's built-in CA, as PEM.
     package var authority: String?
-    /// The URL in the token, if the profile did not list it.
+    /// A working URL that the profile does not list, from the token or from an earlier profile.
     package var url: String?
     package var profile: SiteProfile
 

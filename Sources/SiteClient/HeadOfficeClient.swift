@@ -121,11 +121,29 @@ package struct HeadOfficeClient: Sendable {
 
     /// Returns the node's current profile from the first head office node that has it.
     package func profile(for enrollment: SiteEnrollment) async throws -> SiteProfile {
+        try await profile(from: enrollment.parents, login: enrollment.login).profile
+    }
+
+    /// Returns the enrollment with the current profile. If none of that profile's URLs works, the node keeps the one
+    /// that does, because it could otherwise never receive a correction.
+    func refreshing(_ enrollment: SiteEnrollment) async throws -> SiteEnrollment {
+        let (current, parent) = try await profile(from: enrollment.parents, login: enrollment.login)
+        var next = enrollment
+        next.profile = current
+        if current.parents != enrollment.profile.parents {
+            var isReachable = current.parents.contains(parent)
+            if !isReachable { isReachable = (try? await profile(from: current.parents, login: next.login)) != nil }
+            next.url = isReachable ? nil : parent
+        }
+        return next
+    }
+
+    private func profile(from parents: [String], login: String) async throws -> (profile: SiteProfile, parent: String) {
         var failure: any Error = CancellationError()
-        for parent in enrollment.parents {
+        for parent in parents {
             do {
                 let url = try UpstreamURL(parsing: parent).appending(SiteProfile.path)
-                return try await send(.get, to: url, .explicit(.bearer(token: enrollment.login)))
+                return (try await send(.get, to: url, .explicit(.bearer(token: login))), parent)
             } catch {
                 if !(failure is Refusal) { failure = error }
             }

@@ -26,9 +26,9 @@ package struct ProfileUpdater: Sendable {
     ) async {
         guard configuration().enrollment != nil else { return }
         // The hashes can differ for good, for example if the head office runs a later release.
-        var backoff = Backoff(initial: .seconds(1), maximum: .seconds(300))
+        var backoff = Backoff(initial: .milliseconds(250), maximum: .seconds(300))
         await PeriodicTask.run {
-            let timeout = max(.seconds(5), configuration().fleet.interval * 4)
+            let timeout = max(.seconds(2), configuration().fleet.interval * 4)
             do { try await offered.wait(within: timeout) { $0 != nil } } catch { return nil }
             let hash = offered.update { $0.take() }
             var failure: String?
@@ -61,9 +61,9 @@ package struct ProfileUpdater: Sendable {
             guard let reissued = try await client.reissuedAuthority(for: enrollment) else { return false }
             enrollment.authority = reissued.pem
         }
-        enrollment.profile = try await client.trusting(isUnreachable ? enrollment.authority : nil) {
+        enrollment = try await client.trusting(isUnreachable ? enrollment.authority : nil) {
             [enrollment] in
-            try await $0.profile(for: enrollment)
+            try await $0.refreshing(enrollment)
         }
         guard enrollment != configuration.enrollment else { return false }
         return try await StateFile.onThread { [enrollment] in

@@ -71,13 +71,10 @@ package struct SiteEnroller: Sendable {
 
     /// Returns the current enrollment if it was made with the same token on the same machine, and is still valid.
     private func refreshed(_ client: HeadOfficeClient) async throws -> SiteEnrollment? {
-        guard var current = configuration.enrollment, current.id == id,
+        guard let current = configuration.enrollment, current.id == id,
             try await StateFile.onThread({ "\(try data.loadOrCreateKey().id)" }) == current.key
         else { return nil }
-        do { current.profile = try await client.profile(for: current) } catch is HeadOfficeClient.Refusal {
-            return nil
-        }
-        return current
+        do { return try await client.refreshing(current) } catch is HeadOfficeClient.Refusal { return nil }
     }
 
     /// A node that was set up by hand keeps the key by which others know it. Any other key may be a copy from a disk

@@ -10,7 +10,7 @@ import ssl
 import subprocess
 
 from cluster import alive_peers
-from harness import ROOT, token_table, wait_until
+from harness import ROOT, basic, token_table, wait_until
 from layer_updates import Link
 from ports import free_port
 from rollouts import key_of
@@ -23,6 +23,10 @@ REGISTRY_NAME = '[registry]\npublic = false\nhosts = ["hq.corp.example:4890"]\n'
 
 def data(node):
     return node.folder / ".local/share/edgenode"
+
+
+def enrollment(node):
+    return json.loads((data(node) / "site/enrollment.json").read_text())
 
 
 def authority(node):
@@ -88,7 +92,7 @@ class Join(SiteScenario):
         token = self.site("replace", "shop-oslo")["token"]
         self.assertRegex(findings(old, "site"), "PROBLEM .*rejects this node.*join again")
         old.stop()
-        self.refused(hq, 1, "rollout", "wait", "till", "--timeout", "1s")
+        self.refused(hq, 1, "rollout", "wait", "till", "--timeout", "100ms")
         new = self.machine("shop-oslo-1")
         new.environment["EDGENODE_NODE_LISTEN"] = old.environment["EDGENODE_NODE_LISTEN"]
         new.command("join", "-", stdin=token + "\r\n")
@@ -102,7 +106,7 @@ class Join(SiteScenario):
         self.assertEqual([is_valid(new, name, ca) for name in ("127.0.0.1", "hq.corp.example", "corp.example")], [True, True, False])
         self.assertIn("hq.corp.example", subprocess.check_output(command.split(), text=True, timeout=60, env={}))
         self.assertEqual({f.stat().st_mode & 0o077 for f in (data(new) / "site").rglob("*")}, {0})
-        saved = json.loads((data(new) / "site/enrollment.json").read_text())
+        saved = enrollment(new)
         for secret in saved["login"], saved["profile"]["secret"]:
             self.assertNotIn(secret, new.log + hq.log + new.command("config", "show").stdout)
 
@@ -135,6 +139,16 @@ class Join(SiteScenario):
         hq.start()
         wait_until(lambda: serves(node), "the node reaches the head office again")
         self.assertEqual((data(node) / "site/head-office.crt").read_text(), (data(hq) / "tls/ca.crt").read_text())
+
+    def test_a_wrong_url_of_the_head_office_can_be_corrected(self):
+        hq = self.head_office()
+        node = self.enrolled_shop("shop-oslo")
+        wrong, right = f"https://127.0.0.1:{free_port()}", f"https://127.0.0.1:{hq.port}"
+        for count, (url, kept) in enumerate([(wrong, f"https://{hq.host}"), (right, None)], 1):
+            self.site("set", "shop-oslo", "--parent", url)
+            wait_until(lambda count=count: node.log.count("applied the site's new profile") >= count and url in enrollment(node)["profile"]["parents"], "the node has the URL")
+            self.assertTrue(serves(node))
+            self.assertEqual(enrollment(node).get("url"), kept)
 
     def test_a_running_node_joins_and_joins_again(self):
         self.head_office()
@@ -201,7 +215,14 @@ class Join(SiteScenario):
         del node.ask
         self.expect(node.ask("GET", TILL), 200)
         self.expect(node.ask("GET", TILL, source="127.0.0.2"), 401, 403)
-        self.expect(node.ask("GET", "/v2/local/app/manifests/1"), 401)
+        self.expect(node.push("local/app", "1", Image("app"), basic("local", "edgenode_local")), 201)
+        peer = self.join(node.token, "shop-oslo-2")
+        wait_until(lambda: alive_peers(node) == alive_peers(peer) == 1, "the nodes find each other")
+        self.hq.command("rollout", "create", "till", "--from", "site/till:1", "--to", "shop-*")
+        self.hq.command("rollout", "wait", "till", "--timeout", "60s")
+        for reference in "1", Image("app").digest:
+            self.expect(node.ask("GET", f"/v2/local/app/manifests/{reference}"), 401)
+            self.assertNotEqual(peer.ask("GET", f"/v2/local/app/manifests/{reference}").status, 200)
         node.configure('[fleet]\ntrusted_keys = ["typo"]\n')
         self.assertIn("fleet.trusted_keys", self.refused(node, 78, "config", "check"))
 
