@@ -145,6 +145,11 @@ struct InventoryEdit {
             records.members.merge(index.allMembers(.key(member.node.key)).mapValues(\.tombstone)) { $1 }
         }
         records.tokens = index.tokens(ofSite: id).mapValues(\.tombstone)
+        let used = Set(index.allMembers(.site(id)).values.compactMap(\.value.token))
+        let valid = used.subtracting(records.tokens.keys).filter {
+            index.defect(ofToken: $0, now: now) == nil
+        }
+        reply.validImagingTokens = valid.map(SiteListing.Token.id).sorted()
         reply.wasAdopted = index.allMembers(.site(id)).contains { $1.value.token == nil }
         reply.revokedNodes = members.map { [change] in SiteListing.Node($0, site: change.name) }
     }

@@ -76,6 +76,8 @@ package struct SiteListing: Codable, Sendable {
     package var revokedNodes: [Node]?
     /// Whether the site of `revokedNodes` may also have a login or membership that was created by hand.
     package var wasAdopted: Bool?
+    /// The IDs of the imaging tokens that the site's nodes have used, and that can still create sites.
+    package var validImagingTokens: [String]?
     /// After a token is revoked: the nodes that joined with it and remain enrolled.
     package var joinedNodes: [Node]?
 

@@ -132,13 +132,17 @@ package struct HeadOfficeClient: Sendable {
         next.profile = current
         if current.parents != enrollment.profile.parents {
             var isReachable = current.parents.contains(parent)
-            if !isReachable { isReachable = (try? await profile(from: current.parents, login: next.login)) != nil }
+            if !isReachable {
+                isReachable = (try? await profile(from: current.parents, login: next.login)) != nil
+            }
             next.url = isReachable ? nil : parent
         }
         return next
     }
 
-    private func profile(from parents: [String], login: String) async throws -> (profile: SiteProfile, parent: String) {
+    private func profile(from parents: [String], login: String) async throws -> (
+        profile: SiteProfile, parent: String
+    ) {
         var failure: any Error = CancellationError()
         for parent in parents {
             do {

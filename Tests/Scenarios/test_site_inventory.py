@@ -78,13 +78,16 @@ class Tokens(InventoryScenario):
         self.assertEqual((second["site"]["name"], second["site"]["labels"]), ("shop-2", ["format=kiosk"]))
         self.assertNotEqual(first["secret"], second["secret"])
         self.assertEqual(self.enroll("shop-1", token), first)
-        self.site("remove", "shop-2")
+        remedy = self.hq.command("site", "remove", "shop-2").stdout.split("sudo edgenode site ")[1].split()
         self.expect(self.hq.ask("GET", SimulatedSite("shop-manual").report(), self.hq.ci), 200)
         for name in "shop-added", "shop-1", "shop-2", "shop-manual":
             self.refused("only creates new sites", "thief", token, site=name)
         self.refused("named shop-*", "thief", token)
         self.refused("no longer valid", "box", token, site="shop-3")
         self.assertEqual(self.nodes(), {"shop-1": ["shop-1"], "shop-added": []})
+        self.site(*remedy)
+        self.refused("was revoked", "thief", token, site="shop-3")
+        self.assertEqual(self.site("remove", "shop-1")["valid_imaging_tokens"], [])
 
     def test_a_token_is_stolen(self):
         self.expect(self.hq.push("site/till", "1", Image("till"), self.hq.ci), 201)

@@ -146,7 +146,7 @@ class Join(SiteScenario):
         wrong, right = f"https://127.0.0.1:{free_port()}", f"https://127.0.0.1:{hq.port}"
         for count, (url, kept) in enumerate([(wrong, f"https://{hq.host}"), (right, None)], 1):
             self.site("set", "shop-oslo", "--parent", url)
-            wait_until(lambda count=count: node.log.count("applied the site's new profile") >= count and url in enrollment(node)["profile"]["parents"], "the node has the URL")
+            wait_until(lambda count=count, url=url: node.log.count("applied the site's new profile") >= count and url in enrollment(node)["profile"]["parents"], "the node has the URL")
             self.assertTrue(serves(node))
             self.assertEqual(enrollment(node).get("url"), kept)
 

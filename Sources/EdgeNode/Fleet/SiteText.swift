@@ -68,6 +68,11 @@ enum SiteText {
     private static func revocations(_ reply: SiteListing) -> [String] {
         let nodes = reply.revokedNodes ?? []
         var lines = nodes.map { "revoked node \($0.name)" } + ["revoked the site's earlier tokens"]
+        for id in reply.validImagingTokens ?? [] {
+            lines.append(
+                "The site's imaging token is still valid, so its machines can join under another name.")
+            lines.append("To prevent that, run: sudo edgenode site revoke \(id)")
+        }
         if reply.wasAdopted == true {
             lines.append("The site was configured by hand, and any access that you gave it remains.")
             lines.append("Remove its user or token (its upstream.parent_user) from this node's credentials.")
