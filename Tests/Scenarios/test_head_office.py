@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import sys
 import tarfile
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -12,6 +13,9 @@ from ports import free_port
 from rollouts import FAST, fleet, key_of, pins, progress, site_of
 from sites import SiteScenario, ask_tls
 from upstreams import Image
+
+sys.path.insert(0, str(ROOT / "scripts"))
+from bench.simulated_site import SimulatedSite
 
 TILL = "site/till"
 BUILDS = {number: Image(f"build {number}") for number in range(1, 5)}
@@ -179,6 +183,15 @@ class Replicated(OfficeScenario):
         one.start()
         wait_until(lambda: rollout(one, "history") == rollout(two, "history"), "the first node catches up", 30)
         self.assertEqual(sites(one), ["shop-a"])
+
+    def test_a_new_replica_waits_for_an_offline_canary_outside_the_inventory(self):
+        self.expect(self.hq.ask("GET", SimulatedSite("shop-old", interval_ms=300).report(), self.hq.ci), 200)
+        self.enrolled_shop("shop-a")
+        self.release(self.hq, 1, "--canary", "shop-*")
+        wait_until(lambda: site_of(self.hq, "shop-old")["last_seen_seconds"] > 10, "the report is too old to forward", 30)
+        two = self.member("hq-2", "private", "rollout")
+        self.completes(two, "shop-a")
+        self.assertIn("1 of 2 sites complete; canaries first", two.command("rollout", "wait", "till", "--timeout", "1s", check=False).stdout)
 
     def test_changes_on_disconnected_nodes_get_distinct_numbers(self):
         one, two = self.hq, self.member("hq-2", "private", "rollout")

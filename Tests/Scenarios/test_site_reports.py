@@ -97,6 +97,14 @@ class Enrolled(SiteScenario, RolloutScenario):
         wait_until(lambda: is_promoted(self.hq), "a site that was known before passes")
         self.assertIn("plain pulls would take 90 MiB", self.hq.command("rollout", "status", "till").stdout)
 
+    def test_a_site_that_lost_its_canary_label_does_not_install_the_candidate(self):
+        shop = self.enrolled_shop("shop-oslo", "--label", "ring=first")
+        shop.stop()
+        self.site("set", "shop-oslo", "--label", "ring=last")
+        self.release("--canary", "ring=first")
+        shop.start()
+        self.assertNotIn("active_revision", self.reaches("shop-oslo", "waiting", "for the canary"))
+
     def test_a_removed_site_protects_no_images(self):
         self.enrolled_shop("shop-oslo", more=f'[keep]\nimages = ["{TILL}:1"]\n')
 
@@ -179,6 +187,20 @@ class ConfiguredByHand(RolloutScenario, ClusterScenario):
         self.assertIn("now reports as shop-b", self.hq.command("fleet").stdout)
         self.assertIn("forgot 1 node", self.hq.command("fleet", "forget", "shop-a").stdout)
         self.assertEqual(wait(self.hq).returncode, 0)
+
+    @needs_root
+    def test_a_recreated_pod_is_neither_a_clone_nor_a_second_site(self):
+        self.office(Image("1"))
+        pod = self.shop("0123456789ab")
+        wait_until(lambda: fleet(self.hq)["sites"], "the container reports")
+        pod.environment["KUBERNETES_SERVICE_HOST"] = "127.0.0.1"
+        for name in "cache-x7k2p", "cache-m4q9z":
+            pod.stop()
+            pod.environment["EDGENODE_NODE_NAME"] = name
+            give_machine_id(pod)
+            pod.start()
+            wait_until(lambda name=name: site_of(self.hq, name), "the pod reports")
+        self.assertEqual([(site["name"], site["nodes"][0]["cloned"]) for site in fleet(self.hq)["sites"]], [(name, False)])
 
     def test_two_processes_are_clones_but_a_restart_is_not(self):
         self.office(Image("1"))

@@ -115,7 +115,7 @@ struct FleetComponents: Sendable {
         }
         environment.checkIn = { [sites = serving.enrollment] in await sites.checkIn($0, address: $1) }
         if let profile = configuration.siteProfile {
-            environment.timeZone = profile.site.timeZone
+            (environment.timeZone, environment.profileHash) = (profile.site.timeZone, profile.hash)
             environment.profileOffered = { [profiles = persistent.profiles] in profiles.offer($0) }
             environment.clusterAddress = { [cluster = persistent.cluster] in cluster?.advertisedAddress }
         }

@@ -18,6 +18,14 @@ struct ReceivedReport: Sendable {
         report.origin?.machine.flatMap { other.origin?.machine?.matches($0) }
     }
 
+    /// Whether the site is named after a container's host name, which changes when the container is recreated.
+    func isContainer(recreatedAs next: NodeReport) -> Bool {
+        guard report.site.name == report.name, next.site.name == next.name else { return false }
+        let isContainerID = report.name.count == 12 && report.name.allSatisfy(\.isHexDigit)
+        return isContainerID
+            || next.origin != nil && next.origin?.machine == nil && report.origin?.machine == nil
+    }
+
     func sharesMachineAndSite(with other: NodeReport) -> Bool {
         report.site.name == other.site.name && sharesMachine(with: other) != false
     }
@@ -57,11 +65,19 @@ package struct FleetRow: Sendable {
         if let earlier = last.report.origin?.process {
             earlierProcesses = earlierProcesses.suffix(Self.displacedLimit) + [earlier]
         }
-        guard last.isClone || last.report.site.name != next.site.name else { return }
+        let isRenamed = last.report.site.name != next.site.name && !last.isContainer(recreatedAs: next)
+        guard last.isClone || isRenamed else { return }
         displaced.removeAll {
             $0.sharesMachineAndSite(with: next) || $0.sharesMachineAndSite(with: last.report)
         }
         displaced = displaced.suffix(Self.displacedLimit - 1) + [last]
+    }
+
+    /// Combines the newer report of both rows with the longer history, so that no clone or former site is lost.
+    mutating func merge(_ other: FleetRow) {
+        let newest = other.signed.report.sequence > signed.report.sequence ? other.latest : latest
+        if (other.displaced.count, latest.since) > (displaced.count, other.latest.since) { self = other }
+        if newest.report.sequence > signed.report.sequence { record(newest.signed, now: newest.received) }
     }
 
     /// Drops the report of a clone that has sent `first` with a key of its own.

@@ -56,10 +56,11 @@ package struct FleetTable: Sendable {
         return before - reportCount
     }
 
-    /// Takes the newer rows of enrolled nodes from the table of another head office node.
+    /// Adds the rows of another head office node, except for those of keys that the inventory refuses.
     package mutating func merge(_ other: FleetTable, of inventory: SiteDirectory) {
-        for (node, row) in other.rows where inventory.site(ofNode: "\(node)") != nil {
-            if row.signed.report.sequence > rows[node]?.signed.report.sequence ?? 0 { rows[node] = row }
+        for (node, row) in other.rows
+        where inventory.refusal(of: "\(node)", claiming: row.signed.report.site.name) == nil {
+            rows[node, default: row].merge(row)
         }
     }
 

@@ -133,7 +133,10 @@ struct SiteReports {
         if inventory.failure != nil {
             return "the head office cannot read its inventory; see edgenode site list"
         }
-        if let node = silent.first { return "\(node.name) has never reported; start or upgrade it" }
+        if let node = silent.first {
+            return "\(node.name) has never reported; start or upgrade it"
+                + (record == nil ? "" : ", or run edgenode site replace \(name) --node \(node.key)")
+        }
         return sources.isEmpty ? "no node has joined; run edgenode join at the site" : nil
     }
 

@@ -159,6 +159,8 @@ actor FleetReplicator {
             urls.update { $0["\(peer)"] = url }
             try await urlFile.save(json: urls.value)
         }
+        // Without the reports of all canaries, this node could promote a candidate too early.
+        if !synchronized.contains(peer) { try await pullReports(from: peer) }
         let own = await publisher.versions
         var failure: (any Error)?
         for (name, version) in summary.rollouts where own[name].map({ $0 < version }) ?? true {
@@ -175,12 +177,15 @@ actor FleetReplicator {
             try await environment.value.protect([], [], row.signed)
             table.update { $0.remove(peer) }
         }
-        guard !synchronized.contains(peer) else { return }
-        // Only new reports are forwarded, so those of sites that are offline now would be missing.
-        let reports = try FleetTable(parsing: try await get("part=reports", from: peer))
-        let sites = environment.value.inventory()
-        table.update { $0.merge(reports, of: sites) }
         synchronized.insert(peer)
+    }
+
+    /// Only new reports are forwarded, so those of sites that are offline now would be missing.
+    private func pullReports(from peer: NodeID) async throws {
+        var reports = try FleetTable(parsing: try await get("part=reports", from: peer))
+        reports.remove(node)
+        let sites = environment.value.inventory()
+        table.update { [reports] in $0.merge(reports, of: sites) }
     }
 
     private func get(_ query: String, from peer: NodeID) async throws -> [UInt8] {

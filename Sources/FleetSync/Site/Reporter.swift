@@ -129,6 +129,7 @@ actor Reporter {
                 sequence = max(sequence, reply.sequence)
                 if last.outage != nil { agent.wake() }
                 await returnLists(for: reply, to: uplink, &returned)
+                try await waitForProfile(in: reply)
                 try await fetchLists(reply.offers, from: uplink)
                 try await forward(to: uplink, &forwarded)
             } catch let refusal as Uplink.Refusal where refusal.status < 500 {
@@ -209,6 +210,15 @@ actor Reporter {
                 logger.debug("failed to return rollout \(name) to the head office: \(error)")
                 retries[name] = .now + environment.value.interval * 20
             }
+        }
+    }
+
+    /// The profile's labels and time zone decide whether and when to install the offered lists. The wait is limited,
+    /// because the hashes never match if the head office's release has added fields.
+    private func waitForProfile(in reply: SyncReply) async throws {
+        guard let hash = reply.profileHash, !reply.offers.isEmpty else { return }
+        _ = try await environment.wait(within: max(.seconds(10), environment.value.interval)) {
+            $0.profileHash == nil || $0.profileHash == hash
         }
     }
 

@@ -55,6 +55,8 @@ package struct FleetEnvironment: Sendable {
     package var checkIn: @Sendable (NodeID, _ address: String?) async -> [UInt8]? = { _, _ in nil }
     /// At a site: receives the hash of this node's current profile from each reply that has one.
     package var profileOffered: @Sendable ([UInt8]) -> Void = { _ in }
+    /// At a site: the hash of the profile that this configuration includes.
+    package var profileHash: [UInt8]?
     /// At a site: returns where its other nodes reach this one.
     package var clusterAddress: @Sendable () -> String? = { nil }
     /// The IANA time zone that the inventory assigns to this node's site.
