@@ -16,6 +16,9 @@ package struct DirectoryStorage: BackupStorage {
         self.path = path
         let version = "\(path)/\(VersionFile.name)"
         if forWriting, access(version, F_OK) != 0 {
+            for slash in path.indices.dropFirst() where path[slash] == "/" {
+                try Self.makeDirectory(String(path[..<slash]), mode: 0o755)
+            }
             try Self.makeDirectory(path)
             guard try Self.entries(of: path).allSatisfy({ $0 == "lost+found" || $0.hasPrefix("version.new") })
             else {
@@ -27,7 +30,9 @@ package struct DirectoryStorage: BackupStorage {
         }
         let descriptor = open(version, (forWriting ? O_RDWR : O_RDONLY) | O_CLOEXEC)
         guard descriptor >= 0 else {
-            let hint = errno == ENOENT ? "specify a directory that edgenode backup wrote" : "check its owner"
+            let hint =
+                errno == ENOENT
+                ? "specify a directory that edgenode backup wrote" : "run this with sudo, or check its owner"
             throw CommandFailure(.noInput, "cannot open \(version): \(ErrorMessage.system(errno)); \(hint)")
         }
         lock = OpenFile(owning: descriptor)
@@ -102,8 +107,8 @@ package struct DirectoryStorage: BackupStorage {
         return names
     }
 
-    private static func makeDirectory(_ path: String) throws {
-        if mkdir(path, 0o700) == 0 { return try synchronize(path + "/..") }
+    private static func makeDirectory(_ path: String, mode: mode_t = 0o700) throws {
+        if mkdir(path, mode) == 0 { return try synchronize(path + "/..") }
         guard errno == EEXIST else { throw failure("create", path) }
     }
 

@@ -178,13 +178,13 @@ package struct NodeClient: Sendable {
             return try await Self.http.execute(request, timeout: timeout)
         } catch let error as NIOConnectionError {
             let reason = error.connectionErrors.first.map { "\($0.error)" } ?? "\(error)"
-            throw Unreachable(base: base, reason: reason)
+            throw unreachable(reason)
         } catch let error as IOError
             where [ECONNREFUSED, EHOSTUNREACH, ENETUNREACH, ETIMEDOUT].contains(error.errnoCode)
         {
-            throw Unreachable(base: base, reason: String(cString: strerror(error.errnoCode)))
+            throw unreachable(String(cString: strerror(error.errnoCode)))
         } catch let error as HTTPClientError where error == .connectTimeout {
-            throw Unreachable(base: base, reason: "the connection timed out")
+            throw unreachable("the connection timed out")
         } catch {
             // The remaining errors of an HTTPS request are TLS errors.
             guard base.lowercased().hasPrefix("https:"), !(error is HTTPClientError), !(error is IOError)
@@ -193,10 +193,21 @@ package struct NodeClient: Sendable {
             throw Unreachable(
                 base: base, reason: reason,
                 remedy: reason == TLSFailure.untrusted
-                    ? "add its CA certificate to SSL_CERT_FILE or to this machine's trust store"
+                    ? "run the client-config command that `sudo edgenode tls show` prints on the node, or add its CA certificate to SSL_CERT_FILE or to this machine's trust store"
                     : "check that the node has a certificate for this name; without TLS, use an http:// URL"
             )
         }
+    }
+
+    private func unreachable(_ reason: String) -> Unreachable {
+        var error = Unreachable(base: base, reason: reason)
+        if isRemote {
+            error.remedy =
+                "check the URL and the firewall, and that the node is running and its node.listen includes this address"
+        } else if access("/lib/systemd/system/edgenode.service", F_OK) == 0 {
+            error.remedy += ", or as a service: sudo systemctl start edgenode"
+        }
+        return error
     }
 
     /// Sends a request, and throws the node's failure unless the status is 200.

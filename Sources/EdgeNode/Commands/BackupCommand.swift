@@ -14,7 +14,8 @@ struct BackupCommand: AsyncParsableCommand {
         discussion: """
             Adds a consistent snapshot of everything that no upstream can provide again: hosted images and \
             modules, queued pushes, rollouts, pins, pinned checksums, and the node's keys and cluster membership. Cached \
-            content and the configuration are not included. Only new or damaged blobs are copied. Works with or \
+            content is not included, and of the configuration only conf.d/setup.toml. \
+            Only new or damaged blobs are copied. Works with or \
             without a running node. Exits with 1 if some content could not be saved. The backup contains the \
             node's keys unencrypted.
 
@@ -43,7 +44,9 @@ struct BackupCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let configuration = try options.load().configuration
+        let (configuration, file) = try options.load()
+        let setup = try (try? SetupFile(beside: file))?.read()
+        let excluded = file.map { SetupFile.otherFiles(beside: $0) } ?? []
         let files = NodeFiles(folder: DataDirectory(configuration.node.dataDirectory))
         // Snapshots of an empty store must not displace real ones.
         if access(files.folder.store, F_OK) != 0, errno == ENOENT {
@@ -53,19 +56,35 @@ struct BackupCommand: AsyncParsableCommand {
         if !needsCallerAccess { try files.folder.becomeOwner() }
         let loaded = { @Sendable in configuration }
         try await BackupLocation.open(path, forWriting: true, configuration: loaded) {
-            try await backUp(configuration, files, to: $0)
+            if isPath(path, inside: files.folder.path) {
+                Terminal.printError(
+                    "warning: \(path) is inside the data directory, so it is lost with that directory or when the package is purged; copy it to another disk"
+                )
+            }
+            if !excluded.isEmpty {
+                Terminal.printError(
+                    "note: back up these configuration files separately, with the secret files that they refer to: "
+                        + excluded.joined(separator: ", "))
+            }
+            try await backUp(configuration, files, setup: setup, to: $0)
         }
     }
 
     private func backUp(
-        _ configuration: NodeConfiguration, _ files: NodeFiles, to repository: BackupRepository
+        _ configuration: NodeConfiguration, _ files: NodeFiles, setup: [UInt8]?,
+        to repository: BackupRepository
     ) async throws {
         let line = ProgressLine()
         let summary = try await StoreAccess.withBackupNode(configuration) { node in
             try await checkOwner(of: repository, key: try files.read(NodeFiles.key))
             var run = BackupRun(of: node, to: repository) { line.show("backing up: \($0) of \($1) blobs") }
             return try await run.run(
-                at: Int64(Date.now.timeIntervalSince1970), verifiesAll: verify, files: files.readAll)
+                at: Int64(Date.now.timeIntervalSince1970), verifiesAll: verify
+            ) {
+                var saved = try files.readAll()
+                saved[SetupFile.backupName] = setup
+                return saved
+            }
         }
         line.end()
         for reason in summary.incomplete { Terminal.printError("not saved: \(reason)") }

@@ -16,7 +16,7 @@ struct ImportCommand: AsyncParsableCommand {
 
             Image digests, module checksums and bundle signatures are verified without network access. \
             Content that is already in the store is skipped, so you can rerun an interrupted import. Works \
-            with or without a running node; a running node must be able to read PATH, unless it is a file and \
+            with or without a running node; a running node must be able to read PATH, unless \
             you use sudo. Exits with 1 if any content was refused.
 
             An import into a hosted registry or of a hosted module is a push: it is replicated, overrides an \
@@ -62,13 +62,18 @@ struct ImportCommand: AsyncParsableCommand {
                     line.show("importing: \(share) objects, \(ByteSize.rounded(progress.bytes)) read")
                 }
             }
-            do { return try await importing(source) } catch let failure as CommandFailure {
-                guard failure.message.contains("opens the path as its own user"), store is NodeClient,
-                    ImportCopy.isPossible(of: source)
-                else { throw failure }
-                return try await ImportCopy.with(
-                    source, in: DataDirectory(configuration.node.dataDirectory), importing)
+            guard store is NodeClient, geteuid() == 0 else { return try await importing(source) }
+            do {
+                let summary = try await importing(source)
+                let denied = ErrorMessage.system(EACCES)
+                guard summary.refused.contains(where: { $0.contains(denied) }) else { return summary }
+            } catch let failure as CommandFailure
+                where failure.message.contains("opens the path as its own user")
+            {
+                // Root may be able to read it.
             }
+            return try await ImportCopy.with(
+                source, in: DataDirectory(configuration.node.dataDirectory), importing)
         }
         line.end()
         for note in summary.notes { Terminal.printError("note: \(note)") }

@@ -19,7 +19,8 @@ struct RestoreCommand: AsyncParsableCommand {
         discussion: """
             Without names, the newest snapshot is merged into the node: lost content returns and corrupt blobs are \
             repaired, but later deletions and pushes stay in effect. An empty data directory also gets the node's \
-            keys, cluster membership, sites, rollouts, pins and queued pushes.
+            keys, cluster membership, sites, rollouts, pins and queued pushes, and conf.d/setup.toml is restored \
+            if it is missing.
 
             A NAME is a repository, a tag, REPOSITORY@DIGEST, a module or MODULE@VERSION. It is pushed again from \
             the newest snapshot that has it, even if it was deleted since. Works with or without a running node. \
@@ -110,7 +111,8 @@ struct RestoreCommand: AsyncParsableCommand {
     }
 
     private func restore(_ snapshot: Snapshot, from repository: BackupRepository) async throws {
-        let configuration = try options.load().configuration
+        try await restoreSetup(of: snapshot, from: repository)
+        let (configuration, file) = try options.load()
         let target = NodeFiles(folder: DataDirectory(configuration.node.dataDirectory))
         let (line, queued) = (ProgressLine(), snapshot.index.queuedPushes)
         var notes: [String] = []
@@ -169,6 +171,9 @@ struct RestoreCommand: AsyncParsableCommand {
                 notes.append(
                     "restored the node's identity" + (previous.map { "; the previous one is in \($0)" } ?? "")
                 )
+                if file == ConfigurationFile.systemWide, access("/run/systemd/system", F_OK) == 0 {
+                    notes.append("start the node with: sudo systemctl enable --now edgenode")
+                }
             }
             return run.summary
         }
@@ -185,6 +190,35 @@ struct RestoreCommand: AsyncParsableCommand {
             summary,
             "restored snapshot \(snapshot.number) of \(Self.time(of: snapshot)): "
                 + "\(pluralize(summary.added, "name")) added, \(summary.present) already present")
+    }
+
+    /// Restores conf.d/setup.toml with the identity, or on the same node if it has lost its hosted registries. Otherwise
+    /// the file may have been removed to revoke its tokens.
+    private func restoreSetup(of snapshot: Snapshot, from repository: BackupRepository) async throws {
+        guard let digest = snapshot.files[SetupFile.backupName] else { return }
+        let (parsed, file) = try ConfigurationFile.load(options.config)
+        let data = DataDirectory(parsed.configuration.node.dataDirectory)
+        let key = try NodeFiles(folder: data).read(NodeFiles.key).map { Digest(of: $0) }
+        let getsIdentity = (replaceIdentity || key == nil) && !data.isInUse
+        let hasLostTables =
+            key == snapshot.files[NodeFiles.key] && parsed.configuration.registry.hosted.isEmpty
+        do {
+            let setup = try SetupFile(beside: file)
+            if let current = try setup.read() {
+                if Digest(of: current) == digest { return }
+                throw CommandFailure(.cannotCreate, "\(setup.path) differs, and is kept")
+            }
+            guard !noIdentity, getsIdentity || hasLostTables else {
+                throw CommandFailure(.usage, "it is restored with the node's identity")
+            }
+            try setup.create(try await repository.files(of: snapshot)[SetupFile.backupName] ?? [])
+            Terminal.printError("note: restored \(setup.path)" + (data.isInUse ? "; restart the node" : ""))
+        } catch let failure as CommandFailure {
+            let blob = "\(digest)".replacing(":", with: "/")
+            Terminal.printError(
+                "warning: \(SetupFile.backupName) was not restored: \(failure)\nthe saved file is \(path)/blobs/\(blob)"
+            )
+        }
     }
 
     /// Returns notes for the operator.

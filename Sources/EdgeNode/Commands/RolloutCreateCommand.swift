@@ -5,7 +5,6 @@ import NodeConfig
 import Prefetch
 import Selectors
 import Support
-import Upstream
 import Warming
 
 struct RolloutCreateCommand: AsyncParsableCommand {
@@ -82,9 +81,7 @@ struct RolloutCreateCommand: AsyncParsableCommand {
             }
         }
         let client = try options.location.client()
-        var configuration = try await options.location.configuration(for: from)
-        // This machine need not configure the registries of another node. Like a parent, that node decides on them.
-        if let url = options.location.url { configuration.upstream.parents = [try UpstreamURL(parsing: url)] }
+        let configuration = try await options.location.configuration(for: from)
         let parser = try PinPattern(configuration)
         var request = WarmRequest()
         for source in from {

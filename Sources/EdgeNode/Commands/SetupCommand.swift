@@ -1,8 +1,6 @@
 import Access
 import ArgumentParser
 import Certificates
-import FoundationEssentials
-import Glibc
 import NodeConfig
 import NodeEnvironment
 import Support
@@ -46,15 +44,9 @@ struct SetupCommand: AsyncParsableCommand {
 
     func run() async throws {
         let (before, file) = try options.load()
-        let main = file ?? ConfigurationFile.userFile() ?? ConfigurationFile.systemWide
-        guard let folder = ConfigurationFile.dropInDirectory(of: main) else {
-            throw CommandFailure(
-                .usage, "conf.d is read only beside a file named cluster.toml; rename \(main)")
-        }
-        let (path, secret, adminSecret) = (
-            folder + "/setup.toml", AccessToken.newSecret(), AccessToken.newSecret()
-        )
-        guard access(path, F_OK) != 0 else {
+        let setup = try SetupFile(beside: file)
+        let (path, secret, adminSecret) = (setup.path, AccessToken.newSecret(), AccessToken.newSecret())
+        guard !setup.exists else {
             throw CommandFailure(
                 .cannotCreate,
                 "\(path) exists; edit it, or remove it to get a new token. See also edgenode tls show")
@@ -62,19 +54,7 @@ struct SetupCommand: AsyncParsableCommand {
         if before.tls == nil { try AuthorityOptions.checkIssuer(before) }
         let settings = settings(
             try ConfigurationFile.load(file).parsed, secret: secret, adminSecret: adminSecret)
-        do {
-            umask(0o022)
-            try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
-            if file == nil { try "".write(toFile: main, atomically: false, encoding: .utf8) }
-            try settings.text.write(toFile: path, atomically: false, encoding: .utf8)
-        } catch {
-            throw CommandFailure(.noPermission, "cannot write \(path); run this with sudo")
-        }
-        do { _ = try options.load() } catch {
-            unlink(path)
-            throw CommandFailure(
-                .usage, "nothing was changed, because the settings would be invalid:\n\(error)")
-        }
+        try setup.create(Array(settings.text.utf8))
         Terminal.show("wrote \(path)\ntoken        \(secret)\nadmin token  \(adminSecret)")
         if !settings.modules.isEmpty {
             Terminal.show(

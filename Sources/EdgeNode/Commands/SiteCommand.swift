@@ -196,8 +196,17 @@ extension FleetOptions {
         var change = change
         change.node = node
         let body = try FleetResponder.encoder().encode(change)
-        try show(try await location.client().api(SiteChange.path, method: .post, body: body)) {
-            SiteText.outcome(of: change, $0)
+        do {
+            try show(try await location.client().api(SiteChange.path, method: .post, body: body)) {
+                SiteText.outcome(of: change, $0)
+            }
+        } catch var error as NodeClient.Unreachable {
+            if location.url == nil, let (configuration, file) = try? location.options.load(),
+                configuration.secureOrigin == nil, (try? SetupFile(beside: file))?.exists != true
+            {
+                error.remedy = "set up the head office first: sudo edgenode setup --name HOST"
+            }
+            throw error
         }
     }
 

@@ -2,6 +2,7 @@ import ArgumentParser
 import ContentAdmin
 import NodeConfig
 import Support
+import Upstream
 
 struct StatusCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -59,9 +60,12 @@ struct NodeAddressOptions: ParsableArguments {
     /// Returns the configuration with the names that the node knows.
     /// - Parameter subjects: the command-line arguments.
     func configuration(for subjects: [String]) async throws -> NodeConfiguration {
-        let configuration = try options.load().configuration
+        var configuration = try options.load().configuration
         guard let url else { return await configuration.withCurrentNames(for: subjects) }
-        return await configuration.withNames(of: try NodeClient(url: url), for: subjects)
+        let client = try NodeClient(url: url)
+        // This machine need not configure the registries of another node. Like a parent, that node decides on them.
+        configuration.upstream.parents = [try UpstreamURL(parsing: url)]
+        return await configuration.withNames(of: client, for: subjects)
     }
 
     /// Runs `body` with the node at the URL, or else with the local store.

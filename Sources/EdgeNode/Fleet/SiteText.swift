@@ -36,7 +36,11 @@ enum SiteText {
         case .add: return ["added site \(change.name)"] + joining(reply)
         case .imaging, .token: return joining(reply)
         case .set: return details(reply)
-        case .replace: return revocations(reply) + joining(reply)
+        case .replace:
+            return revocations(reply) + joining(reply) + [
+                "Clients need no change if the new machine has the old one's address. Otherwise, run the command",
+                "that join prints on every client of the site; until then, they cannot reach the new machine.",
+            ]
         case .remove: return (change.node == nil ? ["removed site \(change.name)"] : []) + revocations(reply)
         case .adopt:
             return ["adopted \(pluralize(reply.sites.count, "site"))"] + table(reply.sites.flatMap(\.nodes))

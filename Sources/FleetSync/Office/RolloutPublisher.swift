@@ -92,14 +92,28 @@ actor RolloutPublisher {
     // MARK: after a restore
 
     /// Pins the content of all rollouts again, because the store may have been replaced.
+    /// Retries until that succeeds, because a reload may add a missing registry.
     func restorePins() async {
-        for name in records.keys {
-            do {
-                try await lock.locked { @Sendable in try await self.save(self.records[name], for: name) }
-            } catch {
-                if Task.isCancelled { return }
-                logger.critical("failed to pin the content of rollout \(name); create it again: \(error)")
+        var (pending, isRetry) = (Set(records.keys), false)
+        while !pending.isEmpty {
+            if isRetry { do { try await Task.sleep(for: .seconds(3)) } catch { return } }
+            for name in pending {
+                do {
+                    try await lock.locked { @Sendable in try await self.save(self.records[name], for: name) }
+                    pending.remove(name)
+                    if isRetry { logger.notice("pinned the content of rollout \(name)") }
+                } catch {
+                    if Task.isCancelled { return }
+                    if isRetry { continue }
+                    let reason = "\(error)".replacing(
+                        "add a [[registry.upstream]] with that name",
+                        with:
+                            "restore its [[registry.hosted]] or [[registry.upstream]] table (edgenode setup writes conf.d/setup.toml), and restart the node"
+                    )
+                    logger.critical("failed to pin the content of rollout \(name), retrying: \(reason)")
+                }
             }
+            isRetry = true
         }
     }
 

@@ -56,7 +56,8 @@ package struct DataDirectory: Sendable {
         if error == EROFS, access(path, R_OK | X_OK) == 0, access(key, R_OK) == 0 { return }
         throw CommandFailure(
             .noPermission,
-            "the data directory \(path) is not writable by this user: \(Self.reason(error, writing: path))")
+            "the data directory \(path) is not writable by this user: \(Self.reason(error, writing: path))"
+                + (error == EACCES ? "; run this with sudo, or check its owner" : ""))
     }
 
     /// Whether the file system is read-only. After an error, ext4 reports this to open(2) but not to

@@ -55,7 +55,9 @@ struct ParentChecks {
                 findings.append(
                     .warning(
                         "parent", "cannot fetch \(trial.what) from \(parent.base): \(rejectionReason)",
-                        Self.remedy
+                        rejectionReason.contains("upstream unavailable")
+                            ? "the parent cannot reach its own upstream, which does not affect its hosted content; "
+                                + Self.remedy : Self.remedy
                     ))
             } else {
                 open.append(trial.what)

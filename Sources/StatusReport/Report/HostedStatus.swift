@@ -115,7 +115,8 @@ extension HostedStatus {
                 "hosted content is kept, but has no [[registry.hosted]] or [[go.hosted]] table: \($0)",
                 remedy: isUnconfiguredShared == true
                     ? "it is in the bucket, where other nodes may use it; add the table, or check bucket.url and `edgenode bucket owners`"
-                    : "restore the table, or delete the content with `edgenode rm --yes NAME`")
+                    : "restore the table (`edgenode restore` brings back a lost conf.d/setup.toml); only if the content is obsolete, delete it with `edgenode rm --yes NAME`"
+            )
         }
     }
 }
