@@ -17,9 +17,9 @@ extension LocalAdministration {
             throw CommandFailure(.usage, "this node has no rollout named \(name); see edgenode rollout list")
         }
         var request = request
-        let content = signed.rollout.content
-        request.images += content.images.map { "\($0.repository)@\($0.digest)" }
-        let files = content.files.compactMap { try? ModuleFile(ReferenceName($0.name)) }
+        let content = signed.rollout.namedContent
+        request.images += Set(content.images.map { "\($0.repository)@\($0.digest)" }).sorted()
+        let files = Set(content.files.map(\.name)).sorted().compactMap { try? ModuleFile(ReferenceName($0)) }
         let whole = Set(files.filter { $0.kind == .zip }.map(\.module))
         request.modules += whole.sorted().map(\.description)
         request.modFiles += files.filter { $0.kind == .mod && !whole.contains($0.module) }.map(

@@ -96,7 +96,7 @@ struct RolloutCommand: AsyncParsableCommand {
                     && (isShare ? complete * 100 >= number * sites : complete >= number)
             }
             while !isReached, status.rollout.revision == revision, .now < deadline {
-                line.show(FleetText.headline(status.rollout))
+                line.show(FleetText.headline(status))
                 try await Task.sleep(for: .seconds(1))
                 // The node may restart during the night.
                 guard let fleet = try? await client.fleet() else { continue }
@@ -161,7 +161,8 @@ struct RolloutCommand: AsyncParsableCommand {
                 """)
 
         @Argument(help: "The rollout's name.") var name: String
-        @Option(help: "The revision to return to, at the head office.") var revision: Int?
+        @Option(help: "The revision to return to. At a site, it confirms one that was withdrawn.")
+        var revision: Int?
         @OptionGroup var condition: Precondition
         @OptionGroup var options: FleetOptions
 
@@ -173,7 +174,7 @@ struct RolloutCommand: AsyncParsableCommand {
                 change.details?.restores.map { "the content of revision \($0)" } ?? "the earlier content"
             let text =
                 if change.local {
-                    "\(name): revision \(change.revision) is active on this node; running this again undoes it"
+                    "\(name): revision \(change.revision) is active on this node; running this again\(revision == nil ? "" : " without --revision") undoes it"
                 } else if change.changed {
                     "created revision \(change.revision) of \(name) with \(content)"
                 } else { "\(name) is already rolled back: revision \(change.revision) has \(content)" }

@@ -105,8 +105,12 @@ struct RolloutCreateCommand: AsyncParsableCommand {
                         selector.matches(SiteIdentity(name: $0.name, labels: $0.labels))
                     })
                 else { continue }
-                Terminal.printError(
-                    "warning: \(option) \(text) matches no site that has reported; see edgenode fleet")
+                let terms = text.split(separator: ",").map { "\(option) '\($0)'" }
+                let remedy =
+                    terms.count > 1
+                    ? "terms joined by commas must all match, so for alternatives use \(terms.joined(separator: " "))"
+                    : "see edgenode fleet"
+                Terminal.printError("warning: \(option) \(text) matches no site that has reported; \(remedy)")
             }
         }
         try RolloutCommand.show(

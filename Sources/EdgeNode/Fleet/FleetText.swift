@@ -62,7 +62,7 @@ enum FleetText {
                 site.progress.summary(time: WarmProgress.time),
             ]
         }
-        var head = [headline(status.rollout)]
+        var head = [headline(status)]
         if let wan = status.rollout.wanBytes, let plain = status.rollout.plainBytes, plain > 0 {
             head.append(
                 "\(ByteSize.rounded(wan)) crossed the WAN; plain pulls would take \(ByteSize.rounded(plain))")
@@ -71,7 +71,8 @@ enum FleetText {
             + (rows.isEmpty ? [] : TextTable.lines([["SITE", "ACTIVE", "LAST SEEN", "STATE"]] + rows))
     }
 
-    static func headline(_ rollout: FleetStatus.Summary) -> String {
+    static func headline(_ status: RolloutStatus) -> String {
+        let rollout = status.rollout
         var text =
             "\(rollout.name), revision \(rollout.revision)"
             + (rollout.restores.map { " (restores \($0))" } ?? "")
@@ -79,7 +80,14 @@ enum FleetText {
             rollout.sites == 0
             ? ": no site that has reported matches; compare --to with `edgenode fleet`"
             : ": \(rollout.complete) of \(pluralize(rollout.sites, "site")) complete"
-        return text + (rollout.promoted ? "" : "; canaries first")
+        guard !rollout.promoted else { return text }
+        text += "; canaries first"
+        if status.canarySites.isEmpty {
+            return text + ", but no site matches --canary; create the rollout again or promote it"
+        }
+        guard let seconds = rollout.canarySecondsLeft else { return text }
+        // Whole minutes keep the log of `rollout wait` short.
+        return text + ", \(pluralize((seconds - 1) / 60 + 1, "minute")) of canary time left"
     }
 
     private static func age(_ seconds: Int?) -> String {
@@ -99,10 +107,16 @@ struct RolloutStatus: Encodable {
 
     let rollout: FleetStatus.Summary
     let sites: [Site]
+    let canarySites: [String]
 
     init?(_ name: String, in fleet: FleetStatus) {
         guard let rollout = fleet.rollouts.first(where: { $0.name == name }) else { return nil }
         self.rollout = rollout
+        canarySites = fleet.sites.filter { site in
+            rollout.delivery.canaries.contains {
+                $0.matches(SiteIdentity(name: site.name, labels: site.labels))
+            }
+        }.map(\.name)
         sites = fleet.sites.compactMap { site in
             site.rollouts[name].map {
                 Site(

@@ -33,13 +33,19 @@ enum RevisionText {
         return ["\(name), revision \(revision.revision): \(revision.outcome.label)"] + indented(rows)
     }
 
-    /// Lists the images and counts the modules.
+    /// Lists the images and the first modules. A go.mod can name hundreds.
     static func content(_ revision: RolloutHistory.Revision) -> [String] {
         let images = revision.values(of: .image).sorted { $0.key < $1.key }
+        let modules = revision.values(of: .module).sorted { $0.key < $1.key }
+        let shown = modules.prefix(20)
+        var lines = indented(
+            images.map { [$0.key, abbreviated($0.value)] } + shown.map { [$0.key, $0.value] })
+        if modules.count > shown.count {
+            lines.append("  and \(modules.count - shown.count) more; --json lists all")
+        }
         return [
             "\(pluralize(revision.images.count, "image")), \(pluralize(revision.modules.count, "module"))"
-        ]
-            + indented(images.map { [$0.key, abbreviated($0.value)] })
+        ] + lines
     }
 
     static func changes(_ diff: RolloutDiff?) -> [String] {

@@ -254,7 +254,8 @@ struct ServingComponents: Sendable {
             + OperatorResponder(
                 administration: pins, cluster: persistent.cluster, access: access, audit: persistent.audit
             ).routes
-            + FleetResponder.routes(fleet.service, audit: persistent.audit) + [fetch] + contentRoutes
+            + FleetResponder.routes(fleet.service, audit: persistent.audit) + [fetch]
+            + NewMachineGate.guarding(contentRoutes, fleet.service)
     }
 
     /// Nil unless a policy rule has requirements.

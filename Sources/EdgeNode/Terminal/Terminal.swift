@@ -34,11 +34,14 @@ final class ProgressLine: Sendable {
         state.withLock { state in
             let pause: Duration = isTerminal ? .milliseconds(100) : .seconds(5)
             if let last = state.at, now - last < pause { return }
+            // An occasional repeat keeps CI systems from ending a job that has no output.
+            if !isTerminal, text == state.shown, let last = state.at, now - last < .seconds(300) { return }
             // Skip the first update when writing to a log, so that a quick operation prints no progress.
             if state.at != nil || isTerminal {
                 Terminal.write(isTerminal ? "\r\u{1b}[K\(text)" : "\(text)\n", to: STDERR_FILENO)
+                state.shown = text
             }
-            state = (text, now)
+            state.at = now
         }
     }
 

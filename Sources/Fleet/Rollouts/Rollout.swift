@@ -114,6 +114,8 @@ package struct Rollout: Codable, Sendable, Equatable {
     package var restores: Int?
     /// The revision for the sites that wait for the canaries. Nil once this one is promoted.
     package var released: Release?
+    /// The recent revisions that were withdrawn or rolled back; nil if there are none.
+    package var withdrawn: [Int]?
 
     /// Creates the revision that follows `last`. Serials follow the clock where possible, so that they keep growing
     /// after the signer has lost its data.
@@ -140,6 +142,12 @@ package struct Rollout: Codable, Sendable, Equatable {
         all.images += released?.content.images ?? []
         all.files += released?.content.files ?? []
         return all
+    }
+
+    /// Whether this list shows that an earlier revision was withdrawn or rolled back.
+    package func withdraws(_ earlier: Rollout) -> Bool {
+        withdrawn?.contains(earlier.revision) == true
+            || restores ?? .max < earlier.restores ?? earlier.revision
     }
 
     package func targets(_ site: SiteIdentity) -> Bool {

@@ -56,8 +56,14 @@ extension RolloutHistory.Revision {
         case .option:
             // The command appends the canaries to the targets.
             let implied = Array(delivery.targets.suffix(delivery.canaries.count)) == delivery.canaries
-            pairs = delivery.targets.dropLast(implied ? delivery.canaries.count : 0).map {
-                ("--to", $0.rawValue)
+            let targets = delivery.targets.dropLast(implied ? delivery.canaries.count : 0)
+            pairs = targets.enumerated().filter { index, target in
+                !targets.prefix(index).contains { $0.covers(target) }
+            }.map { ("--to", $0.element.rawValue) }
+            if let seconds = canarySeconds {
+                let (unit, size) =
+                    [("h", 3600), ("m", 60)].first { seconds.isMultiple(of: $0.1) } ?? ("s", 1)
+                pairs.append(("--canary-time", "\(seconds / size)\(unit)"))
             }
             pairs += delivery.canaries.map { ("--canary", $0.rawValue) }
             if let window = delivery.window { pairs.append(("--window", window)) }

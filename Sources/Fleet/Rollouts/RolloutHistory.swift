@@ -11,6 +11,7 @@ package struct RolloutHistory: Codable, Sendable, Equatable {
         case withdrawn
         case rolledBack = "rolled_back"
 
+        package var isAbandoned: Bool { self == .withdrawn || self == .rolledBack }
         package var label: String { self == .rolledBack ? "rolled back" : rawValue }
     }
 
@@ -26,6 +27,8 @@ package struct RolloutHistory: Codable, Sendable, Equatable {
         package var outcome: Outcome
         package var restores: Int?
         package var delivery: Rollout.Delivery
+        /// How long the canaries must be complete; nil if no time is required.
+        package var canarySeconds: Int?
         package var images: [Rollout.Image]
         /// Each has the form `path@version`.
         package var modules: [String]
@@ -59,6 +62,12 @@ package struct RolloutHistory: Codable, Sendable, Equatable {
     package func diff(of revision: Revision) -> RolloutDiff? {
         let previous = revisions.last { $0.id < revision.id }
         return previous == nil && revision.revision > 1 ? nil : RolloutDiff(from: previous, to: revision)
+    }
+
+    /// Returns the last revision with this image, if all that had it were withdrawn or rolled back.
+    package func abandonedRevision(with image: Rollout.Image) -> Revision? {
+        let found = revisions.filter { $0.images.contains { $0.digest == image.digest } }
+        return found.allSatisfy(\.outcome.isAbandoned) ? found.last : nil
     }
 
     /// Makes `rollout` the newest revision, or records its promotion, and updates the outcomes of the others.

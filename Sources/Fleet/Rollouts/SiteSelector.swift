@@ -38,6 +38,13 @@ package struct SiteSelector: Codable, Sendable, Equatable, RawRepresentable {
         }
     }
 
+    /// Whether `other` certainly selects no further site.
+    func covers(_ other: SiteSelector) -> Bool {
+        self == other || rawValue == "*"
+            || other.rawValue.utf8.allSatisfy(SiteIdentity.isNameByte)
+                && matches(SiteIdentity(name: other.rawValue))
+    }
+
     var defect: String? {
         let isValid =
             rawValue.utf8.count <= 256

@@ -81,6 +81,8 @@ package struct FleetStatus: Codable, Sendable, Equatable {
         /// The sums over the sites that report both figures.
         package var wanBytes: Int64?
         package var plainBytes: Int64?
+        /// The rest of the canary time, while all canaries are complete.
+        package var canarySecondsLeft: Int?
 
         package var complete: Int { states[RolloutProgress.State.complete.rawValue] ?? 0 }
     }

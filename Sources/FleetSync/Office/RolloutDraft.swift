@@ -22,6 +22,11 @@ package struct RolloutDraft: Codable, Sendable, Equatable {
     package var canarySeconds = 0
 
     package init() {}
+
+    /// The canary time as the history records it.
+    func canarySeconds(of rollout: Rollout) -> Int? {
+        canarySeconds > 0 && !rollout.delivery.canaries.isEmpty ? canarySeconds : nil
+    }
 }
 
 /// The author of a change of a rollout, and its precondition.

@@ -58,7 +58,10 @@ actor RolloutPublisher {
     let lock = AsyncMutex()
     private(set) var records: [String: Record] = [:]
     private var refreshed: [String: ContinuousClock.Instant] = [:]
-    private var canariesComplete: [String: (id: UInt64, since: ContinuousClock.Instant)] = [:]
+    /// The candidates whose canaries are complete, since when, and how long they must stay so.
+    private nonisolated let trials = Watched<
+        [String: (id: UInt64, since: ContinuousClock.Instant, seconds: Int)]
+    >([:])
 
     /// Blocks.
     init(
@@ -166,6 +169,8 @@ actor RolloutPublisher {
             history.record(released)
         }
         history.record(current)
+        history.revisions[history.revisions.count - 1].canarySeconds = records[name]?.draft.canarySeconds(
+            of: current)
         return history
     }
 
@@ -192,11 +197,22 @@ actor RolloutPublisher {
     }
 
     /// Describes the step from the newest revision to `next`, which may be that revision itself.
-    private func change(to next: Rollout, _ context: ChangeContext, notes: [String]) -> RolloutChange {
+    private func change(
+        to next: Rollout, from draft: RolloutDraft? = nil, _ context: ChangeContext, notes: [String]
+    ) -> RolloutChange {
         let prefetcher = environment.value.prefetcher
         let newest = history(of: next.name)?.revisions.last?.qualified(prefetcher)
         let same = newest?.id == next.id ? newest : nil
-        let details = same ?? RolloutHistory.Revision(next, author: context.author).qualified(prefetcher)
+        var details = same ?? RolloutHistory.Revision(next, author: context.author).qualified(prefetcher)
+        details.canarySeconds = draft?.canarySeconds(of: next)
+        var notes = notes
+        if draft != nil, let history = history(of: next.name) {
+            for image in details.images where newest?.images.contains(image) != true {
+                guard let old = history.abandonedRevision(with: image) else { continue }
+                notes.append(
+                    "\(image.text) is the build of revision \(old.revision), which was \(old.outcome.label)")
+            }
+        }
         return RolloutChange(
             name: next.name, revision: next.revision, changed: same == nil, notes: notes, details: details,
             diff: RolloutDiff(from: newest, to: details))
@@ -213,7 +229,7 @@ actor RolloutPublisher {
     func plan(_ name: String, _ draft: RolloutDraft, _ context: ChangeContext) async throws -> RolloutChange {
         let (next, notes) = try await lock.locked { @Sendable in try await self.prepare(name, draft, context)
         }
-        var change = change(to: next, context, notes: notes)
+        var change = change(to: next, from: draft, context, notes: notes)
         do {
             change.estimate = try await TransferEstimate(
                 of: next.content, after: released(name), environment.value)
@@ -232,7 +248,7 @@ actor RolloutPublisher {
             of: next.content.imageReferences, scope: .rootAttachments)
         refreshed[name] = .now
         refreshFailures[name] = nil
-        let change = change(to: next, context, notes: notes)
+        let change = change(to: next, from: draft, context, notes: notes)
         if change.changed {
             try await sign(next, draft: draft, author: context.author)
         } else {
@@ -313,9 +329,16 @@ actor RolloutPublisher {
         var next = Rollout(name, after: current, found.content, delivery, now: now)
         next.restores = found.revision
         supersedeLostList(by: &next)
-        let notes =
+        var notes =
             draft.refreshSeconds == nil
             ? [] : ["the scheduled refresh is off until you create the rollout again"]
+        if found.content.images != current.content.images {
+            notes.append(
+                "only the sites' tags move back; the head office's own tags stay until you push them again")
+        }
+        if !Set(current.content.files).isSubset(of: found.content.files) {
+            notes.append("newer module versions stay available, also as @latest")
+        }
         draft.refreshSeconds = nil
         let change = change(to: next, context, notes: notes)
         try await sign(next, draft: draft, author: context.author)
@@ -363,10 +386,13 @@ actor RolloutPublisher {
     }
 
     func sign(_ rollout: Rollout, draft: RolloutDraft, author: String?) async throws {
-        let signed = try SignedRollout(rollout, key: key)
         let before = records[rollout.name]
         var log = self.history(of: rollout.name) ?? RolloutHistory(name: rollout.name)
         log.record(rollout, author: author)
+        var rollout = rollout
+        let withdrawn = log.revisions.filter(\.outcome.isAbandoned).map(\.revision)
+        rollout.withdrawn = withdrawn.isEmpty ? nil : withdrawn
+        let signed = try SignedRollout(rollout, key: key)
         var record = before ?? Record(draft: draft, history: [])
         record.append(rollout, after: own(rollout.name))
         (record.draft, record.log, record.edits) = (draft, log.revisions, nil)
@@ -448,17 +474,24 @@ actor RolloutPublisher {
             guard !canaries.isEmpty,
                 canaries.allSatisfy({ $0.rollouts[name]?.state == .complete && $0.state != .offline })
             else {
-                canariesComplete[name] = nil
+                trials.update { $0[name] = nil }
                 continue
             }
-            if canariesComplete[name]?.id != rollout.id { canariesComplete[name] = (rollout.id, .now) }
-            guard let since = canariesComplete[name]?.since,
-                .now - since >= .seconds(record.draft.canarySeconds)
+            let since =
+                trials.value[name].flatMap { $0.id == rollout.id ? $0.since : nil } ?? ContinuousClock.now
+            trials.update { $0[name] = (rollout.id, since, record.draft.canarySeconds) }
+            guard .now - since >= .seconds(record.draft.canarySeconds)
             else { continue }
             do { _ = try await promote(name, id: rollout.id, ChangeContext(author: "canaries")) } catch {
                 logger.error("failed to promote rollout \(name): \(error)")
             }
         }
+    }
+
+    /// Nil unless the canaries of the newest revision are complete.
+    nonisolated func canarySecondsLeft(_ name: String) -> Int? {
+        guard let trial = trials.value[name], trial.id == own(name)?.id, trial.seconds > 0 else { return nil }
+        return max(0, trial.seconds - Int((ContinuousClock.now - trial.since).components.seconds))
     }
 
     var hasDueRefresh: Bool { records.keys.contains(where: isRefreshDue) }

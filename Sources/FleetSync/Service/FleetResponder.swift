@@ -153,7 +153,7 @@ package struct FleetResponder: Responder {
             }
         case ("rollback", 2):
             let revision = fields.values("revision").first.map { Int($0) ?? 0 }
-            if fleet.publisher.own(name) != nil || revision != nil || context.expectedRevision != nil
+            if fleet.publisher.own(name) != nil || context.expectedRevision != nil
                 || fleet.list(named: name) == nil
             {
                 change = try await fleet.replicator.change { [context] in
@@ -162,7 +162,7 @@ package struct FleetResponder: Responder {
             } else {
                 try caller.demand(.admin, "to roll back only this node", request)
                 change = RolloutChange(
-                    name: name, revision: try await fleet.agent.rollBack(name), local: true)
+                    name: name, revision: try await fleet.agent.rollBack(name, to: revision), local: true)
             }
         default:
             return .text(

@@ -129,6 +129,38 @@ package final class FleetService: Sendable {
         }
     }
 
+    // MARK: new machines
+
+    var mayBeNewMachine: Bool {
+        let current = environment.value
+        return records.initialRollouts.value?.isEmpty != true
+            && (!current.parents.isEmpty || current.cluster?.usesParents == true)
+            && (!current.trustedKeys.isEmpty || current.cluster != nil)
+    }
+
+    /// Whether a new machine is still fetching the lists or manifests that determine its tags.
+    var awaitsReleasedTags: Bool {
+        if records.initialRollouts.value?.isEmpty == true { return false }
+        // This is read first, because a report stores its lists before it counts as attempted.
+        let attempted = reporter.attempted.value
+        let (initial, lists, current) = (
+            records.initialRollouts.value, library.lists.value, environment.value
+        )
+        var isReporting: Bool {
+            Uplink.all(in: current).contains { uplink in
+                guard !attempted.contains(uplink) else { return false }
+                guard case .member(let member) = uplink else { return !current.trustedKeys.isEmpty }
+                return !current.trustedKeys.isEmpty || current.trusts(member)
+            }
+        }
+        guard let initial else { return lists.isEmpty && isReporting }
+        return initial.contains { name in
+            guard let list = lists[name] else { return isReporting }
+            return list.signer != node && (!list.rollout.promoted || list.rollout.restores != nil)
+                && !agent.started.value.contains(name)
+        }
+    }
+
     // MARK: status
 
     /// The sites that report to this node, and the sites of the inventory and cluster members that should.
@@ -152,7 +184,11 @@ package final class FleetService: Sendable {
         // A site that no node reports to knows only its own progress.
         let rollouts = lists.filter { $0.signer == node || !table.rows.isEmpty || !inventory.sites.isEmpty }
             .map(\.rollout)
-        return table.status(of: rollouts, expecting: members, inventory: inventory, now: Self.now)
+        var status = table.status(of: rollouts, expecting: members, inventory: inventory, now: Self.now)
+        for (index, summary) in status.rollouts.enumerated() where !summary.promoted {
+            status.rollouts[index].canarySecondsLeft = publisher.canarySecondsLeft(summary.name)
+        }
+        return status
     }
 
     /// The revisions of a rollout. They name content and logins, so the caller must check who may see them.

@@ -26,6 +26,8 @@ actor Reporter {
     }
 
     nonisolated let contacts = Watched<[Upstream: Contact]>([:])
+    /// The uplinks to which a report has been sent, with any outcome.
+    nonisolated let attempted = Watched<Set<Uplink>>([])
     private let key: NodeKey
     private let library: RolloutLibrary
     private let agent: SiteAgent
@@ -150,6 +152,7 @@ actor Reporter {
                 logger.warning("the head office refuses this node's reports: \(refusal)")
             }
             last = contact
+            attempted.update { _ = $0.insert(uplink) }
             synchronizeClock(with: nil)
             if contact != Contact() { reportsSinceChange = 0 }
             let sent = contact == Contact() && pause == current.interval ? report.rollouts : nil

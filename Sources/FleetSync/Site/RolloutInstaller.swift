@@ -133,8 +133,9 @@ struct RolloutInstaller: Sendable {
             throw Prefetcher.Failure("the settings are invalid on this node: \(defect)")
         }
         if revision == rollout || revision != record?.active { try await checkPolicy(of: content) }
-        // Until a new machine has its own tags, its clients get the parent's, which point to the candidate.
-        let switchesEarly = isNewMachine && revision != rollout
+        // Until a new machine has its own tags, its clients get the parent's, which point to the candidate
+        // or to the build that was rolled back.
+        let switchesEarly = isNewMachine && (revision != rollout || revision.restores != nil)
         try await pin(pending: content, withTags: switchesEarly)
         let files = try content.moduleFiles()
         var survey = try await prefetcher.survey(content.imageReferences, files: files)

@@ -7,6 +7,8 @@ import Support
 /// Installs the rollouts that other nodes have signed, and keeps checking that they are still complete.
 actor SiteAgent {
     nonisolated let entries = Watched<[String: NodeReport.Entry]>([:])
+    /// The rollouts whose installation has got past the manifests, or keeps failing.
+    nonisolated let started = Watched<Set<String>>([])
     nonisolated let node: NodeID
     private let library: RolloutLibrary
     private let records: SiteRecords
@@ -83,19 +85,34 @@ actor SiteAgent {
     }
 
     /// Returns to the last revision that was complete on this node, until one with other content is signed.
+    /// - Parameter revision: the revision that must be active afterwards. It may be a withdrawn one.
     /// - Returns: the revision that is now active.
-    func rollBack(_ name: String) async throws -> Int {
+    func rollBack(_ name: String, to revision: Int?) async throws -> Int {
         let restored = try await restart(name) { [records, library] in
             guard var record = records.records.value[name], let newest = library.lists.value[name]?.rollout
             else {
                 throw CommandFailure(.usage, "no revision of \(name) has been complete on this node")
             }
             let isUndo = record.rejected == newest.content
+            if isUndo, revision == record.active.revision { return record.active }
             if isUndo ? record.previous?.content == newest.content : record.active.content == newest.content {
                 guard let previous = record.previous else {
                     throw CommandFailure(.usage, "this node has no earlier revision of \(name)")
                 }
+                guard isUndo || revision != nil || !newest.withdraws(previous) else {
+                    throw CommandFailure(
+                        .incomplete,
+                        "nothing was changed: the head office has withdrawn or rolled back revision \(previous.revision), "
+                            + "this node's previous one; to activate it anyway, add --revision \(previous.revision)"
+                    )
+                }
                 (record.active, record.previous) = (previous, record.active)
+            }
+            guard revision == nil || revision == record.active.revision else {
+                throw CommandFailure(
+                    .usage,
+                    "this node can only return to revision \(record.active.revision); choose others at the head office"
+                )
             }
             record.rejected = isUndo ? nil : newest.content
             try await records.set(record, for: name)
@@ -166,6 +183,7 @@ actor SiteAgent {
                 if Task.isCancelled { return }
                 progress = RolloutProgress(.failed, "\(error)")
                 failures += 1
+                if failures == 3 { started.update { _ = $0.insert(rollout.name) } }
             }
             publish(progress, of: rollout)
             if progress != RolloutInstaller.waitingForSettings {
@@ -194,6 +212,7 @@ actor SiteAgent {
     }
 
     private nonisolated func publish(_ progress: RolloutProgress, of rollout: Rollout) {
+        if progress.state != .failed { started.update { _ = $0.insert(rollout.name) } }
         var progress = progress
         progress.activeRevision = records.records.value[rollout.name]?.active.revision
         let transfer = records.transfers.entry(for: rollout)
