@@ -65,6 +65,7 @@ struct NodeAddressOptions: ParsableArguments {
         let client = try NodeClient(url: url)
         // This machine need not configure the registries of another node. Like a parent, that node decides on them.
         configuration.upstream.parents = [try UpstreamURL(parsing: url)]
+        configuration.registry.takesOthers = true
         return await configuration.withNames(of: client, for: subjects)
     }
 
