@@ -6,7 +6,7 @@ import shutil
 from concurrent.futures import ThreadPoolExecutor
 
 from harness import ROOT, token_table, wait_until
-from layer_updates import APP, builds
+from layer_updates import APP, Link, builds
 from rollouts import RolloutScenario, hours, pins, progress, site_of
 from sites import SiteScenario
 from upstreams import Image, ModuleProxy
@@ -34,7 +34,8 @@ class History(RevisionScenario):
         proxy, first = self.serve(ModuleProxy()), Image("1")
         self.office(first, Image("extra"), more=f'[go]\nupstreams = "{proxy.url}"\n' + token_table("ci", "deployer"))
         self.hq.write(".netrc", "machine 127.0.0.1 login ci password edgenode_ci\n")
-        self.create("--from", f"{APP}:v2", "--from", "lib.test/a@v1.0.0", "--url", self.hq.url)
+        sources = "--from", f"{APP}:v1", "--from", f"{APP}:v2", "--from", "lib.test/a@v1.0.0"
+        self.assertRegex(self.rollout("create", *sources, "--to", "shop-*", "--url", self.hq.url).stdout, "lib.test/a +v1.0.0")
         self.source.add("app", "v1", Image("2"))
         text = self.rollout("create", "--from", f"{APP}:v1", "--to", "shop-*", "--canary", "shop-a").stdout
         for line in f"changed +{APP}:v1 +{first.digest[:19]} -> ", f"dropped +{APP}:v2", "dropped +lib.test/a +v1.0.0":
@@ -88,6 +89,37 @@ class History(RevisionScenario):
             self.rollout("rollback", "--revision", "1")
         self.assertEqual(self.history("restores"), [None, None, None, 2, 1])
 
+    def test_a_withdrawn_build_does_not_return_silently(self):
+        good, bad = Image("good"), Image("bad")
+        self.office(good)
+        shop = self.shop("shop-a")
+        self.activates("shop-a", self.create()["revision"])
+        changes = self.release(bad, "--canary", "shop-a", "--canary-time", "1h")["diff"]["changes"]
+        self.assertIn(("--canary-time", "1h"), [(change["name"], change["new"]) for change in changes])
+        wait_until(lambda: "60 minutes of canary time left" in self.rollout("status").stdout, "the canary time runs")
+        self.assertIn("the head office's own tags stay", self.rollout("rollback").stderr)
+        self.assertEqual(self.history("canary_seconds"), [None, 3600, None])
+        plan = self.create("--dry-run")
+        self.assertIn("revision 2, which was withdrawn", plan["notes"][0])
+        self.assertEqual([change["kind"] for change in plan["diff"]["changes"]], ["image"])
+        # Revision 4 is no rollback, so only the signed list tells the site about revision 2.
+        for revision in 3, 4:
+            self.activates("shop-a", revision)
+            refused = shop.command("rollout", "rollback", "till", check=False)
+            self.assertEqual((refused.returncode, "add --revision 2" in refused.stderr), (1, True), refused.stderr)
+            self.assert_runs(shop, "v1", good)
+            self.release(good)
+        self.assertIn("only return to revision 2", shop.command("rollout", "rollback", "till", "--revision", "1", check=False).stderr)
+        for words, image in (["--revision", "2"], bad), (["--revision", "2"], bad), ([], good):
+            shop.command("rollout", "rollback", "till", *words)
+            self.assert_runs(shop, "v1", image)
+
+    def test_a_canary_that_matches_no_site_is_explained_once(self):
+        self.office(Image("1"))
+        created = self.rollout("create", "--from", f"{APP}:v1", "--to", "*", "--canary", "shop-a,shop-b")
+        self.assertIn("use --canary 'shop-a' --canary 'shop-b'", created.stderr)
+        self.assertEqual(self.rollout("wait", "--timeout", "12s", check=False).stderr.count("no site matches --canary"), 1)
+
     def test_stored_formats_open(self):
         for fixture, authors in ("rollout/office", [None]), ("rollout-history", ["command", "command"]):
             self.hq = self.node()
@@ -130,7 +162,12 @@ class NewMachines(RevisionScenario):
         for image in Image("withdrawn"), untested:
             self.release(image, "--canary", "shop-a")
         limit = '[bandwidth]\nrate = "1 Mbit/s"\n'
-        shop = self.shop("shop-b", more=limit)
+        # The first pull arrives before the reply to the first report.
+        slow = self.serve(Link(self.hq))
+        slow.delay, slow.port = 0.2, slow.listener.getsockname()[1]
+        shop = self.shop("shop-b", more=limit, parent=slow)
+        self.assertEqual(self.digest(shop, "v1"), good.digest)
+        slow.delay = 0
         self.assertNotIn("active_revision", self.reaches("shop-b", "waiting", "released revision 1"))
         self.assertEqual(self.digest(shop, "v1"), good.digest)
         shop.configure(shop.text.replace(limit, "") + self.trust())
@@ -142,6 +179,8 @@ class NewMachines(RevisionScenario):
         self.rollout("promote")
         self.activates("shop-b", 3)
         self.assert_runs(shop, "v1", untested)
+        self.rollout("rollback")
+        self.assertEqual(self.digest(self.shop("shop-c", more=limit), "v1"), good.digest)
 
     def test_a_site_behind_a_regional_parent_catches_up_with_a_missed_release(self):
         self.office(Image("1"))
@@ -167,6 +206,7 @@ class Enrolled(SiteScenario, RevisionScenario):
         for output in text, self.rollout("show").stdout:
             self.assertIn(f"changed  {name}", output)
         shop = self.join(self.site("replace", "shop-b")["token"], "spare")
+        self.assertEqual(self.digest(shop, "stable", "site/till"), Image("good").digest)
         self.activates("shop-b", 1)
         hq.stop()
         self.assert_runs(shop, "stable", Image("good"), "site/till")

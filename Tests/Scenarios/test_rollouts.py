@@ -448,6 +448,14 @@ class Offline(RolloutScenario):
         replay = ship.command("import", self.hq.folder / "1.bundle", check=False)
         self.assertEqual((replay.returncode, "older than" in replay.stderr), (1, True), replay.stderr)
         self.assertEqual(self.digest(ship, "v1"), new.digest)
+        # The ship misses a release, and then gets the bundle of a candidate.
+        for seed, words in ("missed", []), ("untested", ["--canary", "shop-a"]):
+            self.source.add("app", "v1", Image(seed))
+            self.create(*words)
+            self.hq.command("warm", f"{APP}:v1")
+        self.hq.command("export", "--rollout", "till", "-o", self.hq.folder / "4.bundle")
+        ship.command("import", self.hq.folder / "4.bundle")
+        self.assert_runs(ship, "v1", Image("missed"))
 
     def test_an_import_reports_a_rollout_that_is_not_in_effect(self):
         self.office(Image("old"))
