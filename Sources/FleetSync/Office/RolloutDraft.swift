@@ -11,6 +11,9 @@ package struct RolloutDraft: Codable, Sendable, Equatable {
         package init(name: String, location: String?) { (self.name, self.location) = (name, location) }
     }
 
+    /// The canary time of a revision that only `rollout promote` releases.
+    static let manualPromotion = Int(Int32.max)
+
     package var images: [Image] = []
     /// The store's names of module files, which the node must have.
     package var files: [String] = []
@@ -25,7 +28,8 @@ package struct RolloutDraft: Codable, Sendable, Equatable {
 
     /// The canary time as the history records it.
     func canarySeconds(of rollout: Rollout) -> Int? {
-        canarySeconds > 0 && !rollout.delivery.canaries.isEmpty ? canarySeconds : nil
+        (1..<Self.manualPromotion).contains(canarySeconds) && !rollout.delivery.canaries.isEmpty
+            ? canarySeconds : nil
     }
 }
 

@@ -67,7 +67,7 @@ extension RolloutPublisher {
         if lost.removed { return try await adopt(RolloutReplica(rollout: lost)) }
         // Sites do not know the draft, so the revision is neither refreshed nor promoted automatically.
         var draft = RolloutDraft()
-        (draft.delivery, draft.canarySeconds) = (lost.delivery, Int(Int32.max))
+        (draft.delivery, draft.canarySeconds) = (lost.delivery, RolloutDraft.manualPromotion)
         if let current, let next = lost.renumbered(after: current) {
             try await sign(next, draft: draft, author: nil)
             return reportConflict(of: current, with: next)

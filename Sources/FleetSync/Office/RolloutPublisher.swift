@@ -490,7 +490,9 @@ actor RolloutPublisher {
 
     /// Nil unless the canaries of the newest revision are complete.
     nonisolated func canarySecondsLeft(_ name: String) -> Int? {
-        guard let trial = trials.value[name], trial.id == own(name)?.id, trial.seconds > 0 else { return nil }
+        guard let trial = trials.value[name], trial.id == own(name)?.id,
+            (1..<RolloutDraft.manualPromotion).contains(trial.seconds)
+        else { return nil }
         return max(0, trial.seconds - Int((ContinuousClock.now - trial.since).components.seconds))
     }
 
