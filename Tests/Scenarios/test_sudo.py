@@ -67,3 +67,11 @@ class Sudo(Scenario):
         self.assertIn(str(credentials), node.command("config", "check", check=False).stderr)
         os.chown(credentials, OWNER.pw_uid, OWNER.pw_gid)
         node.command("config", "check")
+
+    def test_a_link_of_the_nodes_user_does_not_keep_root(self):
+        node, other = self.service(), self.node()
+        other.command("key")
+        link = node.data / "node.key"
+        link.symlink_to(other.folder / ".local/share/edgenode/node.key")
+        os.lchown(link, OWNER.pw_uid, OWNER.pw_gid)
+        self.assertIn(str(link), node.command("key", check=False).stderr)

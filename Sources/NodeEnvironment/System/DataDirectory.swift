@@ -158,7 +158,8 @@ package struct DataDirectory: Sendable {
     /// may use.
     private var owner: (user: uid_t, group: gid_t)? {
         var status = stat()
-        let isKnown = stat(key, &status) == 0
+        // The node's user must not choose the owner by replacing the key with a symbolic link.
+        let isKnown = lstat(key, &status) == 0 && (status.st_uid != 0 || stat(key, &status) == 0)
         guard isKnown || stat(path, &status) == 0, status.st_uid != 0 else { return nil }
         return isKnown || getpwuid(status.st_uid) != nil ? (status.st_uid, status.st_gid) : nil
     }
