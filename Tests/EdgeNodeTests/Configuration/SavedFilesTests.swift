@@ -178,3 +178,12 @@ struct SavedFilesTests {
         #expect(failure.status == .noInput && failure.message.hasPrefix("/none/go.sum: cannot be read"))
     }
 }
+
+extension SelectorFile {
+    /// Reads a source that must cause no warning.
+    fileprivate init?(_ argument: String) throws(CommandFailure) {
+        var warnings: [String] = []
+        try self.init(argument, warnings: &warnings)
+        #expect(warnings.isEmpty)
+    }
+}
