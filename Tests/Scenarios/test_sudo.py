@@ -70,6 +70,7 @@ class Sudo(Scenario):
 
     def test_a_link_of_the_nodes_user_does_not_keep_root(self):
         node, other = self.service(), self.node()
+        other.configure("")
         other.command("key")
         link = node.data / "node.key"
         link.symlink_to(other.folder / ".local/share/edgenode/node.key")
