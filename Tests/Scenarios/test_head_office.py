@@ -1,12 +1,14 @@
 """A head office with an inventory: restored from a backup, and replicated between two nodes."""
 
 import json
+import re
 import shutil
 import sys
 import tarfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from pathlib import Path
 
 from harness import ROOT, wait_until
 from ports import free_port
@@ -74,6 +76,7 @@ class Restored(OfficeScenario):
 
         hq.stop()
         shutil.rmtree(data(hq))
+        shutil.rmtree(hq.folder / "conf.d")
         self.assertIn("restored the site inventory", hq.command("restore", backup).stderr)
         hq.start()
         wait_until(lambda: revisions(hq) == {"till": 3, "later": 1}, "the shop returns the lost lists", 30)
@@ -110,6 +113,41 @@ class Restored(OfficeScenario):
         hq.start()
         self.assertEqual(sites(hq), ["closed"])
         self.assertEqual((data(hq) / "fleet/inventory.jsonl.corrupt").read_text(), "corrupt\n")
+
+    def test_the_setup_file_and_the_pins_return(self):
+        hq = self.head_office()
+        self.release(hq, 1)
+        setup, pinned = hq.folder / "conf.d/setup.toml", pins(hq)
+        self.assertTrue(pinned)
+        original, extra = setup.read_text(), hq.write("conf.d/extra.toml", "")
+        notes = hq.command("backup", backup := hq.folder / "new/parent/backup").stderr
+        self.assertIn(f"{hq.folder}/cluster.toml, {extra}\n", notes)
+        self.assertNotIn("warning", notes)
+        self.assertIn("inside the data directory", hq.command("backup", data(hq) / "backup").stderr)
+
+        hq.stop()
+        shutil.rmtree(data(hq))
+        setup.write_text("# edited\n")
+        self.assertIn("differs, and is kept", hq.command("restore", backup).stderr)
+        self.assertEqual(setup.read_text(), "# edited\n")
+        hq.start()
+        self.shows(hq, "restore its [[registry.hosted]]")
+        setup.unlink()
+        hq.command("restore", backup)
+        self.assertEqual(setup.read_text(), original)
+        hq.command("reload")
+        wait_until(lambda: pins(hq) == pinned, "the pins return", 30)
+
+    def test_the_released_setup_file_is_restored_with_the_identity(self):
+        for more, options, is_restored in ("", [], True), ("", ["--no-identity"], False), ('[[registry.hosted]]\nname = "site"\n', [], False):
+            node = self.node()
+            node.configure(more)
+            with tarfile.open(FIXTURES / "backup-setup.tar.gz") as archive:
+                archive.extractall(node.folder)
+            notes = node.command("restore", node.folder / "backup", *options).stderr
+            self.assertEqual((node.folder / "conf.d/setup.toml").exists(), is_restored, notes)
+            if not is_restored:
+                self.assertIn("edgenode setup", Path(re.search(r"the saved file is (.*)", notes)[1]).read_text())
 
     def test_the_released_backup_is_restored(self):
         hq = self.node()

@@ -45,6 +45,12 @@ class FirstPush(Installed):
         self.assertIn("site/app:1", edge.run("sudo edgenode ls"))
         self.assertNotRegex(edge.run("journalctl -u edgenode -o cat"), "(?i)warn|error|failed")
         self.assertIn("sudo edgenode doctor", edge.run("sudo -u nobody edgenode doctor", check=False))
+
+        self.assertNotIn("note", edge.run(recipe("docs/backup.md", "Back up")))
+        edge.run("dpkg --purge edgenode && dpkg -i edgenode*.deb")
+        edge.run("umask 077; sudo edgenode restore /srv/backup/edgenode && systemctl start edgenode")
+        client.run(f"docker rmi {image} && docker pull {image}")
+
         client.run("curl -fsS https://edge.corp.example:4890/client-config/uninstall | sudo sh")
         self.assertIn("certificate", client.run("curl -fsS https://edge.corp.example:4890/readyz", check=False))
 

@@ -5,6 +5,7 @@ import re
 import subprocess
 
 from harness import PROGRAM, basic, token_table, wait_until
+from ports import free_port
 from rollouts import RolloutScenario
 from sites import SiteScenario
 from upstreams import Image, Registry
@@ -47,6 +48,10 @@ class HeadOffice(SiteScenario):
         ci(create + " --from site/till:beta")
         wait_until(lambda: "no betas" in ci("fleet --json"), "CI learns why the site has failed")
         ci("rollout rollback till")
+        self.add_site("shop-canary")
+        ci(create + " --canary shop-canary")
+        ci("rollout promote till")
+        self.assertRegex(ci("rollout history till").split("using")[0].splitlines()[-1], "token ci +released")
 
         settings = runner.write("policy.toml", '[[policy]]\ntag = "latest"\naction = "deny"\nreason = "no"\n')
         for line in "rollout remove till", "fleet forget shop-a", "site add shop-b", "site remove shop-a", f"pins --url https://{hq.host}":
@@ -75,6 +80,24 @@ class HeadOffice(SiteScenario):
         self.assertIn("stays valid", ci(f"logout --url https://{hq.host}"))
         ci(f"fleet --url https://{hq.host}", 77)
 
+    def test_an_administrator_warms_and_pins_from_another_machine(self):
+        hq, laptop = self.hq, self.node()
+        laptop.configure("")
+        laptop.environment["EDGENODE_NODE_LISTEN"] = f"127.0.0.1:{free_port()}"
+        self.assertIn("sudo edgenode setup", laptop.command("site", "add", "shop-a", check=False).stderr)
+        url, token = f"https://{hq.host}", re.search(r"admin token +(\S+)", hq.setup_output)[1]
+        laptop.write(".netrc", f"machine localhost login admin password {token}\n")
+        self.assertIn("client-config", laptop.command("pins", "--url", url, check=False).stderr)
+        laptop.environment["SSL_CERT_FILE"] = str(laptop.write("ca.crt", hq.ask("GET", "/client-config/ca.crt").body.decode()))
+        hq.write("conf.d/rule.toml", '[[access.rule]]\ncontent = "oci/vendor.example/db"\nwho = "role:admin"\ngrant = "private"\n')
+        hq.command("reload")
+        both = ["oci/site/till:1", "oci/vendor.example/db:1"]
+        for verb, expected in ("warm", []), ("pin", both), ("unpin", []), ("warm --pin", both):
+            laptop.command(*verb.split(), "--url", url, f"{hq.host}/site/till:1", "vendor.example/db:1")
+            self.assertEqual(hq.command("pins").stdout.split(), expected)
+        hq.stop()
+        self.assertIn("node.listen", laptop.command("pins", "--url", url, check=False).stderr)
+
     def login_of(self, shop):
         files = (path.read_bytes() for path in (shop.folder / ".local/share/edgenode/site").iterdir() if path.is_file())
         return "Bearer " + re.search(rb"edgenode_site_[\w-]+", b" ".join(files))[0].decode()
@@ -95,6 +118,11 @@ class HeadOffice(SiteScenario):
         self.expect(hq.push("site/till", "2", Image("2"), own), 403)
         for path in "/api/v1/fleet", "/api/v1/rollouts/db", "/metrics":
             self.expect(hq.ask("GET", path, own), 403)
+
+        hq.write("conf.d/depot.toml", '[[registry.hosted]]\nname = "stock"\npush = ["token:ci"]\npull = ["site:depot"]\n')
+        hq.command("reload")
+        self.expect(hq.push("stock/app", "1", Image("stock"), hq.ci), 201)
+        self.assertEqual([hq.ask("GET", "/v2/stock/app/manifests/1", login).status == 200 for login in (own, other)], [False, True])
 
         rule = '[[access.rule]]\ncontent = "oci"\nwho = "{}"\ngrant = "{}"\n'
         for who, grant, allowed in ("site:shop-*", "nothing", False), ("site:shop-*", "public", False), ("anyone", "nothing", True):

@@ -60,6 +60,24 @@ class Sudo(Scenario):
         replacement.command("cluster", "init")
         self.assert_owned(replacement.data)
 
+    def test_a_private_directory_is_imported_into_a_running_node(self):
+        node, cache = self.service(), self.node().folder
+        node.start()
+        versions = cache / "cache/download/corp.example/lib/@v"
+        versions.mkdir(parents=True)
+        # The node cannot read the directory, and then only its files.
+        for version, mode in ("v1.0.0", 0o700), ("v1.1.0", 0o755):
+            cache.chmod(mode)
+            file = versions / f"{version}.mod"
+            file.write_text("module corp.example/lib\n")
+            file.chmod(0o600)
+            self.assertIn("1 object added", node.command("import", cache).stdout)
+        (versions / "v1.2.0.mod").symlink_to(file)
+        cache.chmod(0o700)
+        self.assertIn("0 objects added", node.command("import", cache, check=False).stdout)
+        self.assertFalse((node.data / "import.tmp").exists())
+        self.assert_owned(node.data)
+
     def test_config_check_finds_a_file_that_only_root_can_read(self):
         node = self.service()
         credentials = node.write("credentials", "")
