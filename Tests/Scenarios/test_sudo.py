@@ -87,10 +87,9 @@ class Sudo(Scenario):
         node.command("config", "check")
 
     def test_a_link_of_the_nodes_user_does_not_keep_root(self):
-        node, other = self.service(), self.node()
-        other.configure("")
-        other.command("key")
+        node = self.service()
         link = node.data / "node.key"
-        link.symlink_to(other.folder / ".local/share/edgenode/node.key")
+        link.symlink_to(node.write("owned-by-root", ""))
         os.lchown(link, OWNER.pw_uid, OWNER.pw_gid)
-        self.assertIn(str(link), node.command("key", check=False).stderr)
+        node.command("tls", "init")
+        self.assert_owned(node.data)
