@@ -121,13 +121,17 @@ class History(RevisionScenario):
         self.assertEqual(self.rollout("wait", "--timeout", "12s", check=False).stderr.count("no site matches --canary"), 1)
 
     def test_stored_formats_open(self):
-        for fixture, authors in ("rollout/office", [None]), ("rollout-history", ["command", "command"]):
+        for fixture, field, values in (
+            ("rollout/office", "author", [None]),
+            ("rollout-withdrawn", "canary_seconds", [None, 3600, None]),
+            ("rollout-history", "author", ["command", "command"]),
+        ):
             self.hq = self.node()
             data = self.hq.folder / "data"
             self.hq.configure(f'[node]\ndata_dir = "{data}"\n[[registry.upstream]]\nname = "registry.test"\nurl = "http://127.0.0.1:1"\n')
             shutil.copytree(RELEASES / fixture, data)
             self.hq.start()
-            self.assertEqual(self.history("author"), authors)
+            self.assertEqual(self.history(field), values)
             self.assertNotIn("corrupt", self.hq.log)
         self.hq.stop()
         (data / "fleet/drafts.json").unlink()
