@@ -150,6 +150,7 @@ class Setup(RolloutScenario):
             ("hq.corp.example --no-modules", "", []),
             ("hq.corp.example --modules git.example/team", "", ["git.example/team"]),
             ("hq.corp.example", 'private = ["corp.example"]\n', []),
+            ("hq.corp.example", '[go]\nupstreams = "https://athens.corp.example"\n', []),
         ]:
             node = self.node()
             node.configure(more)

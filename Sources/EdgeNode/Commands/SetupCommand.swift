@@ -3,6 +3,7 @@ import ArgumentParser
 import Certificates
 import NodeConfig
 import NodeEnvironment
+import NodeHealth
 import Support
 
 struct SetupCommand: AsyncParsableCommand {
@@ -104,10 +105,14 @@ struct SetupCommand: AsyncParsableCommand {
             let host = listening.secureOrigin?.host ?? listening.ownHosts.first?.description
             settings.names = host.map { [$0] } ?? []
         }
+        let hasOwnProxy = current.go.upstreams.entries.contains {
+            $0.upstream.base.origin.host != "proxy.golang.org"
+        }
         // Hosted modules would hide those that the node already gets from elsewhere.
         let hasSource =
             !current.go.private.isEmpty || !current.go.git.isEmpty || !current.go.hosts.isEmpty
-            || !current.upstream.parents.isEmpty
+            || !current.upstream.parents.isEmpty || current.upstream.netrcFile != nil
+            || current.isClusterMember || hasOwnProxy
         settings.modules =
             !modules.isEmpty || noModules || hasSource
             ? modules : name.prefix(1).compactMap(SetupSettings.moduleDomain)
