@@ -16,7 +16,7 @@ class Network:
         self.run(f"ip link add lan type bridge && ip address add {prefix}.254/24 dev lan && ip link set lan up")
 
     def run(self, script):
-        subprocess.run(["nsenter", "-t", self.pid, "-n", "sh", "-ec", script], check=True, timeout=60)
+        subprocess.run(["nsenter", "-t", self.pid, "-n", "sh", "-ec", script], env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}, check=True, timeout=60)
 
     def attach(self, host):
         """Connects a machine, or another network's router, and gives it the next address."""
