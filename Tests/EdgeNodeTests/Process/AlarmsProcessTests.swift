@@ -27,6 +27,9 @@ struct AlarmsProcessTests {
         node.environment["EDGENODE_CONFIG"] = try node.folder.write(
             """
             sumdb = []
+            [store]
+            # The scrub could remove a damaged layer before `verify` finds it.
+            scrub_rate = 0
             [[registry.upstream]]
             name = "site.test"
             url = "http://127.0.0.1:\(try NodeProcess.freePort())"
