@@ -110,7 +110,7 @@ class History(RevisionScenario):
             self.assert_runs(shop, "v1", good)
             self.release(good)
         self.assertIn("only return to revision 2", shop.command("rollout", "rollback", "till", "--revision", "1", check=False).stderr)
-        for words, image in (["--revision", "2"], bad), (["--revision", "2"], bad), ([], good):
+        for words, image in (["--revision", "2"], bad), (["--revision", "2"], bad), ([], bad), (["--revision", "4"], good):
             shop.command("rollout", "rollback", "till", *words)
             self.assert_runs(shop, "v1", image)
 

@@ -61,8 +61,14 @@ class Delivery(RolloutScenario):
         self.assert_runs(shop, "prod", old)
         self.restore(shop)
         self.assertEqual(self.reaches("shop-a", "rolled_back")["active_revision"], 1)
-        shop.command("rollout", "rollback", "till")
-        self.assert_runs(shop, "prod", new)
+        repeated = shop.command("rollout", "rollback", "till")
+        self.assertIn("revision 1 is already active", repeated.stdout)
+        self.assertIn("edgenode rollout rollback till --revision 2", repeated.stderr)
+        self.assert_runs(shop, "prod", old)
+        for is_changed in True, False:
+            undone = shop.command("rollout", "rollback", "till", "--revision", "2", "--json")
+            self.assertEqual(json.loads(undone.stdout)["changed"], is_changed)
+            self.assert_runs(shop, "prod", new)
 
         self.hq.command("rollout", "rollback", "till")
         self.assertEqual(self.reaches("shop-a", "complete")["active_revision"], 3)
@@ -278,10 +284,10 @@ class Revisions(RolloutScenario):
         self.activates(self.release(second))
         shop.command("warm", f"{APP}:v3")
         self.release(third, "--window", hours(3, 4))
-        for state in "waiting", "rolled_back", "waiting":
+        for state, words in ("waiting", []), ("rolled_back", []), ("rolled_back", ["--revision", "3"]), ("waiting", []):
             self.reaches("shop-a", state)
             self.assertEqual(self.digest(shop, "v1"), second.digest)
-            shop.command("rollout", "rollback", "till")
+            shop.command("rollout", "rollback", "till", *words)
         self.assertTrue(self.create("--to", "depot")["changed"])
         self.reaches("shop-a", "rolled_back")
         self.assertIn("head office", shop.command("rollout", "remove", "till", check=False).stderr)

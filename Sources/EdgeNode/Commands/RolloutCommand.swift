@@ -156,12 +156,13 @@ struct RolloutCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "rollback", abstract: "Return to the previous revision.",
             discussion: """
-                At the head office, creates a revision with the earlier content for all sites; repeating it changes nothing. \
-                At a site, switches that node back at once, without a network, until other content arrives; run it again to undo that.
+                At the head office, creates a revision with the earlier content for all sites. \
+                At a site, switches that node back at once, without a network, until other content arrives. \
+                Repeating the command changes nothing.
                 """)
 
         @Argument(help: "The rollout's name.") var name: String
-        @Option(help: "The revision to return to. At a site, it confirms one that was withdrawn.")
+        @Option(help: "The revision to return to. At a site, the newest one undoes the rollback.")
         var revision: Int?
         @OptionGroup var condition: Precondition
         @OptionGroup var options: FleetOptions
@@ -174,7 +175,7 @@ struct RolloutCommand: AsyncParsableCommand {
                 change.details?.restores.map { "the content of revision \($0)" } ?? "the earlier content"
             let text =
                 if change.local {
-                    "\(name): revision \(change.revision) is active on this node; running this again\(revision == nil ? "" : " without --revision") undoes it"
+                    "\(name): revision \(change.revision) is \(change.changed ? "" : "already ")active on this node"
                 } else if change.changed {
                     "created revision \(change.revision) of \(name) with \(content)"
                 } else { "\(name) is already rolled back: revision \(change.revision) has \(content)" }

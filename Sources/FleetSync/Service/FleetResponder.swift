@@ -161,8 +161,7 @@ package struct FleetResponder: Responder {
                 }
             } else {
                 try caller.demand(.admin, "to roll back only this node", request)
-                change = RolloutChange(
-                    name: name, revision: try await fleet.agent.rollBack(name, to: revision), local: true)
+                change = try await fleet.agent.rollBack(name, to: revision)
             }
         default:
             return .text(

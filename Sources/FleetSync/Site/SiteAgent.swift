@@ -85,44 +85,27 @@ actor SiteAgent {
     }
 
     /// Returns to the last revision that was complete on this node, until one with other content is signed.
-    /// - Parameter revision: the revision that must be active afterwards. It may be a withdrawn one.
-    /// - Returns: the revision that is now active.
-    func rollBack(_ name: String, to revision: Int?) async throws -> Int {
-        let restored = try await restart(name) { [records, library] in
-            guard var record = records.records.value[name], let newest = library.lists.value[name]?.rollout
+    /// Repeating the call changes nothing.
+    /// - Parameter revision: the revision to return to. It may be a withdrawn one. The newest one ends the rollback.
+    func rollBack(_ name: String, to revision: Int?) async throws -> RolloutChange {
+        let change = try await restart(name) { [records, library] in
+            guard let before = records.records.value[name], let newest = library.lists.value[name]?.rollout
             else {
                 throw CommandFailure(.usage, "no revision of \(name) has been complete on this node")
             }
-            let isUndo = record.rejected == newest.content
-            if isUndo, revision == record.active.revision { return record.active }
-            if isUndo ? record.previous?.content == newest.content : record.active.content == newest.content {
-                guard let previous = record.previous else {
-                    throw CommandFailure(.usage, "this node has no earlier revision of \(name)")
-                }
-                guard isUndo || revision != nil || !newest.withdraws(previous) else {
-                    throw CommandFailure(
-                        .incomplete,
-                        "nothing was changed: the head office has withdrawn or rolled back revision \(previous.revision), "
-                            + "this node's previous one; to activate it anyway, add --revision \(previous.revision)"
-                    )
-                }
-                (record.active, record.previous) = (previous, record.active)
-            }
-            guard revision == nil || revision == record.active.revision else {
-                throw CommandFailure(
-                    .usage,
-                    "this node can only return to revision \(record.active.revision); choose others at the head office"
-                )
-            }
-            record.rejected = isUndo ? nil : newest.content
+            var record = before
+            try record.rollBack(from: newest, to: revision)
             try await records.set(record, for: name)
-            return record.active
+            let undo = "to undo the rollback, run: edgenode rollout rollback \(name) --revision \(newest.revision)"
+            return RolloutChange(
+                name: name, revision: record.active.revision, changed: record != before, local: true,
+                notes: record.rejected == newest.content ? [undo] : [])
         }
         // The tags are switched before this returns.
         if let newest = library.lists.value[name]?.rollout {
             try await restart(name) { try await self.installer(for: newest).restoreActive() }
         }
-        return restored.revision
+        return change
     }
 
     /// Releases what this node keeps of a rollout that no longer targets it.

@@ -71,3 +71,34 @@ package final class SiteRecords: Sendable {
         }
     }
 }
+
+extension SiteRecords.Record {
+    /// Rejects the content of `newest`, or accepts it again if `revision` has that content.
+    mutating func rollBack(from newest: Rollout, to revision: Int?) throws(CommandFailure) {
+        let known: [Rollout] = [newest, active, previous].compactMap(\.self)
+        if known.contains(where: { $0.revision == revision && $0.content == newest.content }) {
+            guard rejected == newest.content else { return }
+            if let undone = previous, undone.content == newest.content { (active, previous) = (undone, active) }
+            rejected = nil
+            return
+        }
+        if active.content == newest.content {
+            guard let earlier = previous else {
+                throw CommandFailure(.usage, "this node has no earlier revision of \(newest.name)")
+            }
+            guard revision != nil || !newest.withdraws(earlier) else {
+                throw CommandFailure(
+                    .incomplete,
+                    "nothing was changed: the head office has withdrawn or rolled back revision \(earlier.revision), "
+                        + "this node's previous one; to activate it anyway, add --revision \(earlier.revision)")
+            }
+            (active, previous) = (earlier, active)
+        }
+        guard revision == nil || revision == active.revision else {
+            throw CommandFailure(
+                .usage,
+                "this node can only return to revision \(active.revision) or \(newest.revision); choose others at the head office")
+        }
+        rejected = newest.content
+    }
+}
