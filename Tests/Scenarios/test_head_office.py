@@ -94,6 +94,37 @@ class Restored(OfficeScenario):
         for node in shop, offline:
             self.assert_serves(node, 2)
 
+    def test_retention_waits_for_the_sites(self):
+        hq = self.head_office()
+        shop = self.enrolled_shop("shop-a")
+        self.enrolled_shop("shop-b").stop()
+        for build in 1, 2, 3:
+            self.expect(hq.push(TILL, f"v{build}", BUILDS[build], hq.ci), 201)
+        hq.command("backup", backup := hq.folder / "backup")
+        rollout(hq, "create", "--from", f"{TILL}:v1", "--to", "*")
+        self.completes(hq, "shop-a")
+        shop.stop()
+        hq.stop()
+        shutil.rmtree(data(hq))
+        hq.command("restore", backup)
+        hq.write("conf.d/setup.toml", (hq.folder / "conf.d/setup.toml").read_text() + "[[registry.hosted.retention]]\nkeep_last = 1\n")
+
+        def tags_after_gc():
+            hq.command("gc", check=False)
+            return json.loads(hq.ask("GET", f"/v2/{TILL}/tags/list", hq.ci).body)["tags"]
+
+        def preview():
+            return hq.command("retention", "--dry-run", "--json", check=False).stdout
+
+        hq.command("gc", check=False)
+        hq.start()
+        self.assertEqual(tags_after_gc(), ["v1", "v2", "v3"])
+        self.assertIn("shop-a, shop-b may run", preview())
+        shop.start()
+        wait_until(lambda: '"shop-b may run' in preview(), "shop-a reports", 30)
+        hq.command("retention", "--forget", "shop-b")
+        self.assertEqual(tags_after_gc(), ["v1", "v3"])
+
     def test_a_restore_keeps_later_changes_and_repairs_a_corrupt_inventory(self):
         hq = self.head_office()
         self.add_site("closed")

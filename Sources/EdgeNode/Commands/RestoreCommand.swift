@@ -5,6 +5,7 @@ import FleetSync
 import FoundationEssentials
 import Glibc
 import HostedLog
+import Hosting
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
@@ -232,6 +233,9 @@ struct RestoreCommand: AsyncParsableCommand {
             ? "it belongs to the key in the backup" : isRunning ? "stop the node and repeat the command" : nil
         if obstacle == nil { try await backup.install(lists, from: files) }
         let notes = try InventoryBackup(dataDirectory: folder.path).restore(from: files, obstacle: obstacle)
+        if obstacle == nil {
+            try await UnreportedSites(storeDirectory: folder.store).expect(try backup.reportingNodes())
+        }
         return notes
             + lists.map(\.rollout).filter { !$0.removed }.map { rollout in
                 obstacle.map { "rollout \(rollout.name) was not restored: \($0)" }

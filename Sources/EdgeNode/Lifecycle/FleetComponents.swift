@@ -122,10 +122,11 @@ struct FleetComponents: Sendable {
         environment.wanBytes = { [metrics = persistent.metrics] in Int64(metrics.received.overWAN) }
         environment.configureReplication(of: persistent.sites, serving)
         environment.keptNames = { keeper.namesInUse.value }
-        environment.protect = { [content = persistent.hosting.content] patterns, denied, signed in
-            try await content.setUses(
+        environment.protect = { [hosting = persistent.hosting] patterns, denied, signed in
+            try await hosting.content.setUses(
                 Set(patterns.map { "oci/" + $0 }), by: "a rollout or \(ImageKeeper.owner)",
                 on: HostingNode(signed.node, name: signed.report.site.name), except: denied)
+            try await hosting.retention.unreportedSites.remove("\(signed.node)")
         }
         return environment
     }

@@ -1,5 +1,7 @@
 import Fleet
+import Gossip
 import Prefetch
+import SiteInventory
 import Support
 
 import class FoundationEssentials.FileManager
@@ -62,6 +64,21 @@ package struct RolloutBackup {
             try await file(Self.reports).save(reports)
         }
         for list in lists { try await file(Self.path(ofList: list.rollout.name)).save(list.bytes) }
+    }
+
+    /// Returns the site of each node, by key, that the data directory lists and that can report its images.
+    package func reportingNodes() throws -> [String: String] {
+        let table = try file(Self.reports).read().flatMap { try? FleetTable(parsing: $0) } ?? FleetTable()
+        let inventory = try file(InventoryBackup.path).read().flatMap { try? Inventory(parsing: $0) }
+        var nodes: [String: String] = [:]
+        // Release 0.3.0 reports neither an origin nor its images.
+        for (key, row) in table.rows where row.signed.report.origin != nil {
+            nodes["\(key)"] = row.signed.report.site.name
+        }
+        for site in InventoryIndex(inventory ?? Inventory()).directory.sites.values {
+            for node in site.nodes { nodes[node.key] = site.name }
+        }
+        return nodes
     }
 
     /// A node ignores a corrupt file too, and raises an alarm about it.

@@ -6,12 +6,14 @@ enum RetentionObstacle: Error, CustomStringConvertible {
     case otherRules([String])
     case mostImages(deleted: Int, total: Int)
     case minutes
+    case unreportedSites([String])
+    case unknownSites(file: String)
 
     /// Whether it lasts until an operator acts.
     var isAlarm: Bool {
         switch self {
-        case .otherRules, .mostImages, .minutes: true
-        case .unreachable, .notRunning, .changed: false
+        case .otherRules, .mostImages, .minutes, .unknownSites: true
+        case .unreachable, .notRunning, .changed, .unreportedSites: false
         }
     }
 
@@ -21,6 +23,10 @@ enum RetentionObstacle: Error, CustomStringConvertible {
         return switch self {
         case .unreachable(let nodes):
             "cannot get the rules, pulls and pins of \(nodes.joined(separator: ", ")) (unreachable, or an earlier release); \(forget)"
+        case .unreportedSites(let sites):
+            "\(sites.prefix(10).joined(separator: ", "))\(sites.count > 10 ? " and \(sites.count - 10) more" : "") may run these images, and did not report since the restore; to stop waiting, run `edgenode retention --forget SITE`"
+        case .unknownSites(let file):
+            "\(file) is corrupt or unreadable; remove it once `edgenode fleet` shows that all sites have reported since the restore"
         case .notRunning: "the node is not running, so it cannot ask its peers for their pulls and pins"
         case .changed: "the repository kept changing during the run; the next run will try again"
         case .otherRules(let nodes):

@@ -48,6 +48,7 @@ package final class RetentionRunner: Sendable {
     /// Fewer images are deleted without confirmation, even if they are most of a repository.
     private static let largeDeletion = 3
 
+    package let unreportedSites: UnreportedSites
     private let content: ReplicatedContent
     private let uploads: UploadSessions
     private let clock: StoreClock
@@ -70,6 +71,7 @@ package final class RetentionRunner: Sendable {
         (self.content, self.uploads, self.clock) = (content, uploads, clock)
         (self.audit, self.logger) = (audit, logger)
         file = StateFile(content.store.environment.layout.root + "/retention.json")
+        unreportedSites = UnreportedSites(storeDirectory: content.store.environment.layout.root)
         due = Mutex(clock.uptime() + Self.interval)
     }
 
@@ -110,9 +112,10 @@ package final class RetentionRunner: Sendable {
         }
     }
 
-    /// Stops waiting for a peer, and ignores its settings, until it is reachable again.
-    /// - Returns: false if no peer has this name.
+    /// Stops waiting for a site after a restore, or for a peer, whose settings are ignored until it is reachable again.
+    /// - Returns: false if neither has this name.
     package func forget(peer label: String) async throws -> Bool {
+        let wasUnreported = try await unreportedSites.remove(label)
         let hadSettings = try await content.forgetSettings(ofNode: label)
         return try await withJournal { journal in
             let names =
@@ -120,7 +123,7 @@ package final class RetentionRunner: Sendable {
                 + content.registryPeers.filter { $0.member.label == label }.map(\.member.name.text)
             for name in names { journal.peers[name] = nil }
             journal.forgotten.formUnion(names)
-            return !names.isEmpty || hadSettings
+            return !names.isEmpty || hadSettings || wasUnreported
         }
     }
 
@@ -168,6 +171,8 @@ package final class RetentionRunner: Sendable {
     private func attempt(_ repository: String, _ run: inout Run) async throws {
         let (group, pool) = (HostedGroup.repository(repository), content.store.environment.pool)
         guard let registry = content.tables.registry(of: group) else { return }
+        // This is read before the protections, which a report adds before it counts.
+        let unreported = await unreportedSites.obstacle
         let graph = content.hosted.read { state -> RetentionGraph in
             run.index.update(from: state, registries: run.registries)
             return RetentionGraph(repository, keys: run.index.keys[repository] ?? [], in: state)
@@ -190,6 +195,7 @@ package final class RetentionRunner: Sendable {
         let disagreeing = content.nodesWithOtherRules(than: registry)
         guard disagreeing.isEmpty else { throw RetentionObstacle.otherRules(disagreeing) }
         guard !deleted.isEmpty else { return }
+        if let unreported { throw unreported }
         try await checkConfirmation(graph.imageCounts(among: deleted), in: group, of: registry, &run)
         if !run.isDryRun {
             try await content.delete(in: group, by: nil) { state in
