@@ -17,7 +17,7 @@ package enum ConfigurationFile {
     ) throws(ConfigurationError) -> (parsed: NodeConfiguration.Parsed, file: String?) {
         guard let file = find(path, environment) else {
             return (
-                try NodeConfiguration.parse("", environment: environment, enrollment: SiteEnrollment.read),
+                try NodeConfiguration.parse("", environment: environment, enrollment: SiteEnrollment.readValid),
                 nil
             )
         }
@@ -27,7 +27,7 @@ package enum ConfigurationFile {
         return (
             try NodeConfiguration.parse(
                 main, environment: completing(environment, for: file), file: file, dropIns: dropIns,
-                enrollment: SiteEnrollment.read), file
+                enrollment: SiteEnrollment.readValid), file
         )
     }
 

@@ -42,10 +42,17 @@ package struct NodeConfiguration: Sendable, Equatable {
     package var distributed = DistributedSettings()
     /// Nil unless the node has joined a site with a site token. It contains secrets.
     package var enrollment: SiteEnrollment?
+    /// Set if the node has joined a site, but its enrollment is corrupt. `enrollment` is then nil.
+    package var enrollmentFailure: ConfigurationError?
     /// Describes the explicit settings that replace those of the site, or that have no effect there.
     package var siteConflicts: [String] = []
 
     package var siteProfile: SiteProfile? { enrollment?.profile }
+
+    /// Throws if the enrollment is corrupt, for operations that would otherwise treat the node as one without a site.
+    package func checkEnrollment() throws(ConfigurationError) {
+        if let enrollmentFailure { throw enrollmentFailure }
+    }
 
     /// Whether the members of the node's cluster come from its site's profile.
     package var isInSiteCluster: Bool {
@@ -85,20 +92,28 @@ extension NodeConfiguration {
         var document = try ConfigurationDocument(text, file: file, dropIns: dropIns)
         var reader = ConfigurationReader(document.root, environment: environment)
         var configuration = NodeConfiguration(reader, environment: environment)
-        if let enrollment = try enrollment(configuration.node.dataDirectory) {
-            let defaults = SiteDefaults(
-                enrollment, under: configuration,
-                hasListen: document.root.node(at: ["node", "listen"]) != nil)
+        let data = configuration.node.dataDirectory
+        let hasListen = document.root.node(at: ["node", "listen"]) != nil
+        var (defaults, failure) = (SiteDefaults?.none, ConfigurationError?.none)
+        do throws(ConfigurationError) {
+            defaults = try enrollment(data).map { SiteDefaults($0, under: configuration, hasListen: hasListen) }
+        } catch {
+            guard error == SiteEnrollment.corruption(in: data) else { throw error }
+            failure = error
+        }
+        if defaults != nil || failure != nil {
+            let settings = defaults?.text ?? SiteDefaults.fallback(under: configuration, hasListen: hasListen)
             // The defaults replace some values, but must not hide the errors in them.
             let hidden = reader.issues.filter { SiteDefaults.replacedKeys.contains($0.key) }
             document = try ConfigurationDocument(
-                text, file: file, dropIns: dropIns + [(defaults.files.enrollment, defaults.text)])
+                text, file: file, dropIns: dropIns + [(SiteEnrollment.Files(dataDirectory: data).enrollment, settings)])
             reader = ConfigurationReader(document.root, environment: environment)
             configuration = NodeConfiguration(reader, environment: environment)
             for issue in hidden where !reader.issues.contains(issue) {
                 reader.report(issue.source, issue.key, issue.message)
             }
-            defaults.complete(&configuration)
+            defaults?.complete(&configuration)
+            configuration.enrollmentFailure = failure
         }
         reader.reportUnknown()
         guard reader.issues.isEmpty else {

@@ -17,7 +17,7 @@ struct SiteDefaults {
     private(set) var text = ""
     /// The explicit settings that replace those of the site, or that have no effect.
     private var conflicts: [String] = []
-    let files: SiteEnrollment.Files
+    private let files: SiteEnrollment.Files
     private let enrollment: SiteEnrollment
     private let explicit: NodeConfiguration
 
@@ -25,16 +25,25 @@ struct SiteDefaults {
     init(_ enrollment: SiteEnrollment, under explicit: NodeConfiguration, hasListen: Bool) {
         (self.enrollment, self.explicit) = (enrollment, explicit)
         files = SiteEnrollment.Files(dataDirectory: explicit.node.dataDirectory)
-        if !hasListen {
-            let address = ListenAddress(
-                trusted: ClusterSettings.everywhere(), port: ListenAddress.standard.port)
-            set("node.listen", ["\(address)"])
-        }
+        if !hasListen { text = Self.listen }
         addParents()
         addFleet()
         addCluster()
         addAccessRule()
         checkHostedContent()
+    }
+
+    private static var listen: String {
+        let address = ListenAddress(trusted: ClusterSettings.everywhere(), port: ListenAddress.standard.port)
+        return "node.listen = [\"\(address)\"]\n"
+    }
+
+    /// The settings that replace those of a corrupt enrollment. The parent has a reserved name that never resolves, so
+    /// the node acts as if its link were down. Without a parent, it would request the head office's names from public
+    /// upstreams.
+    static func fallback(under explicit: NodeConfiguration, hasListen: Bool) -> String {
+        let parent = "upstream.parent = \"https://corrupt-enrollment.invalid\"\n"
+        return (hasListen ? "" : listen) + (explicit.upstream.parents.isEmpty ? parent : "")
     }
 
     /// Adds the enrollment to a configuration that was read with `text`, and restores the values that environment

@@ -49,8 +49,30 @@ package struct SiteEnrollment: Codable, Sendable, Equatable {
         } catch let error as TextFileError {
             problem = error.reason
         } catch {
-            problem = "is corrupt; remove it, and join again with a token from `edgenode site replace`"
+            throw corruption(in: dataDirectory)
         }
         throw ConfigurationError(file: file, issues: [ConfigurationIssue(.document, key: "", problem)])
+    }
+
+    /// Like `read`, but an enrollment that yields invalid settings counts as corrupt too.
+    static func readValid(in dataDirectory: String) throws(ConfigurationError) -> SiteEnrollment? {
+        let found = try read(in: dataDirectory)
+        do { try found?.validate() } catch { throw corruption(in: dataDirectory) }
+        return found
+    }
+
+    /// Throws if no node could start with the settings of this enrollment.
+    package func validate() throws(ConfigurationError) {
+        let environment = ["HOME": "/", "EDGENODE_NODE_LISTEN": "127.0.0.1:0"]
+        _ = try NodeConfiguration.parse("", environment: environment) { _ in self }
+    }
+
+    static func corruption(in dataDirectory: String) -> ConfigurationError {
+        let problem =
+            "is corrupt, so this node is cut off from its head office and its site; to join again, run "
+            + "`edgenode site replace SITE --node NAME` at the head office, and the printed command here"
+        return ConfigurationError(
+            file: Files(dataDirectory: dataDirectory).enrollment,
+            issues: [ConfigurationIssue(.document, key: "", problem)])
     }
 }

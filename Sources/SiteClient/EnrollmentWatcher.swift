@@ -23,6 +23,7 @@ package struct EnrollmentWatcher: Sendable {
         await PeriodicTask.run(after: .seconds(1)) {
             do {
                 next = try await StateFile.onThread { isEnrolledAnew ? try reading() : nil }
+                if next?.enrollmentFailure != nil { next = nil }
             } catch {
                 logger.error("the node has joined a site, but its configuration is invalid: \(error)")
                 return .seconds(30)

@@ -81,7 +81,7 @@ package struct SiteEnroller: Sendable {
     /// image, or may have been revoked.
     private var keepsKey: Bool {
         !configuration.cluster.members.isEmpty && !configuration.isInSiteCluster
-            || configuration.enrollment == nil
+            || configuration.enrollment == nil && configuration.enrollmentFailure == nil
                 && (!configuration.parents.isEmpty || !configuration.hostedTables.isEmpty)
     }
 

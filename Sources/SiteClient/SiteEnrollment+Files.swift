@@ -18,11 +18,7 @@ extension SiteEnrollment {
 
     /// Saves the enrollment, unless the node could not start with it. Blocks.
     func save(in data: DataDirectory) throws {
-        _ = try NodeConfiguration.parse(
-            "", environment: ["HOME": "/", "EDGENODE_NODE_LISTEN": "127.0.0.1:0"]
-        ) { _ in
-            self
-        }
+        try validate()
         let files = Files(dataDirectory: data.path)
         try writeDerivedFiles(files)
         try StateFile(files.enrollment).write(try JSONCoding.encode(self))

@@ -13,7 +13,7 @@ from cluster import alive_peers
 from harness import ROOT, basic, token_table, wait_until
 from layer_updates import Link
 from ports import free_port
-from rollouts import key_of
+from rollouts import key_of, pins
 from sites import SiteScenario
 from upstreams import Image, Registry
 
@@ -109,6 +109,44 @@ class Join(SiteScenario):
         saved = enrollment(new)
         for secret in saved["login"], saved["profile"]["secret"]:
             self.assertNotIn(secret, new.log + hq.log + new.command("config", "show").stdout)
+
+    def test_a_node_with_a_corrupt_enrollment_serves_public_content_and_joins_again(self):
+        hub, public = self.serve(Registry()), "/v2/library/base/manifests/1"
+        hub.add("library/base", "1", Image("base"))
+        hq = self.head_office(f'{REGISTRY_NAME}[[registry.upstream]]\nname = "docker.io"\nurl = "{hub.url}"\n')
+        node, proxy = self.enrolled_shop("shop-oslo", more="[go]\n"), self.serve(Registry())
+        proxy.hook = lambda request: (502, {}, b"")
+        hq.command("rollout", "create", "till", "--from", "site/till:1", "--to", "shop-*")
+        hq.command("rollout", "wait", "till", "--timeout", "60s")
+        self.expect(node.ask("GET", public), 200)
+        ca, pinned, invalid = authority(node), pins(node), enrollment(node)
+        invalid["profile"]["parents"] = ["htt?s://"]
+        file = data(node) / "site/enrollment.json"
+        file.write_text("")
+        self.assertIn("is corrupt", node.command("reload", check=False).stderr)
+        self.expect(node.ask("GET", TILL), 200)
+
+        node.environment["HTTPS_PROXY"] = proxy.url
+        for text, has_names in (json.dumps(invalid), True), ("{", False):
+            node.stop()
+            file.write_text(text)
+            if not has_names:
+                (data(node) / "names.json").unlink()
+            node.start()
+            self.expect(node.ask("GET", public), 200)
+            for path in TILL, "/v2/site/other/manifests/1", f"{TILL}?ns=hq.corp.example:4890", "/corp.example/lib/@v/list":
+                self.assertGreaterEqual(node.ask("GET", path).status, 400, path)
+            self.assertTrue(is_valid(node, "hq.corp.example", ca))
+            self.assertIn("enrollment.json: is corrupt", " ".join(node.command("status", check=False).stdout.split()))
+            self.assertEqual(pins(node), pinned)
+        self.assertEqual({target for _, target, _ in proxy.requests}, {"corrupt-enrollment.invalid:443"})
+        self.assertRegex(findings(node, "site"), "PROBLEM .*is corrupt.*edgenode site replace")
+
+        node.command("join", self.site("replace", "shop-oslo", "--node", "shop-oslo-1")["token"])
+        hq.command("rollout", "wait", "till", "--timeout", "60s")
+        self.expect(node.ask("GET", TILL), 200)
+        self.assertTrue(is_valid(node, "hq.corp.example", ca))
+        self.assertNotIn("is corrupt", node.command("status", check=False).stdout)
 
     def test_nodes_follow_the_profile(self):
         self.head_office()

@@ -45,6 +45,7 @@ struct BackupCommand: AsyncParsableCommand {
 
     func run() async throws {
         let (configuration, file) = try options.load()
+        try configuration.checkEnrollment()
         let setup = try (try? SetupFile(beside: file))?.read()
         let excluded = file.map { SetupFile.otherFiles(beside: $0) } ?? []
         let files = NodeFiles(folder: DataDirectory(configuration.node.dataDirectory))

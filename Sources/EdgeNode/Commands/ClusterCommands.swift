@@ -25,6 +25,7 @@ struct ClusterCommandContext {
 
     init(_ options: ConfigurationOptions) throws {
         configuration = try options.load().configuration
+        try configuration.checkEnrollment()
         let data = DataDirectory(configuration.node.dataDirectory)
         guard !configuration.isInSiteCluster else {
             throw CommandFailure(

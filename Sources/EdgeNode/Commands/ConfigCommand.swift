@@ -28,6 +28,7 @@ struct ConfigCommand: ParsableCommand {
 
         func run() throws {
             let (configuration, file) = try options.load()
+            try configuration.checkEnrollment()
             try DataDirectory(configuration.node.dataDirectory).becomeOwner()
             var mistakes = NodeSecrets.mistakes(in: configuration)
             func look(_ body: () throws(CommandFailure) -> Void) {

@@ -45,6 +45,7 @@ struct SetupCommand: AsyncParsableCommand {
 
     func run() async throws {
         let (before, file) = try options.load()
+        try before.checkEnrollment()
         let setup = try SetupFile(beside: file)
         let (path, secret, adminSecret) = (setup.path, AccessToken.newSecret(), AccessToken.newSecret())
         guard !setup.exists else {

@@ -141,6 +141,7 @@ struct AuthorityOptions: ParsableArguments {
                 .configuration,
                 "this node has its own certificate; remove tls.certificate_file to use the built-in CA")
         }
+        try configuration.checkEnrollment()
         guard configuration.enrollment == nil else { return try extendSiteAuthority(configuration) }
         let (data, directory) = (DataDirectory(configuration.node.dataDirectory), configuration.tlsDirectory)
         try data.enter()

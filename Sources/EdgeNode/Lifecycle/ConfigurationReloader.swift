@@ -84,6 +84,7 @@ final class ConfigurationReloader: Sendable {
                 var read = try await NodeSecrets.threads.get().run { try reading() }
                 _ = read.limits.fitOpenFiles()
                 let last = self.parts.configuration
+                if last.enrollmentFailure == nil { try read.checkEnrollment() }
                 let (next, known) = read.reloaded(from: last)
                 var report = known
                 let key = self.key.id

@@ -29,6 +29,7 @@ struct FleetComponents: Sendable {
     let pins: ManagedPins
     let node: NodeID
     private let profiles: ProfileUpdater
+    private let enrollmentProblem: String?
 
     /// Blocks.
     init(
@@ -44,6 +45,7 @@ struct FleetComponents: Sendable {
             if let node = content.tables.node { try await content.setUses(names, by: owner, on: node) }
         }
         (node, profiles) = (key.id, persistent.profiles)
+        enrollmentProblem = serving.configuration.enrollmentFailure?.description
         keeper = ImageKeeper(pins: pins, file: folder.keptImages, logger: logger)
         service = FleetService(
             directory: folder.fleet, key: key, records: records, pins: pins,
@@ -176,7 +178,7 @@ struct FleetComponents: Sendable {
     /// Adds this node's rollouts and kept images to its status.
     func complete(_ status: inout NodeStatus) async {
         let (rollouts, problems) = (
-            await service.progress, await service.problems + [profiles.problem.value].compactMap(\.self)
+            await service.progress, await service.problems + [enrollmentProblem, profiles.problem.value].compactMap(\.self)
         )
         if !rollouts.isEmpty || !problems.isEmpty {
             status.site = NodeStatus.Site(name: service.siteName, rollouts: rollouts, problems: problems)

@@ -88,6 +88,7 @@ package final class Node: Sendable {
         do { try configuration.installSiteFiles() } catch {
             logger.error("failed to update the site's certificate and credentials: \(error)")
         }
+        if let failure = configuration.enrollmentFailure { logger.error("\(failure)") }
         for conflict in configuration.siteConflicts { logger.warning("\(conflict)") }
         let secrets = try NodeSecrets.read(for: configuration)
         let token = RunFile.newToken()

@@ -8,7 +8,7 @@ import Support
 /// The TLS settings that also depend on the data directory and on the machine. These properties block.
 extension NodeConfiguration {
     package var tlsDirectory: TLSDirectory {
-        TLSDirectory(dataDirectory: node.dataDirectory, isEnrolled: enrollment != nil)
+        TLSDirectory(dataDirectory: node.dataDirectory, isEnrolled: enrollment != nil || enrollmentFailure != nil)
     }
 
     /// The operator's certificate, or else that of the built-in CA.
@@ -56,6 +56,8 @@ extension NodeConfiguration {
 
     /// The names and addresses for the node's certificate, best first.
     package var ownHosts: [HostName] {
+        // The site's names are unknown, and a renewal must not drop them.
+        if enrollmentFailure != nil, let current = tlsDirectory.certificate { return current.hosts }
         var buffer = [CChar](repeating: 0, count: 256)
         gethostname(&buffer, buffer.count - 1)
         let machine = String(decoding: buffer.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)

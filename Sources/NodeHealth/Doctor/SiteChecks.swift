@@ -13,6 +13,7 @@ package struct SiteChecks {
 
     /// Returns the problems with the node's own settings.
     package var local: [Finding] {
+        if let failure = configuration.enrollmentFailure { return [.bad("site", "\(failure)")] }
         guard configuration.enrollment != nil else { return pendingToken }
         var findings = configuration.siteConflicts.map {
             Finding.warning("site", $0, "remove that setting, then restart the node")
