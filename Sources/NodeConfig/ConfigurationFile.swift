@@ -17,7 +17,8 @@ package enum ConfigurationFile {
     ) throws(ConfigurationError) -> (parsed: NodeConfiguration.Parsed, file: String?) {
         guard let file = find(path, environment) else {
             return (
-                try NodeConfiguration.parse("", environment: environment, enrollment: SiteEnrollment.readValid),
+                try NodeConfiguration.parse(
+                    "", environment: environment, enrollment: SiteEnrollment.readValid),
                 nil
             )
         }

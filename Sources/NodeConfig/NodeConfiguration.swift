@@ -96,7 +96,9 @@ extension NodeConfiguration {
         let hasListen = document.root.node(at: ["node", "listen"]) != nil
         var (defaults, failure) = (SiteDefaults?.none, ConfigurationError?.none)
         do throws(ConfigurationError) {
-            defaults = try enrollment(data).map { SiteDefaults($0, under: configuration, hasListen: hasListen) }
+            defaults = try enrollment(data).map {
+                SiteDefaults($0, under: configuration, hasListen: hasListen)
+            }
         } catch {
             guard error == SiteEnrollment.corruption(in: data) else { throw error }
             failure = error
@@ -106,7 +108,8 @@ extension NodeConfiguration {
             // The defaults replace some values, but must not hide the errors in them.
             let hidden = reader.issues.filter { SiteDefaults.replacedKeys.contains($0.key) }
             document = try ConfigurationDocument(
-                text, file: file, dropIns: dropIns + [(SiteEnrollment.Files(dataDirectory: data).enrollment, settings)])
+                text, file: file,
+                dropIns: dropIns + [(SiteEnrollment.Files(dataDirectory: data).enrollment, settings)])
             reader = ConfigurationReader(document.root, environment: environment)
             configuration = NodeConfiguration(reader, environment: environment)
             for issue in hidden where !reader.issues.contains(issue) {

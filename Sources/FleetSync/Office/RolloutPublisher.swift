@@ -253,7 +253,7 @@ actor RolloutPublisher {
             try await sign(next, draft: draft, author: context.author)
         } else {
             var record = records[name] ?? Record(draft: draft, history: [next])
-            if record.draft != draft { record.edits = max(0, record.edits ?? 0) + 1 }
+            if record.draft != draft { record.edits = min(max(0, record.edits ?? 0), .max - 1) + 1 }
             record.draft = draft
             try await save(record, for: name)
         }

@@ -96,7 +96,8 @@ actor SiteAgent {
             var record = before
             try record.rollBack(from: newest, to: revision)
             try await records.set(record, for: name)
-            let undo = "to undo the rollback, run: edgenode rollout rollback \(name) --revision \(newest.revision)"
+            let undo =
+                "to undo the rollback, run: edgenode rollout rollback \(name) --revision \(newest.revision)"
             return RolloutChange(
                 name: name, revision: record.active.revision, changed: record != before, local: true,
                 notes: record.rejected == newest.content ? [undo] : [])

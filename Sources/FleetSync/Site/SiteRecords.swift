@@ -78,7 +78,9 @@ extension SiteRecords.Record {
         let known: [Rollout] = [newest, active, previous].compactMap(\.self)
         if known.contains(where: { $0.revision == revision && $0.content == newest.content }) {
             guard rejected == newest.content else { return }
-            if let undone = previous, undone.content == newest.content { (active, previous) = (undone, active) }
+            if let undone = previous, undone.content == newest.content {
+                (active, previous) = (undone, active)
+            }
             rejected = nil
             return
         }
@@ -90,14 +92,16 @@ extension SiteRecords.Record {
                 throw CommandFailure(
                     .incomplete,
                     "nothing was changed: the head office has withdrawn or rolled back revision \(earlier.revision), "
-                        + "this node's previous one; to activate it anyway, add --revision \(earlier.revision)")
+                        + "this node's previous one; to activate it anyway, add --revision \(earlier.revision)"
+                )
             }
             (active, previous) = (earlier, active)
         }
         guard revision == nil || revision == active.revision else {
             throw CommandFailure(
                 .usage,
-                "this node can only return to revision \(active.revision) or \(newest.revision); choose others at the head office")
+                "this node can only return to revision \(active.revision) or \(newest.revision); choose others at the head office"
+            )
         }
         rejected = newest.content
     }

@@ -8,7 +8,8 @@ import Support
 /// The TLS settings that also depend on the data directory and on the machine. These properties block.
 extension NodeConfiguration {
     package var tlsDirectory: TLSDirectory {
-        TLSDirectory(dataDirectory: node.dataDirectory, isEnrolled: enrollment != nil || enrollmentFailure != nil)
+        TLSDirectory(
+            dataDirectory: node.dataDirectory, isEnrolled: enrollment != nil || enrollmentFailure != nil)
     }
 
     /// The operator's certificate, or else that of the built-in CA.

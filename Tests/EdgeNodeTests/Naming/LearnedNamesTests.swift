@@ -5,6 +5,8 @@ import GoModule
 import HTTPFront
 import NodeConfig
 import NodeEnvironment
+import NodeTestSupport
+import OCI
 import Routing
 import Selectors
 import Testing
@@ -129,36 +131,40 @@ struct LearnedNamesTests {
         }
     }
 
+    @Test func aMutatedNameTableIsRejectedOrUsable() throws {
+        var (mutator, accepted) = (Mutator(seed: 36), 0)
+        var known = try LearnedNames(parsing: try fixture())
+        let parent = try #require(known.parents.keys.min())
+        var original = try #require(known.parents[parent])
+        original.hosts = [try RegistryHost("hq.example:4890")]
+        original.registries[0].isHosted = true
+        let bytes = original.encoded
+        var configuration = try configuration(Self.parent)
+        for _ in 0..<2000 {
+            guard let table = try? NameTable(parsing: mutator.mutated(bytes)) else { continue }
+            accepted += 1
+            #expect(try NameTable(parsing: table.encoded) == table)
+            known.parents[parent] = table
+            configuration.inherited = known.table(for: configuration)
+            _ = try? configuration.registryDirectory().resolve(path: "site/app", namespace: "hq.example:4890")
+            _ = try? configuration.nameTable(logins: []).encoded
+        }
+        #expect(accepted > 20)
+    }
+
     @Test func mutatedInputIsRejectedOrRoundTrips() throws {
-        var state: UInt64 = 35
-        func random(_ bound: Int) -> Int {
-            state = state &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
-            return Int(state >> 33) % bound
-        }
-        func mutated(_ original: [UInt8]) -> [UInt8] {
-            var bytes = original
-            for _ in 0...random(3) {
-                let location = random(bytes.count)
-                switch random(4) {
-                case 0: bytes[location] = UInt8(random(256))
-                case 1: bytes[location] = original[random(original.count)]
-                case 2: bytes.insert(original[random(original.count)], at: location)
-                default: bytes.remove(at: location)
-                }
-            }
-            return bytes
-        }
+        var mutator = Mutator(seed: 35)
         let file = try fixture()
         let record = try #require(try LearnedNames(parsing: file).members.values.first).encoded
         var configuration = try configuration(Self.parent)
         let module = try ModulePath("shop.test/lib")
         var accepted = 0
         for _ in 0..<2000 {
-            if let names = try? HashedNames(parsing: mutated(record)) {
+            if let names = try? HashedNames(parsing: mutator.mutated(record)) {
                 _ = names.contains(module)
                 #expect(try HashedNames(parsing: names.encoded) == names)
             }
-            guard let known = try? LearnedNames(parsing: mutated(file)) else { continue }
+            guard let known = try? LearnedNames(parsing: mutator.mutated(file)) else { continue }
             accepted += 1
             #expect(try LearnedNames(parsing: try known.encoded()) == known)
             configuration.inherited = known.table(for: configuration)
