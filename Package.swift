@@ -136,6 +136,10 @@ let package = Package(
             "FeatureSettings",
             ["Support", "Certificates", "Upstream", "Gossip", "GoModule", "Access", "Sigstore"], compact),
         library(
+            "Kubernetes",
+            ["Support", "Upstream", "FeatureSettings", "AsyncHTTPClient", "NIOCore", "NIOHTTP1", "NIOSSL"],
+            compact),
+        library(
             "Identity",
             [
                 "Support", "Certificates", "HTTPFront", "Upstream", "Gossip", "PeerExchange", "PullThrough",
@@ -200,7 +204,7 @@ let package = Package(
             [
                 "Support", "Upstream", "ChunkStore", "ContentAPI", "OCI", "Prefetch", "AsyncHTTPClient",
                 "Logging",
-                "NIOCore", "NIOSSL",
+                "NIOCore", "Kubernetes",
                 "CLibYAML", "FeatureSettings",
             ], compact
         ),
@@ -358,7 +362,7 @@ let package = Package(
         program(
             "EdgeNode",
             [
-                "ContentAdmin", "SiteInventory", "Enrollment",
+                "ContentAdmin", "SiteInventory", "Enrollment", "Kubernetes",
                 "Support", "ContentAPI", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore",
                 "NodeEnvironment", "NodeLogging", "NodeCluster", "NodeHealth", "ClientConfig",
                 "PeerExchange",

@@ -4,6 +4,13 @@ package struct KeepSettings: Sendable, Equatable {
         package var server = ""
         package var tokenFile = "/var/run/secrets/kubernetes.io/serviceaccount/token"
         package var caFile = "/var/run/secrets/kubernetes.io/serviceaccount/ca.crt"
+
+        /// The API that a pod with these environment variables reaches without DNS. Outside a pod, `server` is empty.
+        package init(environment: [String: String] = [:]) {
+            guard let host = environment["KUBERNETES_SERVICE_HOST"] else { return }
+            let port = environment["KUBERNETES_SERVICE_PORT"] ?? "443"
+            server = "https://\(host.contains(":") ? "[\(host)]" : host):\(port)"
+        }
     }
 
     /// Images, and files that name them.

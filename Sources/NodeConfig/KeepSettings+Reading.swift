@@ -26,10 +26,7 @@ extension KeepSettings: KeyedSection {
             }
             return
         }
-        if kubernetes.server.isEmpty, let host = environment["KUBERNETES_SERVICE_HOST"] {
-            let port = environment["KUBERNETES_SERVICE_PORT"] ?? "443"
-            kubernetes.server = "https://\(host.contains(":") ? "[\(host)]" : host):\(port)"
-        }
+        if kubernetes.server.isEmpty { kubernetes.server = Kubernetes(environment: environment).server }
         if kubernetes.server.hasSuffix("/") { kubernetes.server.removeLast() }
         if !kubernetes.server.hasPrefix("https://") {
             section.refuse(

@@ -1,10 +1,9 @@
 import AsyncHTTPClient
 import FeatureSettings
+import Kubernetes
 import NIOCore
-import NIOSSL
 import Prefetch
 import Support
-import Upstream
 
 import struct FoundationEssentials.Data
 import class FoundationEssentials.JSONDecoder
@@ -49,18 +48,14 @@ final class KubernetesWatcher: Sendable {
 
     /// Runs until the task is cancelled.
     func run() async {
-        var tls = TLSConfiguration.makeClientConfiguration()
-        tls.trustRoots = .file(api.caFile)
-        let configuration = HTTPClient.Configuration.base(
-            tls: tls, timeout: .init(connect: .seconds(10), read: .seconds(Self.watchSeconds + 30)))
-        let client = HTTPClient(eventLoopGroupProvider: .singleton, configuration: configuration)
-        await withDiscardingTaskGroup { group in
-            for resource in Self.resources { group.addTask { await self.follow(resource, client) } }
+        await KubernetesClient.with(api, timeout: .seconds(Self.watchSeconds + 30)) { client in
+            await withDiscardingTaskGroup { group in
+                for resource in Self.resources { group.addTask { await self.follow(resource, client) } }
+            }
         }
-        try? await client.shutdown()
     }
 
-    private func follow(_ resource: String, _ client: HTTPClient) async {
+    private func follow(_ resource: String, _ client: KubernetesClient) async {
         var backoff = Backoff(initial: .seconds(1), maximum: .seconds(30))
         await PeriodicTask.run {
             do {
@@ -75,22 +70,16 @@ final class KubernetesWatcher: Sendable {
         }
     }
 
-    private func get(_ target: String, _ client: HTTPClient) async throws -> HTTPClientResponse.Body {
-        // The kubelet renews the token.
-        let token = try await StateFile.onThread { [api] in try TextFile.firstLine(of: api.tokenFile) ?? "" }
-        var request = HTTPClientRequest(url: "\(api.server)/\(target)")
-        request.headers.add(name: "Authorization", value: "Bearer \(token)")
-        let response = try await client.execute(request, timeout: .seconds(60))
-        guard response.status == .ok else {
-            let advice =
-                response.status == .forbidden ? "; allow the service account to list and watch it" : ""
-            throw Prefetcher.Failure("status \(response.status.code)\(advice)")
+    private func get(_ target: String, _ client: KubernetesClient) async throws -> HTTPClientResponse.Body {
+        do {
+            return try await client.stream("GET", target)
+        } catch let error as KubernetesClient.StatusError where error.code == 403 {
+            throw Prefetcher.Failure("\(error); allow the service account to list and watch it")
         }
-        return response.body
     }
 
     /// - Returns: the list's resource version.
-    private func list(_ resource: String, _ client: HTTPClient) async throws -> String {
+    private func list(_ resource: String, _ client: KubernetesClient) async throws -> String {
         struct Page: Decodable {
             var metadata: KubernetesObject.Metadata
             var items: [KubernetesObject]
@@ -109,7 +98,7 @@ final class KubernetesWatcher: Sendable {
     }
 
     /// Returns when the server ends the watch.
-    private func watch(_ resource: String, from version: String, _ client: HTTPClient) async throws {
+    private func watch(_ resource: String, from version: String, _ client: KubernetesClient) async throws {
         struct Event: Decodable { var type: String }
         struct Change: Decodable { var object: KubernetesObject }
         var rest: [UInt8] = []
