@@ -14,6 +14,14 @@ metadata:
   namespace: edgenode
   labels: {app.kubernetes.io/name: edgenode, app.kubernetes.io/instance: edgenode}
 ---
+# The first pod fills this Secret, and every pod joins the cluster with it.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: edgenode-cluster
+  namespace: edgenode
+  labels: {app.kubernetes.io/name: edgenode, app.kubernetes.io/instance: edgenode}
+---
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -21,10 +29,29 @@ metadata:
   namespace: edgenode
   labels: {app.kubernetes.io/name: edgenode, app.kubernetes.io/instance: edgenode}
 data:
-  cluster.toml: |
+  cluster.toml: ""
+  config.toml: |
+    "cluster" = {"join_token_file" = "/run/secrets/join/token"}
+    "keep" = {"kubernetes" = true}
+    "node" = {"listen" = ["[::]:4890"]}
+    "store" = {"minimum_free" = "10%"}
+  defaults.toml: |-
+    [cluster]
+    kubernetes_secret = "edgenode-cluster"
+  
+    [registry]
+    # imagePullPolicy: Always must see the latest push.
+    fresh_for = "0s"
+    containerd_hosts = "/etc/containerd/certs.d"
+  
     [store]
-    # The kubelet removes images at 85% disk usage and evicts pods soon after.
+    # By default, the kubelet removes images and evicts pods when less than 15% of the disk is free.
     reserved_free = "20%"
+    guaranteed_size = "10%"
+    minimum_free = "16%"
+  
+    [keep]
+    containerd_config = "/etc/containerd/config.toml"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -45,6 +72,26 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: edgenode
 subjects:
   - {kind: ServiceAccount, name: edgenode, namespace: edgenode}
 ---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: edgenode
+  namespace: edgenode
+  labels: {app.kubernetes.io/name: edgenode, app.kubernetes.io/instance: edgenode}
+rules:
+  - {apiGroups: [""], resources: [secrets], resourceNames: [edgenode-cluster], verbs: [get, update]}
+  - {apiGroups: [""], resources: [pods], verbs: [list]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: edgenode
+  namespace: edgenode
+  labels: {app.kubernetes.io/name: edgenode, app.kubernetes.io/instance: edgenode}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: edgenode}
+subjects:
+  - {kind: ServiceAccount, name: edgenode, namespace: edgenode}
+---
 # Routes each pod to the edgenode on its own host.
 apiVersion: v1
 kind: Service
@@ -57,6 +104,23 @@ spec:
   internalTrafficPolicy: Local
   ports: [{name: http, port: 4890, targetPort: http}]
 ---
+# containerd's second mirror, which reaches any ready pod.
+apiVersion: v1
+kind: Service
+metadata:
+  name: edgenode-fallback
+  namespace: edgenode
+  labels: {app.kubernetes.io/name: edgenode, app.kubernetes.io/instance: edgenode}
+spec:
+  type: NodePort
+  selector: {app.kubernetes.io/name: edgenode, app.kubernetes.io/instance: edgenode}
+  # Clients outside the cluster keep their source address, which access rules depend on. kube-proxy still routes a
+  # machine's own connections to all ready pods.
+  externalTrafficPolicy: Local
+  ipFamilyPolicy: PreferDualStack
+  # The port's name differs from the first Service's, so that the ServiceMonitor scrapes each pod once.
+  ports: [{name: mirror, port: 4890, targetPort: http, nodePort: 30489}]
+---
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -68,28 +132,31 @@ spec:
     matchLabels: {app.kubernetes.io/name: edgenode, app.kubernetes.io/instance: edgenode}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: edgenode, app.kubernetes.io/instance: edgenode}
+      labels:
+        app.kubernetes.io/instance: edgenode
+        app.kubernetes.io/name: edgenode
       annotations:
         # A configuration change triggers a rolling restart.
-        checksum/configuration: 98c2ad2b6130d51b0ca3cb1f8ac6a2b07347925c6019cfdf7d1a16258ec7db53
-        prometheus.io/scrape: "true"
+        checksum/configuration: 207c9301f9e375436f42c515a360ce195a8ebe509fa9657725691d2806c7c2a9
+        kubectl.kubernetes.io/default-container: edgenode
         prometheus.io/port: "4890"
+        prometheus.io/scrape: "true"
     spec:
       # The host's container runtime is the client, and peers on other hosts and in other zones connect to the host's address.
       hostNetwork: true
       dnsPolicy: Default
       enableServiceLinks: false
-      automountServiceAccountToken: true
-      serviceAccountName: edgenode
-      priorityClassName: system-node-critical
-      terminationGracePeriodSeconds: 60
       nodeSelector:
         kubernetes.io/os: linux
-      tolerations:
-        - operator: Exists
+      priorityClassName: system-node-critical
       securityContext:
         fsGroup: 65532
         seccompProfile: {type: RuntimeDefault}
+      serviceAccountName: edgenode
+      automountServiceAccountToken: true
+      terminationGracePeriodSeconds: 60
+      tolerations:
+        - operator: Exists
       initContainers:
         # The kubelet creates the data directory owned by root.
         - name: folder
@@ -107,10 +174,14 @@ spec:
         - name: edgenode
           image: localhost/edgenode:0.3.0
           imagePullPolicy: IfNotPresent
-          env:
-            - {name: EDGENODE_NODE_LISTEN, value: "[::]:4890"}
-            - {name: EDGENODE_CLUSTER_JOIN_TOKEN_FILE, value: /run/secrets/join/token}
-            - {name: EDGENODE_KEEP_KUBERNETES, value: "true"}
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            runAsNonRoot: true
+            runAsUser: 65532
+            runAsGroup: 65532
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
           ports:
             - {name: http, containerPort: 4890, hostPort: 4890}
             - {name: peers, containerPort: 4891, hostPort: 4891}
@@ -134,22 +205,25 @@ spec:
             requests:
               cpu: 50m
               memory: 128Mi
-          securityContext:
-            runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /var/lib/edgenode}
             - {name: configuration, mountPath: /etc/edgenode, readOnly: true}
             - {name: join, mountPath: /run/secrets/join, readOnly: true}
+            - {name: containerd-config, mountPath: "/etc/containerd", readOnly: true}
+            - {name: containerd-hosts, mountPath: "/etc/containerd/certs.d", readOnly: true}
       volumes:
-        - name: data
-          hostPath: {path: /var/lib/edgenode, type: DirectoryOrCreate}
         - name: configuration
-          configMap: {name: edgenode}
-        # Optional: nodes join the cluster once this Secret exists.
+          configMap:
+            name: edgenode
+            items:
+              - {key: cluster.toml, path: conf.d/10-configuration.toml}
+              - {key: config.toml, path: conf.d/20-config.toml}
+              - {key: defaults.toml, path: cluster.toml}
+        - name: data
+          hostPath: {path: "/var/lib/edgenode", type: DirectoryOrCreate}
         - name: join
           secret: {secretName: edgenode-join, optional: true, defaultMode: 0440}
+        - name: containerd-config
+          hostPath: {path: "/etc/containerd", type: DirectoryOrCreate}
+        - name: containerd-hosts
+          hostPath: {path: "/etc/containerd/certs.d", type: DirectoryOrCreate}

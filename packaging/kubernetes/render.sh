@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the contents of edgenode.yaml: a privileged namespace and the chart rendered with its default values.
+# Prints the contents of edgenode.yaml: a privileged namespace and the chart rendered with the values for K3s.
 set -euo pipefail
 cat <<'NAMESPACE'
 # For kubectl apply. Generated from the Helm chart by packaging/kubernetes/render.sh; use the chart to change settings.
@@ -11,4 +11,5 @@ metadata:
     # The pods use the host network and a hostPath volume.
     pod-security.kubernetes.io/enforce: privileged
 NAMESPACE
-"${HELM:-helm}" template edgenode "$(dirname "${BASH_SOURCE[0]}")/chart" --namespace edgenode | sed '/^# Source: /d'
+"${HELM:-helm}" template edgenode "$(dirname "${BASH_SOURCE[0]}")/chart" --namespace edgenode --no-hooks \
+    --set containerd.configure=false --set config.store.minimum_free=10% | sed '/^# Source: /d'

@@ -1,28 +1,57 @@
 # The image built by `make image`, or its name in your registry.
 image: localhost/edgenode:0.3.0
+# Pull secrets for that image, such as [{name: corp}]. They also count as pullSecrets.
 imagePullSecrets: []
+
+# Settings from cluster.example.toml as YAML, such as {bandwidth: {rate: 20 Mbit/s}}. They merge with the chart's defaults.
+config: {}
+# Settings as TOML text. They merge in the same way, and `config` takes precedence.
+configuration: ""
+# An optional Secret, mounted at /run/secrets/edgenode, with files that the configuration refers to.
+secret: ""
+
+# Fetch and pin the images of all pods and workloads. This grants the nodes read access to those objects.
+keepRunningImages: true
+# Pull secrets for fetching those images, each as NAME (in the release's namespace) or NAMESPACE/NAME.
+pullSecrets: []
+
+# An optional Secret whose `token` key contains a token from `edgenode site add` or `edgenode cluster invite --reusable`.
+joinSecret: edgenode-join
 
 # The data directory on each host.
 folder: /var/lib/edgenode
+# Set to true if `folder` is on a file system of its own. The directory must exist, and the store may fill the volume.
+dedicatedVolume: false
 
 # The host port for clients. Set scheme to HTTPS if the configuration turns plain HTTP off.
 port: 4890
 scheme: HTTP
+# The NodePort through which a machine pulls while its own pod is down. 0 disables it.
+nodePort: 30489
 
-# The contents of cluster.toml. The chart sets node.listen.
-configuration: |
-  [store]
-  # The kubelet removes images at 85% disk usage and evicts pods soon after.
-  reserved_free = "20%"
+containerd:
+  # Set to false to mount none of containerd's directories, for example with CRI-O or a read-only /etc.
+  enabled: true
+  # Set to false to write the mirror settings yourself.
+  configure: true
+  # The host directory that contains config.toml.
+  configDir: /etc/containerd
+  # The registry config_path in that file.
+  hostsDir: /etc/containerd/certs.d
 
-# Fetch and pin the images of all pods and workloads. This grants the nodes read access to those objects.
-keepRunningImages: true
-
-# A Secret whose `token` key contains a reusable join token. All nodes use it to join the same cluster.
-joinSecret: edgenode-join
-
-# An optional Secret, mounted at /run/secrets/edgenode, with files that the configuration refers to.
-secret: ""
+# These two need the Prometheus Operator. Add the labels that your Prometheus selects.
+serviceMonitor:
+  enabled: false
+  labels: {}
+  # Additional fields of the endpoint, such as interval, tlsConfig or authorization.
+  endpoint: {}
+prometheusRule:
+  enabled: false
+  labels: {}
+# A ConfigMap for Grafana's dashboard sidecar.
+dashboard:
+  enabled: false
+  labels: {grafana_dashboard: "1"}
 
 resources:
   requests: {cpu: 50m, memory: 128Mi}
@@ -31,3 +60,14 @@ resources:
 nodeSelector: {kubernetes.io/os: linux}
 # Run on every host, including the control plane.
 tolerations: [{operator: Exists}]
+affinity: {}
+priorityClassName: system-node-critical
+# By default, one pod is replaced at a time. maxSurge is not supported, because the pods use host ports.
+updateStrategy: {}
+podAnnotations: {}
+podLabels: {}
+
+# These apply to the node's container and to the configuration check.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []

@@ -1,9 +1,8 @@
+{{- include "edgenode.defaults" . -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ .Release.Name }}
   namespace: {{ .Release.Namespace }}
-  labels: {app.kubernetes.io/name: edgenode, app.kubernetes.io/instance: {{ .Release.Name }}}
-data:
-  cluster.toml: |
-    {{- .Values.configuration | nindent 4 }}
+  labels: {{ include "edgenode.labels" . }}
+data: {{- include "edgenode.files" . | nindent 2 }}

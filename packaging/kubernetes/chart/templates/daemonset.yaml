@@ -1,39 +1,35 @@
+{{- include "edgenode.defaults" . -}}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
   name: {{ .Release.Name }}
   namespace: {{ .Release.Namespace }}
-  labels: {app.kubernetes.io/name: edgenode, app.kubernetes.io/instance: {{ .Release.Name }}}
+  labels: {{ include "edgenode.labels" . }}
 spec:
   selector:
-    matchLabels: {app.kubernetes.io/name: edgenode, app.kubernetes.io/instance: {{ .Release.Name }}}
+    matchLabels: {{ include "edgenode.labels" . }}
+  {{- with .Values.updateStrategy }}
+  updateStrategy: {{- toYaml . | nindent 4 }}
+  {{- end }}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: edgenode, app.kubernetes.io/instance: {{ .Release.Name }}}
+      labels: {{- include "edgenode.labelsWith" (list . .Values.podLabels) | nindent 8 }}
       annotations:
         # A configuration change triggers a rolling restart.
-        checksum/configuration: {{ .Values.configuration | sha256sum }}
-        prometheus.io/scrape: "true"
-        prometheus.io/port: {{ .Values.port | quote }}
+        checksum/configuration: {{ include "edgenode.files" . | sha256sum }}
+        {{- merge dict (.Values.podAnnotations | default dict) (dict
+          "kubectl.kubernetes.io/default-container" "edgenode"
+          "prometheus.io/scrape" "true"
+          "prometheus.io/port" (toString .Values.port)) | toYaml | nindent 8 }}
     spec:
-      # The host's container runtime is the client, and peers on other hosts and in other zones connect to the host's address.
-      hostNetwork: true
-      dnsPolicy: Default
-      enableServiceLinks: false
-      automountServiceAccountToken: {{ .Values.keepRunningImages }}
-      {{- if .Values.keepRunningImages }}
+      {{- include "edgenode.pod" . | nindent 6 }}
       serviceAccountName: {{ .Release.Name }}
-      {{- end }}
-      priorityClassName: system-node-critical
+      automountServiceAccountToken: true
       terminationGracePeriodSeconds: 60
-      nodeSelector: {{- toYaml .Values.nodeSelector | nindent 8 }}
       tolerations: {{- toYaml .Values.tolerations | nindent 8 }}
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets: {{- toYaml . | nindent 8 }}
+      {{- with .Values.affinity }}
+      affinity: {{- toYaml . | nindent 8 }}
       {{- end }}
-      securityContext:
-        fsGroup: 65532
-        seccompProfile: {type: RuntimeDefault}
       initContainers:
         # The kubelet creates the data directory owned by root.
         - name: folder
@@ -47,16 +43,33 @@ spec:
             capabilities: {drop: [ALL], add: [CHOWN, DAC_READ_SEARCH]}
           volumeMounts:
             - {name: data, mountPath: /var/lib/edgenode}
-      containers:
-        - name: edgenode
+        {{- if .Values.containerd.configure }}
+        - name: containerd
           image: {{ .Values.image }}
           imagePullPolicy: IfNotPresent
-          env:
-            - {name: EDGENODE_NODE_LISTEN, value: "[::]:{{ .Values.port }}"}
-            - {name: EDGENODE_CLUSTER_JOIN_TOKEN_FILE, value: /run/secrets/join/token}
-            {{- if .Values.keepRunningImages }}
-            - {name: EDGENODE_KEEP_KUBERNETES, value: "true"}
+          args:
+            - kubernetes
+            - configure-containerd
+            - --config-dir={{ .Values.containerd.configDir }}
+            - --hosts-dir={{ .Values.containerd.hostsDir }}
+            - --mirror={{ lower .Values.scheme }}://127.0.0.1:{{ .Values.port }}
+            {{- if .Values.nodePort }}
+            - --mirror={{ lower .Values.scheme }}://$(HOST_IP):{{ .Values.nodePort }}
             {{- end }}
+          env:
+            - {name: HOST_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
+          securityContext:
+            runAsUser: 0
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: containerd-config, mountPath: {{ quote .Values.containerd.configDir }}, readOnly: true}
+            - {name: containerd-hosts, mountPath: {{ quote .Values.containerd.hostsDir }}}
+        {{- end }}
+      containers:
+        - name: edgenode
+          {{- include "edgenode.container" . | nindent 10 }}
           ports:
             - {name: http, containerPort: {{ .Values.port }}, hostPort: {{ .Values.port }}}
             - {name: peers, containerPort: 4891, hostPort: 4891}
@@ -75,29 +88,15 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
           resources: {{- toYaml .Values.resources | nindent 12 }}
-          securityContext:
-            runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /var/lib/edgenode}
-            - {name: configuration, mountPath: /etc/edgenode, readOnly: true}
-            - {name: join, mountPath: /run/secrets/join, readOnly: true}
-            {{- if .Values.secret }}
-            - {name: secret, mountPath: /run/secrets/edgenode, readOnly: true}
-            {{- end }}
+            {{- include "edgenode.mounts" . | nindent 12 }}
       volumes:
-        - name: data
-          hostPath: {path: {{ .Values.folder }}, type: DirectoryOrCreate}
         - name: configuration
-          configMap: {name: {{ .Release.Name }}}
-        # Optional: nodes join the cluster once this Secret exists.
-        - name: join
-          secret: {secretName: {{ .Values.joinSecret }}, optional: true, defaultMode: 0440}
-        {{- if .Values.secret }}
-        - name: secret
-          secret: {secretName: {{ .Values.secret }}, defaultMode: 0440}
-        {{- end }}
+          configMap:
+            name: {{ .Release.Name }}
+            items:
+              {{- range $key, $path := include "edgenode.paths" . | fromYaml }}
+              - {key: {{ $key }}, path: {{ $path }}}
+              {{- end }}
+        {{- include "edgenode.volumes" . | nindent 8 }}

@@ -1,11 +1,31 @@
+{{- include "edgenode.defaults" . -}}
 # Routes each pod to the edgenode on its own host.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ .Release.Name }}
   namespace: {{ .Release.Namespace }}
-  labels: {app.kubernetes.io/name: edgenode, app.kubernetes.io/instance: {{ .Release.Name }}}
+  labels: {{ include "edgenode.labels" . }}
 spec:
-  selector: {app.kubernetes.io/name: edgenode, app.kubernetes.io/instance: {{ .Release.Name }}}
+  selector: {{ include "edgenode.labels" . }}
   internalTrafficPolicy: Local
   ports: [{name: http, port: {{ .Values.port }}, targetPort: http}]
+{{- if .Values.nodePort }}
+---
+# containerd's second mirror, which reaches any ready pod.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}-fallback
+  namespace: {{ .Release.Namespace }}
+  labels: {{ include "edgenode.labels" . }}
+spec:
+  type: NodePort
+  selector: {{ include "edgenode.labels" . }}
+  # Clients outside the cluster keep their source address, which access rules depend on. kube-proxy still routes a
+  # machine's own connections to all ready pods.
+  externalTrafficPolicy: Local
+  ipFamilyPolicy: PreferDualStack
+  # The port's name differs from the first Service's, so that the ServiceMonitor scrapes each pod once.
+  ports: [{name: mirror, port: {{ .Values.port }}, targetPort: http, nodePort: {{ .Values.nodePort }}}]
+{{- end }}

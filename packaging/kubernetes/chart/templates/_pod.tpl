@@ -1,0 +1,65 @@
+{{/* The parts that the node's pod shares with the configuration check, so that both see the same files. */}}
+
+{{- define "edgenode.container" -}}
+image: {{ toYaml .Values.image }}
+imagePullPolicy: IfNotPresent
+terminationMessagePolicy: FallbackToLogsOnError
+{{- with .Values.extraEnv }}
+env: {{- toYaml . | nindent 2 }}
+{{- end }}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end }}
+
+{{- define "edgenode.pod" -}}
+# The host's container runtime is the client, and peers on other hosts and in other zones connect to the host's address.
+hostNetwork: true
+dnsPolicy: Default
+enableServiceLinks: false
+{{- range $key, $value := pick .Values "priorityClassName" "nodeSelector" "imagePullSecrets" }}
+{{- if $value }}{{ dict $key $value | toYaml | nindent 0 }}{{ end }}
+{{- end }}
+securityContext:
+  fsGroup: 65532
+  seccompProfile: {type: RuntimeDefault}
+{{- end }}
+
+{{- define "edgenode.mounts" -}}
+- {name: configuration, mountPath: /etc/edgenode, readOnly: true}
+{{- if .Values.joinSecret }}
+- {name: join, mountPath: /run/secrets/join, readOnly: true}
+{{- end }}
+{{- if .Values.secret }}
+- {name: secret, mountPath: /run/secrets/edgenode, readOnly: true}
+{{- end }}
+{{- if .Values.containerd.enabled }}
+- {name: containerd-config, mountPath: {{ quote .Values.containerd.configDir }}, readOnly: true}
+- {name: containerd-hosts, mountPath: {{ quote .Values.containerd.hostsDir }}, readOnly: true}
+{{- end }}
+{{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 0 }}{{ end }}
+{{- end }}
+
+{{- define "edgenode.volumes" -}}
+- name: data
+  hostPath: {path: {{ quote .Values.folder }}, type: {{ if .Values.dedicatedVolume }}Directory{{ else }}DirectoryOrCreate{{ end }}}
+{{- with .Values.joinSecret }}
+- name: join
+  secret: {secretName: {{ toYaml . }}, optional: true, defaultMode: 0440}
+{{- end }}
+{{- with .Values.secret }}
+- name: secret
+  secret: {secretName: {{ toYaml . }}, defaultMode: 0440}
+{{- end }}
+{{- if .Values.containerd.enabled }}
+- name: containerd-config
+  hostPath: {path: {{ quote .Values.containerd.configDir }}, type: DirectoryOrCreate}
+- name: containerd-hosts
+  hostPath: {path: {{ quote .Values.containerd.hostsDir }}, type: DirectoryOrCreate}
+{{- end }}
+{{- with .Values.extraVolumes }}{{ toYaml . | nindent 0 }}{{ end }}
+{{- end }}

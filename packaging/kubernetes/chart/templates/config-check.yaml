@@ -1,0 +1,59 @@
+{{- include "edgenode.defaults" . }}
+{{- $files := include "edgenode.files" . }}
+{{- /* A first installation must not wait for Secrets or volumes that are created after it. */}}
+{{- $checksInstall := and (or .Values.config .Values.configuration)
+  (not (or .Values.secret .Values.imagePullSecrets .Values.extraVolumes .Values.extraEnv)) -}}
+# Checks the new configuration with the new image before any pod is replaced. It also pulls that image while the old
+# pod still serves, which lets a single machine upgrade and roll back offline.
+apiVersion: v1
+kind: Pod
+metadata:
+  # Pods are immutable, so kubectl apply needs a new name for new values.
+  name: {{ .Release.Name }}-check-{{ list .Chart.Version .Values $files | toJson | sha256sum | trunc 8 }}
+  namespace: {{ .Release.Namespace }}
+  labels: {app.kubernetes.io/name: edgenode-check, app.kubernetes.io/instance: {{ toYaml .Release.Name }}}
+  annotations:
+    helm.sh/hook: {{ if $checksInstall }}pre-install,{{ end }}pre-upgrade,pre-rollback
+    {{- /* Older versions of Helm do not print a hook's log, so the failed pod stays for kubectl logs. */}}
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+      {{- if semverCompare ">=3.18.0-0" .Capabilities.HelmVersion.Version }},hook-failed{{ end }}
+    helm.sh/hook-output-log-policy: hook-failed
+    # The ConfigMap still has the old configuration when the hook runs.
+    {{- $files | nindent 4 }}
+spec:
+  {{- include "edgenode.pod" . | nindent 2 }}
+  restartPolicy: Never
+  terminationGracePeriodSeconds: 1
+  {{- with (.Values.affinity | default dict).nodeAffinity }}
+  affinity: {nodeAffinity: {{ toJson . }}}
+  {{- end }}
+  tolerations:
+    # The check must avoid machines that are down. This entry matches no taint, and suppresses the default toleration.
+    - {key: node.kubernetes.io/unreachable, value: never, effect: NoExecute}
+    {{- range .Values.tolerations }}
+    {{- if not .key }}
+    - {operator: Exists, effect: NoSchedule}
+    - {key: CriticalAddonsOnly, operator: Exists}
+    {{- else if ne .key "node.kubernetes.io/unreachable" }}
+    - {{ toJson . }}
+    {{- end }}
+    {{- end }}
+  containers:
+    - name: check
+      args: [config, check]
+      {{- include "edgenode.container" . | nindent 6 }}
+      resources:
+        # Without requests, the check fits on a full machine and preempts no pod.
+        requests: {cpu: "0", memory: "0"}
+        limits: {memory: 256Mi}
+      volumeMounts:
+        - {name: data, mountPath: /var/lib/edgenode, readOnly: true}
+        {{- include "edgenode.mounts" . | nindent 8 }}
+  volumes:
+    - name: configuration
+      downwardAPI:
+        items:
+          {{- range $key, $path := include "edgenode.paths" . | fromYaml }}
+          - {path: {{ $path }}, fieldRef: {fieldPath: "metadata.annotations['{{ $key }}']"}}
+          {{- end }}
+    {{- include "edgenode.volumes" . | nindent 4 }}
