@@ -17,6 +17,8 @@ package struct KeepSettings: Sendable, Equatable {
     package var sources: [String] = []
     package var watchesKubernetes = false
     package var kubernetes = Kubernetes()
+    /// The path of containerd's configuration, which names the pause image.
+    package var containerdConfig: String?
     /// How long an image stays pinned after its last use.
     package var retention = Duration.seconds(7 * 86_400)
     /// The interval at which files are read and tags are resolved again.

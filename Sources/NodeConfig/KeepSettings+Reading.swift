@@ -7,6 +7,7 @@ extension KeepSettings: KeyedSection {
         [
             SectionKey("images", \.sources, .sources, on: .reload),
             SectionKey("kubernetes", \.watchesKubernetes, .flag, on: .reload),
+            SectionKey("containerd_config", \.containerdConfig, .path, on: .reload),
             SectionKey("after_last_use", \.retention, .anyDuration, on: .reload),
             SectionKey("interval", \.interval, .duration(.milliseconds(100)...Duration.decade), on: .reload),
             SectionKey("api_server", \.kubernetes.server, .string, on: .reload),
@@ -21,6 +22,9 @@ extension KeepSettings: KeyedSection {
         self.init()
         read(section)
         guard watchesKubernetes else {
+            if containerdConfig != nil {
+                section.warn("containerd_config", "has no effect without keep.kubernetes = true")
+            }
             if !kubernetes.server.isEmpty {
                 section.warn("api_server", "has no effect without keep.kubernetes = true")
             }

@@ -254,8 +254,8 @@ public struct NodeStatus: Sendable, Codable, Equatable {
         [
             store.notKeptBecause.map { "new content is passed through without caching: \($0)" },
             aloneBecause.map { "the node is running standalone: \($0); fix the cause and restart it" },
-            keep?.problem.map { "keep: \($0)" },
-        ].compactMap(\.self) + (site?.allProblems ?? []) + (checks ?? []).compactMap(\.problem)
+        ].compactMap(\.self)
+            + [keep?.allProblems, site?.allProblems, checks?.compactMap(\.problem)].flatMap { $0 ?? [] }
     }
 
     /// The content bytes sent to peers, or nil if none were.

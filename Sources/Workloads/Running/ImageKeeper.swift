@@ -14,6 +14,8 @@ package actor ImageKeeper {
         let prefetcher: Prefetcher
         /// Returns the images that the configured sources name now. Blocks.
         let listed: @Sendable () throws -> [String]
+        /// Returns the pause image in containerd's configuration, or nil if it names none. Blocks.
+        package var configuredPauseImage: (@Sendable () throws -> String?)?
 
         package init(
             _ settings: KeepSettings, prefetcher: Prefetcher,
@@ -27,8 +29,9 @@ package actor ImageKeeper {
         package var inUse = 0
         /// The images in use that are completely stored.
         package var stored = 0
-        /// Nil until all sources have been read, and while there is no problem.
-        package var problem: String?
+        /// The images that come from no registry and could not be fetched. `inUse` excludes them.
+        package var imported = 0
+        package var problems: [String] = []
         package var isKnown = false
     }
 
@@ -53,6 +56,10 @@ package actor ImageKeeper {
     /// By pin.
     private var entries: [String: Entry] = [:]
     private var results: [String: (failure: String?, due: ContinuousClock.Instant)] = [:]
+    /// The pause images that the Kubernetes API has named.
+    private var seenPauseImages: Set<String> = []
+    /// The retry delays of the names that failed.
+    private var retries: [String: Backoff] = [:]
     /// The images of each name whose optional parts have been fetched.
     private var completed: [String: [ImageReference]] = [:]
     /// The stored images whose optional parts are to be fetched next.
@@ -74,7 +81,7 @@ package actor ImageKeeper {
 
     /// Runs until the task is cancelled.
     package func run(_ plan: Plan) async {
-        results = [:]
+        (results, retries) = ([:], [:])
         guard plan.settings.isEnabled else {
             status.update { $0 = nil }
             do { try await save([:]) } catch {
@@ -90,7 +97,8 @@ package actor ImageKeeper {
             let cluster = watcher?.state.value
             await update(plan, cluster)
             let (images, isComplete) = (cluster?.images, cluster?.isComplete)
-            let pause = min(plan.settings.interval, .seconds(60))
+            let retry = retries.keys.compactMap { results[$0]?.due }.min().map { max($0 - .now, .seconds(1)) }
+            let pause = min(plan.settings.interval, .seconds(60), retry ?? .seconds(60))
             try? await Task.sleep(for: watcher == nil ? pause : min(pause, .seconds(1)))
             _ = try? await watcher?.state.wait(within: pause) {
                 $0.images != images || $0.isComplete != isComplete
@@ -101,20 +109,27 @@ package actor ImageKeeper {
     }
 
     private func update(_ plan: Plan, _ cluster: KubernetesWatcher.State?) async {
-        var (names, problem) = (cluster?.images ?? [], cluster?.failures.values.min())
-        do { names.formUnion(try await StateFile.onThread(plan.listed)) } catch { problem = "\(error)" }
-        let isKnown = problem == nil && cluster?.isComplete != false
-        if let nodes = cluster?.nodes, nodes.isEmpty || !nodes.allSatisfy(\.showsPauseImage) {
-            // A pause image stays in use until every machine shows that it has another.
-            let earlier = entries.values.flatMap(\.names) + Array(results.keys)
-            names.formUnion(earlier.filter(KubernetesObject.isPauseImage))
-        }
+        // All resources usually fail for one reason.
+        var problems = [cluster?.failures.values.min()].compactMap(\.self)
+        var listed: [String] = []
+        do { listed = try await StateFile.onThread(plan.listed) } catch { problems.append("\(error)") }
+        let isKnown = problems.isEmpty && cluster?.isComplete != false
+        let pauseImages = await unlistedPauseImages(plan, cluster, listed: listed)
+        let names = pauseImages.union(listed).union(cluster?.images ?? [])
+        // The other images were imported into the runtime. They are kept if a registry has them too.
+        let required = pauseImages.union(cluster?.pulledImages ?? []).filter { !$0.hasPrefix("localhost/") }
+            .union(listed)
+        retries = retries.filter { names.contains($0.key) }
         results = results.filter { names.contains($0.key) }
         completed = completed.filter { names.contains($0.key) }
         do {
             func fail(_ name: String, _ error: any Error) {
-                let retry = ContinuousClock.now + min(plan.settings.interval, .seconds(60))
-                results[name] = ("\(name) is in use but not stored: \(error)", retry)
+                var delay = plan.settings.interval
+                if required.contains(name) {
+                    let backoff = Backoff(initial: .seconds(2), maximum: .seconds(60))
+                    delay = min(delay, retries[name, default: backoff].next())
+                }
+                results[name] = ("\(name) is in use but not stored: \(error)", .now + delay)
             }
             // All images are pinned before any is downloaded, so that no download evicts another.
             var pinned: [(name: String, images: [ImageReference])] = []
@@ -129,24 +144,54 @@ package actor ImageKeeper {
                     try await fetch(images, of: name, plan.prefetcher)
                     if completed[name] != images { incomplete.update { $0[name] = images } }
                     results[name] = (nil, .now + plan.settings.interval)
+                    retries[name] = nil
                 } catch {
                     if Task.isCancelled { return }
                     fail(name, error)
                 }
             }
             try await release(allBut: names, after: plan.settings.retention, isKnown: isKnown)
-        } catch { problem = problem ?? "\(error)" }
-        problem = problem ?? results.values.compactMap(\.failure).min()
-        if problem == nil, cluster?.nodes.isEmpty == false, !names.contains(where: { $0.contains("pause") }) {
-            problem =
+        } catch { problems.append("\(error)") }
+        let failures = results.compactMapValues(\.failure)
+        problems += failures.filter { required.contains($0.key) }.values.sorted()
+        if cluster?.nodes.isEmpty == false, pauseImages.isEmpty, !names.contains(where: { $0.contains("pause") }) {
+            problems.append(
                 "the pause image, without which no pod starts, is not kept because no Node object lists it; add it to keep.images"
+            )
         }
-        problem = problem ?? deletedTagWarning
-        if let problem, problem != status.value?.problem { logger.warning("keep: \(problem)") }
+        if let deletedTagWarning { problems.append(deletedTagWarning) }
+        let logged = Set(status.value?.problems ?? [])
+        for problem in problems where !logged.contains(problem) { logger.warning("keep: \(problem)") }
+        let imported = failures.keys.filter { !required.contains($0) }
         let next = Status(
-            inUse: names.count, stored: results.values.count { $0.failure == nil }, problem: problem,
-            isKnown: isKnown)
+            inUse: names.count - imported.count, stored: results.count - failures.count,
+            imported: Set(imported.map { $0.prefix { $0 != "@" } }).count, problems: problems, isKnown: isKnown)
         status.update { $0 = next }
+    }
+
+    /// Returns the pause images that may be in use although the Node objects do not list them.
+    private func unlistedPauseImages(_ plan: Plan, _ cluster: KubernetesWatcher.State?, listed: [String]) async
+        -> Set<String>
+    {
+        seenPauseImages.formUnion(cluster?.images.filter(KubernetesObject.isPauseImage) ?? [])
+        guard let cluster, cluster.nodes.isEmpty || !cluster.nodes.allSatisfy(\.showsPauseImage) else { return [] }
+        // A pause image stays in use until every machine shows that it has another.
+        let earlier = (entries.values.flatMap(\.names) + results.keys.filter(seenPauseImages.contains))
+        var images = Set(earlier.filter(KubernetesObject.isPauseImage))
+        guard let configured = plan.configuredPauseImage, !cluster.nodes.isEmpty,
+            !listed.contains(where: { $0.contains("pause") })
+        else { return images }
+        do {
+            if let image = try await StateFile.onThread(configured) {
+                images.insert(image)
+            } else if seenPauseImages.isEmpty {
+                images.formUnion(cluster.nodes.compactMap(\.defaultPauseImage))
+            }
+        } catch {
+            // The caller reports a problem if no other source names a pause image.
+            logger.debug("cannot read keep.containerd_config: \(error)")
+        }
+        return images
     }
 
     /// Fetches the attachments and foreign layers of each image once, until the task is cancelled. Images run without

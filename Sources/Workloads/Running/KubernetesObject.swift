@@ -10,6 +10,7 @@ struct KubernetesObject: Decodable {
         var name: String?
         var image: String?
         var imageID: String?
+        var imagePullPolicy: String?
     }
 
     private struct Volume: Decodable {
@@ -35,10 +36,16 @@ struct KubernetesObject: Decodable {
             allContainers.compactMap(\.image) + (volumes ?? []).compactMap(\.image?.reference)
                 + [template, jobTemplate].flatMap { $0?.spec?.images ?? [] }
         }
+
+        var neverPulled: [String] {
+            allContainers.filter { $0.imagePullPolicy == "Never" }.compactMap(\.image)
+                + [template, jobTemplate].flatMap { $0?.spec?.neverPulled ?? [] }
+        }
     }
 
     private struct Status: Decodable {
         struct Image: Decodable { var names: [String]? }
+        struct NodeInfo: Decodable { var containerRuntimeVersion: String? }
 
         var phase: String?
         var containerStatuses: [Container]?
@@ -46,6 +53,7 @@ struct KubernetesObject: Decodable {
         var ephemeralContainerStatuses: [Container]?
         /// A node's images.
         var images: [Image]?
+        var nodeInfo: NodeInfo?
     }
 
     var metadata: Metadata?
@@ -68,6 +76,21 @@ struct KubernetesObject: Decodable {
         }
         // The sandbox image is in no pod.
         return images.union(pauseImages)
+    }
+
+    /// Those of `images` that the kubelet never pulls.
+    var neverPulled: Set<String> {
+        let names = Set((spec?.neverPulled ?? []).map { $0.prefix { $0 != "@" } })
+        return names.isEmpty ? [] : images.filter { names.contains($0.prefix { $0 != "@" }) }
+    }
+
+    /// The pause image of a node's containerd release, unless its configuration names another.
+    var defaultPauseImage: String? {
+        guard let runtime = status?.nodeInfo?.containerRuntimeVersion, !runtime.contains("k3s") else {
+            return nil
+        }
+        let tags = ["1.6": "3.6", "1.7": "3.8", "2.0": "3.10", "2.1": "3.10", "2.2": "3.10.1"]
+        return tags.first { runtime.hasPrefix("containerd://\($0.key).") }.map { "registry.k8s.io/pause:\($0.value)" }
     }
 
     /// Whether a node's list of images shows its pause image. By default, the kubelet lists only the 50 largest images.

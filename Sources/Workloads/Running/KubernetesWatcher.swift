@@ -14,10 +14,14 @@ final class KubernetesWatcher: Sendable {
     struct Usage: Sendable {
         var images: Set<String> = []
         var showsPauseImage = false
+        var neverPulled: Set<String> = []
+        var defaultPauseImage: String?
 
         mutating func add(_ object: KubernetesObject) {
             images.formUnion(object.images)
             showsPauseImage = object.showsPauseImage
+            neverPulled.formUnion(object.neverPulled)
+            defaultPauseImage = object.defaultPauseImage
         }
     }
 
@@ -28,6 +32,12 @@ final class KubernetesWatcher: Sendable {
 
         var images: Set<String> {
             objects.values.lazy.flatMap(\.values).reduce(into: []) { $0.formUnion($1.images) }
+        }
+        /// The images that a kubelet may pull.
+        var pulledImages: Set<String> {
+            objects.values.lazy.flatMap(\.values).reduce(into: []) {
+                $0.formUnion($1.images.subtracting($1.neverPulled))
+            }
         }
         var nodes: [Usage] { (objects["api/v1/nodes"] ?? [:]).map(\.value) }
         var isComplete: Bool { failures.isEmpty && objects.count == KubernetesWatcher.resources.count }
@@ -116,8 +126,9 @@ final class KubernetesWatcher: Sendable {
                 guard type != "ERROR" else { return }
                 let object = try JSONDecoder().decode(Change.self, from: line).object
                 guard let uid = object.metadata?.uid else { continue }
-                let usage = Usage(images: object.images, showsPauseImage: object.showsPauseImage)
-                state.update { $0.objects[resource]?[uid] = type == "DELETED" ? nil : usage }
+                var usage = Usage()
+                usage.add(object)
+                state.update { [usage] in $0.objects[resource]?[uid] = type == "DELETED" ? nil : usage }
             }
             rest.removeSubrange(...end)
         }
