@@ -7,7 +7,7 @@ extension ChunkStore {
         let free = try await environment.pool.run { [environment] in
             try environment.files.freeSpace(at: environment.layout.root)
         }
-        let disk = max(0, used + free - settings.reservedFree)
+        let disk = max(0, space.watermarks.diskLimit(used: used, free: free))
         return settings.capacity == 0
             ? disk : min(disk, Int64(settings.highWater * Double(settings.capacity)))
     }

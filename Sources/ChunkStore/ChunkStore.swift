@@ -54,14 +54,14 @@ public final class ChunkStore: Sendable {
 
     public var configuration: Configuration { environment.configuration }
 
-    /// Applies new retention settings: `capacity`, the watermarks, `reservedFree`, `deduplicateAfter`,
+    /// Applies new retention settings: `capacity`, the watermarks, the free space limits, `deduplicateAfter`,
     /// `deduplicatesSoleCopies`, `maxUnused` and `kept`. All other settings keep their initial values. Content
     /// above the new limits is removed within a minute.
     /// - Throws: `StoreError.badConfiguration`, in which case nothing has changed.
     public func applyLimits(of next: Configuration) throws(StoreError) {
         let next = try next.validated()
         environment.applyLimits(of: next)
-        space.limit(capacity: next.capacity, reservedFree: next.reservedFree)
+        space.limit(to: Watermarks(next))
     }
 
     /// Calls `handler` for every future event. It runs on the thread that raised the event and must return

@@ -284,9 +284,7 @@ struct StoreOpener {
         let (configuration, layout, files, pool) = (configuration, layout, files, pool)
         let ages = try AgeClock(clock, index)
         let clock = ages.clock
-        let space = SpaceAccount(
-            capacity: configuration.capacity, reservedFree: configuration.reservedFree,
-            directory: layout.root, files: files)
+        let space = SpaceAccount(Watermarks(configuration), directory: layout.root, files: files)
         space.add(try index.totals("files").bytes + packs.bytes)
         space.add(ingests.parked.values.reduce(0) { $0 + $1.reserved })
         let packFiles = PackFiles(files: files, layout: layout, openFiles: 64)

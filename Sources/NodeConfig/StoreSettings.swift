@@ -5,6 +5,8 @@ package struct StoreSettings: Sendable, Equatable {
     package var highWater = 0.95
     package var lowWater = 0.85
     package var reservedFree = DiskAllowance.bytes(1 << 30)
+    package var guaranteedSize = DiskAllowance.bytes(0)
+    package var minimumFree = DiskAllowance.bytes(512 << 20)
     package var smallObjectLimit: Int64 = 64 << 10
     /// The memory for in-memory caches in bytes; 0 selects a fraction of the machine's memory.
     package var memory: Int64 = 0
@@ -30,6 +32,8 @@ extension StoreSettings: KeyedSection {
             SectionKey("high_water", \.highWater, .fraction, on: .reload),
             SectionKey("low_water", \.lowWater, .fraction, on: .reload),
             SectionKey("reserved_free", \.reservedFree, .room, on: .reload),
+            SectionKey("guaranteed_size", \.guaranteedSize, .room, on: .reload),
+            SectionKey("minimum_free", \.minimumFree, .room, on: .reload),
             SectionKey("small_object_limit", \.smallObjectLimit, .size(0...(4 << 20)), on: .restart),
             SectionKey("memory", \.memory, .size(0...(1 << 40)), on: .restart),
             SectionKey(
@@ -45,6 +49,9 @@ extension StoreSettings: KeyedSection {
         read(section)
         if lowWater >= highWater {
             section.refuse("low_water", "must be below store.high_water, which is \(highWater)")
+        }
+        if [.bytes(0), .share(0)].contains(guaranteedSize), minimumFree != Self().minimumFree {
+            section.warn("minimum_free", "has no effect without store.guaranteed_size")
         }
         if capacity != 0, capacity < 64 << 20 {
             section.refuse("capacity", "\(ByteSize.text(capacity)) is too small; use at least 64 MiB")

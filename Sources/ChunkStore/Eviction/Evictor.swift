@@ -128,7 +128,7 @@ final class Evictor: SpaceReclaimer {
     }
 
     private func excess(_ incoming: Int64) async throws -> Int64 {
-        let marks = Watermarks(environment.configuration)
+        let marks = blobWriter.space.watermarks
         return try await environment.pool.run {
             let free = try storing { () throws(FileError) in
                 try self.environment.files.freeSpace(at: self.environment.layout.root)

@@ -18,11 +18,20 @@ extension SpaceReclaimer {
 package final class SpaceAccount: Sendable {
     private struct State {
         var used: Int64 = 0
-        var capacity: Int64
-        var reservedFree: Int64
+        var configured: Watermarks
+        /// The size at which a write last needed an eviction.
+        var full: (size: Int64, expires: ContinuousClock.Instant)?
         /// The bytes that may still be reserved before free space is queried again.
         var allowance: Int64 = 0
         var reclaimer: (any SpaceReclaimer)?
+
+        var capacity: Int64 { configured.capacity }
+
+        var watermarks: Watermarks {
+            var marks = configured
+            if let full, full.expires > .now { marks.sizeBeforeEviction = full.size }
+            return marks
+        }
     }
     private let directory: String
     private let files: any FileSystem
@@ -30,9 +39,11 @@ package final class SpaceAccount: Sendable {
 
     /// Free space is queried once per this many bytes.
     private static let allowance: Int64 = 64 << 20
+    /// How long evicted space stays the store's own. Later, other programs may depend on it.
+    private static let reusePeriod = Duration.seconds(60)
 
-    init(capacity: Int64, reservedFree: Int64, directory: String, files: any FileSystem) {
-        state = Mutex(State(capacity: capacity, reservedFree: reservedFree))
+    init(_ watermarks: Watermarks, directory: String, files: any FileSystem) {
+        state = Mutex(State(configured: watermarks))
         self.directory = directory
         self.files = files
     }
@@ -40,9 +51,11 @@ package final class SpaceAccount: Sendable {
     /// The total size of blob files, packs and ingests.
     package var used: Int64 { state.withLock { $0.used } }
 
+    var watermarks: Watermarks { state.withLock { $0.watermarks } }
+
     /// Applies new limits to future reservations.
-    func limit(capacity: Int64, reservedFree: Int64) {
-        state.withLock { ($0.capacity, $0.reservedFree, $0.allowance) = (capacity, reservedFree, 0) }
+    func limit(to watermarks: Watermarks) {
+        state.withLock { ($0.configured, $0.allowance) = (watermarks, 0) }
     }
 
     package func add(_ bytes: Int64) { state.withLock { $0.used += bytes } }
@@ -55,7 +68,12 @@ package final class SpaceAccount: Sendable {
     /// - Throws: `StoreError.noSpace`, in which case nothing is counted.
     package func reserve(_ bytes: Int64) async throws(StoreError) {
         if try tryReserve(bytes) { return }
-        let reclaimer = state.withLock { $0.reclaimer }
+        let reclaimer = state.withLock { state in
+            if state.used >= state.watermarks.sizeBeforeEviction {
+                state.full = (state.used, .now + Self.reusePeriod)
+            }
+            return state.reclaimer
+        }
         if let reclaimer, try couldFit(bytes), await reclaimer.reclaimSpace(for: bytes), try tryReserve(bytes)
         {
             return
@@ -66,10 +84,7 @@ package final class SpaceAccount: Sendable {
     /// Whether `bytes` more fit without eviction. Reserves nothing. Blocks.
     func fits(_ bytes: Int64) throws(StoreError) -> Bool {
         let free = try storing { () throws(FileError) in try files.freeSpace(at: directory) }
-        return state.withLock { state in
-            (state.capacity == 0 || state.used + bytes <= state.capacity)
-                && free - bytes >= state.reservedFree
-        }
+        return state.withLock { $0.watermarks.fits(used: $0.used, free: free, incoming: bytes) }
     }
 
     /// Whether `bytes` would fit if everything were evicted. Blocks.
@@ -77,7 +92,7 @@ package final class SpaceAccount: Sendable {
         let free = try storing { () throws(FileError) in try files.freeSpace(at: directory) }
         return state.withLock { state in
             (state.capacity == 0 || bytes <= state.capacity)
-                && free + state.used - bytes >= state.reservedFree
+                && bytes <= state.watermarks.diskLimit(used: state.used, free: free)
         }
     }
 
@@ -111,14 +126,16 @@ package final class SpaceAccount: Sendable {
 
     private func tryReserve(_ bytes: Int64) throws(StoreError) -> Bool {
         let free: Int64?
-        if state.withLock({ $0.allowance < bytes }) {
+        // With a guarantee, the store works close to a threshold that an outdated allowance could cross.
+        if state.withLock({ $0.allowance < bytes || $0.configured.guaranteedSize > 0 }) {
             free = try storing { () throws(FileError) in try files.freeSpace(at: directory) }
         } else {
             free = nil
         }
         return state.withLock { state in
             if let free {
-                state.allowance = min(max(0, free - state.reservedFree), max(bytes, Self.allowance))
+                let limit = state.watermarks.diskLimit(used: state.used, free: free)
+                state.allowance = min(max(0, limit - state.used), max(bytes, Self.allowance))
             }
             guard state.allowance >= bytes, state.capacity == 0 || state.used + bytes <= state.capacity
             else { return false }

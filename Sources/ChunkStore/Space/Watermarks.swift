@@ -6,6 +6,12 @@ package struct Watermarks: Sendable, Equatable {
     package var low: Double
     /// Bytes of the file system that are left free.
     package var reservedFree: Int64
+    /// The size up to which the store may use the reserve, and does not shrink for other programs.
+    package var guaranteedSize: Int64 = 0
+    /// The part of the reserve that the store never grows into.
+    package var minimumFree: Int64 = 0
+    /// The store's size before it evicted for the writes in progress, which may reuse that space.
+    package var sizeBeforeEviction: Int64 = 0
 
     package init(capacity: Int64, high: Double, low: Double, reservedFree: Int64) {
         self.capacity = capacity
@@ -18,6 +24,18 @@ package struct Watermarks: Sendable, Equatable {
         self.init(
             capacity: configuration.capacity, high: configuration.highWater, low: configuration.lowWater,
             reservedFree: configuration.reservedFree)
+        (guaranteedSize, minimumFree) = (configuration.guaranteedSize, configuration.minimumFree)
+    }
+
+    /// The size that the disk allows the store, regardless of the capacity. It is negative if other programs use the
+    /// reserve and there is no guarantee.
+    package func diskLimit(used: Int64, free: Int64) -> Int64 {
+        let limit = used + free - reservedFree
+        return guaranteedSize > 0 ? max(limit, availableGuarantee(used: used, free: free)) : limit
+    }
+
+    private func availableGuarantee(used: Int64, free: Int64) -> Int64 {
+        min(guaranteedSize, max(used + free - minimumFree, used, sizeBeforeEviction))
     }
 
     /// Returns the bytes to free before `incoming` more are written: 0 below the high watermark, and
@@ -32,14 +50,20 @@ package struct Watermarks: Sendable, Equatable {
         if capacity > 0, Double(wanted) > high * Double(capacity) {
             excess = wanted - Int64(low * Double(capacity))
         }
-        let left = free - incoming
+        let limit = diskLimit(used: used, free: free)
         // If even an empty store would not restore the reserve, other programs use the space, and keeping the
         // content is worth more.
-        if left < reservedFree, left + used >= reservedFree {
+        if wanted > limit, incoming <= limit {
             // The margin between the watermarks keeps the next write from triggering eviction again. The
             // capacity may be far larger than this disk.
             let margin = Int64((high - low) * Double(max(min(capacity, used), reservedFree)))
-            excess = max(excess, reservedFree - left + margin)
+            var target = limit - margin
+            if guaranteedSize > 0 {
+                // Other programs may take what is freed, so the margin within the guarantee is small.
+                let guarantee = availableGuarantee(used: used, free: free)
+                target = max(target, guarantee - guarantee / 64)
+            }
+            excess = max(excess, wanted - target)
         }
         return excess
     }
@@ -52,6 +76,6 @@ package struct Watermarks: Sendable, Equatable {
 
     /// Whether `incoming` more bytes fit within both the capacity and the free space reserve.
     package func fits(used: Int64, free: Int64, incoming: Int64) -> Bool {
-        (capacity == 0 || used + incoming <= capacity) && free - incoming >= reservedFree
+        (capacity == 0 || used + incoming <= capacity) && used + incoming <= diskLimit(used: used, free: free)
     }
 }

@@ -28,7 +28,7 @@ final class DeltaCache: Sendable {
     private var io: BlockingPool { store.environment.pool }
 
     var space: ScratchSpace {
-        ScratchSpace(directory: directory, reserve: store.environment.configuration.reservedFree)
+        ScratchSpace(directory: directory, reserve: store.environment.configuration.freeSpaceFloor)
     }
 
     private func path(_ key: String, _ stage: Stage) -> String { "\(directory)/\(key)\(stage.rawValue)" }

@@ -185,7 +185,9 @@ struct FleetComponents: Sendable {
             status.site = NodeStatus.Site(name: service.siteName, rollouts: rollouts, problems: problems)
         }
         status.keep = keeper.status.value.map {
-            NodeStatus.Keep(inUse: $0.isKnown ? $0.inUse : nil, stored: $0.stored, problems: $0.problems, imported: $0.imported)
+            NodeStatus.Keep(
+                inUse: $0.isKnown ? $0.inUse : nil, stored: $0.stored, problems: $0.problems,
+                imported: $0.imported)
         }
     }
 

@@ -138,8 +138,22 @@ final class NodeStatusSource: StatusSource {
         status.alarms = output.alarms
         let checks = asked.withLock { $0 }.checks()
         if !checks.isEmpty { status.checks = checks }
+        if let guarantee = await guaranteeCheck() { status.checks = checks + [guarantee] }
         await fleet.complete(&status)
         return status
+    }
+
+    /// A shortfall is no problem by itself: it becomes one when a write is refused.
+    private func guaranteeCheck() async -> NodeStatus.Check? {
+        let size = store.configuration.guaranteedSize
+        guard size > 0, let limit = try? await store.sizeLimit() else { return nil }
+        let capacity = store.configuration.highWater * Double(store.configuration.capacity)
+        let cause = capacity > 0 && limit >= Int64(capacity) ? "store.capacity" : "other data on the disk"
+        let summary =
+            limit >= size
+            ? "\(ByteSize.rounded(size)) available"
+            : "not met: \(cause) limits the store to \(ByteSize.rounded(limit)) of \(ByteSize.rounded(size))"
+        return NodeStatus.Check(name: "guarantee", summary: summary, problem: nil)
     }
 
     private func status(with hosting: HostedHealthMonitor.Report) async -> NodeStatus {

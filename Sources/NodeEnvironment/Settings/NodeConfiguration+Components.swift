@@ -32,6 +32,8 @@ extension NodeConfiguration {
             smallObjectLimit: Int(store.smallObjectLimit), deduplicateAfter: store.deduplicateAfter,
             maxUnused: store.maxUnused.map { ChunkStore.AgeLimit(pattern: $0.pattern, age: $0.age) }
                 + [Self.refusalsUnused])
+        configuration.guaranteedSize = store.guaranteedSize.bytes(at: node.dataDirectory)
+        configuration.minimumFree = store.minimumFree.bytes(at: node.dataDirectory)
         configuration.kept = RegistryServerSettings.pushPatterns
         configuration.deduplicatesSoleCopies = store.deduplicatesSoleCopies
         configuration.hostsContent = !hostedTables.isEmpty

@@ -56,7 +56,15 @@ package struct MachineChecks {
         let (free, total) = (Int64(space.f_bavail) * unit, Int64(space.f_blocks) * unit)
         let room = "\(ByteSize.rounded(free)) of \(ByteSize.rounded(total)) free for \(folder.path)"
         let reserved = configuration.store.reservedFree.bytes(of: total)
-        if free < reserved {
+        if configuration.store.guaranteedSize.bytes(of: total) > 0 {
+            // The reserve is in use by design. A running node reports the content that it cannot store.
+            findings.append(
+                free >= min(reserved, configuration.store.minimumFree.bytes(of: total))
+                    ? .good("disk", room)
+                    : .warning(
+                        "disk", "\(room): less than store.minimum_free, so the store cannot grow",
+                        "free disk space, or move the data directory to a dedicated volume"))
+        } else if free < reserved {
             findings.append(
                 .bad(
                     "disk", "\(room): less than store.reserved_free, so nothing new is cached",

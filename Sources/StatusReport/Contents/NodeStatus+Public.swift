@@ -34,7 +34,9 @@ extension NodeStatus {
                 problems: site.problems.map { _ in "a problem with rollouts: \(Self.hiddenMessage)" })
         }
         view.keep = keep.map {
-            Keep(inUse: $0.inUse, stored: $0.stored, problems: $0.problem == nil ? [] : [Self.hiddenMessage], imported: $0.imported)
+            Keep(
+                inUse: $0.inUse, stored: $0.stored, problems: $0.problem == nil ? [] : [Self.hiddenMessage],
+                imported: $0.imported)
         }
         view.httpClients = httpClients?.map {
             HTTPClient(address: "hidden", connections: $0.connections, lastSeenSeconds: $0.lastSeenSeconds)

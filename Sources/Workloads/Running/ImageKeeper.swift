@@ -154,7 +154,9 @@ package actor ImageKeeper {
         } catch { problems.append("\(error)") }
         let failures = results.compactMapValues(\.failure)
         problems += failures.filter { required.contains($0.key) }.values.sorted()
-        if cluster?.nodes.isEmpty == false, pauseImages.isEmpty, !names.contains(where: { $0.contains("pause") }) {
+        if cluster?.nodes.isEmpty == false, pauseImages.isEmpty,
+            !names.contains(where: { $0.contains("pause") })
+        {
             problems.append(
                 "the pause image, without which no pod starts, is not kept because no Node object lists it; add it to keep.images"
             )
@@ -165,16 +167,20 @@ package actor ImageKeeper {
         let imported = failures.keys.filter { !required.contains($0) }
         let next = Status(
             inUse: names.count - imported.count, stored: results.count - failures.count,
-            imported: Set(imported.map { $0.prefix { $0 != "@" } }).count, problems: problems, isKnown: isKnown)
+            imported: Set(imported.map { $0.prefix { $0 != "@" } }).count, problems: problems,
+            isKnown: isKnown)
         status.update { $0 = next }
     }
 
     /// Returns the pause images that may be in use although the Node objects do not list them.
-    private func unlistedPauseImages(_ plan: Plan, _ cluster: KubernetesWatcher.State?, listed: [String]) async
+    private func unlistedPauseImages(_ plan: Plan, _ cluster: KubernetesWatcher.State?, listed: [String])
+        async
         -> Set<String>
     {
         seenPauseImages.formUnion(cluster?.images.filter(KubernetesObject.isPauseImage) ?? [])
-        guard let cluster, cluster.nodes.isEmpty || !cluster.nodes.allSatisfy(\.showsPauseImage) else { return [] }
+        guard let cluster, cluster.nodes.isEmpty || !cluster.nodes.allSatisfy(\.showsPauseImage) else {
+            return []
+        }
         // A pause image stays in use until every machine shows that it has another.
         let earlier = (entries.values.flatMap(\.names) + results.keys.filter(seenPauseImages.contains))
         var images = Set(earlier.filter(KubernetesObject.isPauseImage))

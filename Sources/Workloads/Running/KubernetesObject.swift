@@ -90,7 +90,9 @@ struct KubernetesObject: Decodable {
             return nil
         }
         let tags = ["1.6": "3.6", "1.7": "3.8", "2.0": "3.10", "2.1": "3.10", "2.2": "3.10.1"]
-        return tags.first { runtime.hasPrefix("containerd://\($0.key).") }.map { "registry.k8s.io/pause:\($0.value)" }
+        return tags.first { runtime.hasPrefix("containerd://\($0.key).") }.map {
+            "registry.k8s.io/pause:\($0.value)"
+        }
     }
 
     /// Whether a node's list of images shows its pause image. By default, the kubelet lists only the 50 largest images.
