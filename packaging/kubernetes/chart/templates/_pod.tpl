@@ -4,7 +4,11 @@
 image: {{ toYaml .Values.image }}
 imagePullPolicy: IfNotPresent
 terminationMessagePolicy: FallbackToLogsOnError
-{{- with .Values.extraEnv }}
+{{- $env := .Values.extraEnv | default list }}
+{{- if .Values.containerd.configure }}
+  {{- $env = prepend $env (dict "name" "CONTAINERD_REPORT" "value" "/run/containerd-report/report.json") }}
+{{- end }}
+{{- with $env }}
 env: {{- toYaml . | nindent 2 }}
 {{- end }}
 securityContext:
@@ -41,6 +45,12 @@ securityContext:
 - {name: containerd-config, mountPath: {{ quote .Values.containerd.configDir }}, readOnly: true}
 - {name: containerd-hosts, mountPath: {{ quote .Values.containerd.hostsDir }}, readOnly: true}
 {{- end }}
+{{- if .Values.containerd.configure }}
+{{- if ne (clean .Values.containerd.hostsDir) "/etc/docker/certs.d" }}
+- {name: docker-certs, mountPath: /etc/docker/certs.d, readOnly: true}
+{{- end }}
+- {name: containerd-report, mountPath: /run/containerd-report, readOnly: true}
+{{- end }}
 {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 0 }}{{ end }}
 {{- end }}
 
@@ -60,6 +70,12 @@ securityContext:
   hostPath: {path: {{ quote .Values.containerd.configDir }}, type: DirectoryOrCreate}
 - name: containerd-hosts
   hostPath: {path: {{ quote .Values.containerd.hostsDir }}, type: DirectoryOrCreate}
+{{- end }}
+{{- if .Values.containerd.configure }}
+- name: docker-certs
+  hostPath: {path: /etc/docker/certs.d, type: DirectoryOrCreate}
+- name: containerd-report
+  emptyDir: {medium: Memory}
 {{- end }}
 {{- with .Values.extraVolumes }}{{ toYaml . | nindent 0 }}{{ end }}
 {{- end }}

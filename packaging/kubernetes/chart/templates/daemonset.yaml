@@ -56,16 +56,21 @@ spec:
             {{- if .Values.nodePort }}
             - --mirror={{ lower .Values.scheme }}://$(HOST_IP):{{ .Values.nodePort }}
             {{- end }}
+            - --report=/run/containerd-report/report.json
           env:
             - {name: HOST_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
           securityContext:
             runAsUser: 0
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+            capabilities: {drop: [ALL], add: [CHOWN, DAC_OVERRIDE]}
           volumeMounts:
             - {name: containerd-config, mountPath: {{ quote .Values.containerd.configDir }}, readOnly: true}
             - {name: containerd-hosts, mountPath: {{ quote .Values.containerd.hostsDir }}}
+            {{- if ne (clean .Values.containerd.hostsDir) "/etc/docker/certs.d" }}
+            - {name: docker-certs, mountPath: /etc/docker/certs.d, readOnly: true}
+            {{- end }}
+            - {name: containerd-report, mountPath: /run/containerd-report}
         {{- end }}
       containers:
         - name: edgenode

@@ -1,0 +1,152 @@
+"""Helm renders the chart, and edgenode reads the configuration that a pod would mount (docs/kubernetes.md)."""
+
+import json
+import shutil
+import subprocess
+import sys
+import tempfile
+import tomllib
+import unittest
+from pathlib import Path
+
+from harness import PROGRAM, ROOT
+from requirements import needs_tools
+
+CHECKERS = ROOT / ".cache/checkers"
+CHART = ROOT / "packaging/kubernetes/chart"
+
+
+def parse_yaml(text):
+    sys.path.insert(0, str(CHECKERS / "python"))
+    import yaml
+
+    return [document for document in yaml.safe_load_all(text) if document]
+
+
+def helm_template(values, chart=CHART):
+    command = [CHECKERS / "bin/helm", "template", "cache", chart, "--namespace", "edge", "--values", "-"]
+    return subprocess.run(command, input=json.dumps(values), capture_output=True, text=True, timeout=60, check=False)
+
+
+def node_pod(objects):
+    return objects["DaemonSet", "cache"]["spec"]["template"]
+
+
+def check_pod(objects):
+    return next(item for (_, name), item in objects.items() if name.startswith("cache-check-"))
+
+
+def volumes(pod):
+    return {volume["name"]: volume for volume in pod["spec"]["volumes"]}
+
+
+def node_files(objects):
+    source = volumes(node_pod(objects))["configuration"]["configMap"]
+    return {item["path"]: objects["ConfigMap", source["name"]]["data"][item["key"]] for item in source["items"]}
+
+
+def check_files(objects):
+    pod = check_pod(objects)
+    fields = {f"metadata.annotations['{key}']": text for key, text in pod["metadata"]["annotations"].items()}
+    items = volumes(pod)["configuration"]["downwardAPI"]["items"]
+    return {item["path"]: fields[item["fieldRef"]["fieldPath"]] for item in items}
+
+
+@needs_tools("checkers/bin/helm")
+class Chart(unittest.TestCase):
+    def render(self, chart=CHART, **values):
+        result = helm_template(values, chart)
+        self.assertEqual(result.returncode, 0, result.stderr)
+        return {(item["kind"], item["metadata"]["name"]): item for item in parse_yaml(result.stdout)}
+
+    def config(self, verb, files):
+        with tempfile.TemporaryDirectory() as folder:
+            Path(folder, "conf.d").mkdir()
+            for path, text in files.items():
+                Path(folder, path).write_text(text)
+            command = [PROGRAM, "config", verb, "--config", f"{folder}/cluster.toml"]
+            return subprocess.run(command, env={"HOME": folder}, capture_output=True, text=True, timeout=60, check=False)
+
+    def settings(self, **values):
+        result = self.config("show", node_files(self.render(**values)))
+        self.assertEqual((result.returncode, result.stderr), (0, ""))
+        return tomllib.loads(result.stdout)
+
+    def test_both_forms_of_settings_merge_with_the_defaults(self):
+        policy = [{"registry": "docker.io", "action": "deny", "reason": 'a "b" \\ <é> {{ c }}'}]
+        store = {"capacity": 50_000_000_000, "high_water": 0.9, "max_unused": {"oci/docker.io/ci/*": "7d"}}
+        settings = self.settings(
+            configuration='[node]\nlisten = ["127.0.0.1:1"]\n[store]\ncapacity = "1 GiB"\n'
+            '[[registry.upstream]]\nname = "a.example"',
+            config={"store": store, "policy": policy, "registry": {"upstream": [{"name": "b.example"}], "public": False}},
+            port=5000,
+        )
+        self.assertEqual(settings["store"], self.settings()["store"] | store)
+        self.assertEqual(settings["store"]["reserved_free"], "20%")
+        self.assertEqual(settings["policy"], policy)
+        self.assertEqual(settings["node"]["listen"], ["[::]:5000"])
+        self.assertEqual([table["name"] for table in settings["registry"]["upstream"]], ["a.example", "b.example"])
+        self.assertEqual((settings["registry"]["fresh_for"], settings["registry"]["public"]), ("0s", False))
+
+    def test_values_become_settings(self):
+        settings = self.settings(pullSecrets=["a", "shop/b"], imagePullSecrets=[{"name": "c"}], dedicatedVolume=True)
+        self.assertEqual(settings["keep"]["pull_secrets"], ["edge/a", "shop/b", "edge/c"])
+        self.assertEqual(settings["store"], {"reserved_free": "5%"})
+        self.assertNotIn("keep", self.settings(keepRunningImages=False))
+
+    def test_the_hook_checks_the_files_of_the_new_pods(self):
+        for key, status in ("reserved_free", 0), ("reserve_free", 78):
+            objects = self.render(config={"store": {key: "30%"}})
+            self.assertEqual(check_files(objects), node_files(objects))
+            result = self.config("check", check_files(objects))
+            self.assertEqual(result.returncode, status, result.stderr)
+        self.assertIn("store.reserve_free", result.stderr)
+
+    def test_an_installation_does_not_wait_for_a_secret(self):
+        for secret, is_checked in ("", True), ("logins", False):
+            pod = check_pod(self.render(config={"log": {"level": "debug"}}, secret=secret))
+            self.assertEqual("pre-install" in pod["metadata"]["annotations"]["helm.sh/hook"], is_checked)
+
+    def test_reused_values_of_the_released_chart_get_the_new_defaults(self):
+        values = {"configuration": "", "dashboard": {"enabled": True}}
+        with tempfile.TemporaryDirectory() as folder:
+            chart = shutil.copytree(CHART, Path(folder, "chart"))
+            shutil.copy(ROOT / "Tests/Data/chart/values-0.3.0.yaml", chart / "values.yaml")
+            reused, current = (self.render(source, image="edgenode:new", **values) for source in (chart, CHART))
+        for objects in reused, current:
+            del check_pod(objects)["metadata"]["name"]
+        self.assertEqual(list(reused.values()), list(current.values()))
+
+    def test_rendering_is_reproducible(self):
+        self.assertEqual(self.render(), self.render())
+
+    def test_invalid_values_are_named(self):
+        for values, name in [
+            ({"pullSecret": ["a"]}, "pullSecret"),
+            ({"pullSecrets": ["a/b/c"]}, "pullSecrets"),
+            ({"containerd": {"hostDir": "/a"}}, "hostDir"),
+            ({"updateStrategy": {"rollingUpdate": {"maxSurge": 1}}}, "maxSurge"),
+            ({"config": {"node": {"listen": ["0.0.0.0:1"]}}}, "`port`"),
+        ]:
+            result = helm_template(values)
+            self.assertNotEqual(result.returncode, 0, values)
+            self.assertIn(name, result.stderr)
+
+    def test_optional_privileges_can_be_turned_off(self):
+        objects = self.render(containerd={"enabled": False}, nodePort=0, keepRunningImages=False, priorityClassName="")
+        self.assertNotIn("containerd", json.dumps(node_pod(objects)))
+        self.assertNotIn("priorityClassName", node_pod(objects)["spec"])
+        self.assertNotIn(("Service", "cache-fallback"), objects)
+        self.assertNotIn(("ClusterRole", "edge-cache"), objects)
+
+    def test_monitoring_uses_the_shipped_files_and_scrapes_one_service(self):
+        enabled = {"enabled": True, "labels": {"release": "prometheus"}}
+        objects = self.render(serviceMonitor=enabled, prometheusRule=enabled, dashboard=enabled)
+        files = ROOT / "packaging/monitoring"
+        self.assertEqual([objects["PrometheusRule", "cache"]["spec"]], parse_yaml((files / "alerts.yaml").read_text()))
+        dashboard = objects["ConfigMap", "cache-dashboard"]["data"]["edgenode.json"]
+        self.assertEqual(json.loads(dashboard), json.loads((files / "grafana.json").read_text()))
+        monitor = objects["ServiceMonitor", "cache"]
+        self.assertEqual(monitor["metadata"]["labels"]["release"], "prometheus")
+        ports = [port["name"] for (kind, _), item in objects.items() if kind == "Service" for port in item["spec"]["ports"]]
+        self.assertEqual(ports.count(monitor["spec"]["endpoints"][0]["port"]), 1)
