@@ -39,6 +39,10 @@ data:
     [cluster]
     kubernetes_secret = "edgenode-cluster"
   
+    [access]
+    # containerd sends pull secrets through the NodePort too.
+    plaintext_registry_credentials = true
+  
     [registry]
     # imagePullPolicy: Always must see the latest push.
     fresh_for = "0s"
@@ -51,6 +55,7 @@ data:
     minimum_free = "16%"
   
     [keep]
+    reuse_credentials = true
     containerd_config = "/etc/containerd/config.toml"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -137,7 +142,7 @@ spec:
         app.kubernetes.io/name: edgenode
       annotations:
         # A configuration change triggers a rolling restart.
-        checksum/configuration: 207c9301f9e375436f42c515a360ce195a8ebe509fa9657725691d2806c7c2a9
+        checksum/configuration: a053360b1700874c07105c1e5fd889489b68459a2425fe255ff81d0d8a7804ce
         kubectl.kubernetes.io/default-container: edgenode
         prometheus.io/port: "4890"
         prometheus.io/scrape: "true"

@@ -2,6 +2,12 @@
 {{- define "edgenode.defaultSettings" -}}
 [cluster]
 kubernetes_secret = "{{ .Release.Name }}-cluster"
+{{- if and .Values.nodePort (eq .Values.scheme "HTTP") }}
+
+[access]
+# containerd sends pull secrets through the NodePort too.
+plaintext_registry_credentials = true
+{{- end }}
 
 [registry]
 # imagePullPolicy: Always must see the latest push.
@@ -22,6 +28,7 @@ minimum_free = "16%"
 {{- if .Values.keepRunningImages }}
 
 [keep]
+reuse_credentials = true
 {{- if .Values.containerd.enabled }}
 containerd_config = {{ printf "%s/config.toml" (clean .Values.containerd.configDir) | quote }}
 {{- end }}
@@ -42,7 +49,7 @@ containerd_config = {{ printf "%s/config.toml" (clean .Values.containerd.configD
   {{- $secrets = append $secrets (contains "/" . | ternary . (printf "%s/%s" $.Release.Namespace .)) }}
 {{- end }}
 {{- range .Values.imagePullSecrets }}{{ $secrets = append $secrets (printf "%s/%s" $.Release.Namespace .name) }}{{ end }}
-{{- with $secrets }}{{ $_ := set $derived.keep "pull_secrets" (uniq .) }}{{ end }}
+{{- if and $secrets .Values.keepRunningImages }}{{ $_ := set $derived.keep "pull_secrets" (uniq $secrets) }}{{ end }}
 {{- include "edgenode.fill" (list $config $derived) }}
 {{- range $section, $value := $config }}
   {{- if $value }}{{ printf "%s = %s\n" (toRawJson $section) (include "edgenode.toml" $value) }}{{ end }}
