@@ -17,6 +17,7 @@ extension NodeConfiguration {
             files += entry.upstream.caFiles
         }
         files += policy.map(\.tokenFile) + policy.flatMap { $0.requirements?.files ?? [] }
+        files += registry.containerdHosts?.paths ?? []
         files += webhooks.map(\.secretFile)
         return Set(files.compactMap(\.self)).sorted()
     }

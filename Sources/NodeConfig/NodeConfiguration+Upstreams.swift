@@ -44,7 +44,9 @@ extension NodeConfiguration {
             var upstream = entry.upstream
             if !parents.isEmpty, !entry.hasOwnWay { return upstream.through(parents) }
             upstream.credential = credentials[upstream.host]
-            return upstream
+            // The node's credentials are not meant for containerd's mirrors.
+            guard !entry.hasTable, upstream.credential == nil else { return upstream }
+            return registry.containerdHosts?.applied(to: upstream) ?? upstream
         }
     }
 }

@@ -163,6 +163,7 @@ extension NodeConfiguration {
         log = LogSettings(reader.section(LogSettings.self))
         audit = AuditSettings(reader.section(AuditSettings.self))
         metrics = MetricsSettings(reader.section(MetricsSettings.self))
+        self = withContainerdHosts()
     }
 
     /// The configuration that a node runs with after it reloads this one, and a report of the changes.

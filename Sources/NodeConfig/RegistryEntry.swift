@@ -9,6 +9,8 @@ package struct RegistryEntry: Sendable, Equatable {
     /// Whether the node bypasses its parents for this registry, because it has its own URL, credentials or
     /// CA.
     package var hasOwnWay = false
+    /// Whether the registry has a `[[registry.upstream]]` table.
+    var hasTable = false
 
     package init(_ upstream: RegistryUpstream, secret: RegistrySecret? = nil) {
         self.upstream = upstream
@@ -68,6 +70,7 @@ extension RegistryEntry {
             return nil
         }
         var entry = RegistryEntry(upstream, secret: secret)
+        entry.hasTable = true
         entry.hasOwnWay =
             section.has("url") || secret != nil || upstream.clientCertificateFile != nil
             || !upstream.caFiles.isEmpty

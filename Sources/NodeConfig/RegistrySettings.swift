@@ -18,6 +18,9 @@ package struct RegistrySettings: Sendable, Equatable {
     package var fillLimit: Int64 = 64 << 20
     /// A Docker `config.json` with credentials for registries that have none configured.
     package var dockerConfig: String?
+    /// containerd's `config_path`, and the settings that were read from it.
+    package var containerdHostsDirectory: String?
+    package var containerdHosts: ContainerdHosts?
     /// All upstream registries, the built-in ones first.
     package var entries = PublicRegistries.all
     /// The registries that this node hosts, which accept pushes.
@@ -40,6 +43,7 @@ extension RegistrySettings: RebuiltSection {
         missFor = section.read("miss_for", .anyDuration, or: missFor)
         fillLimit = section.read("fill_limit", .size(), or: fillLimit)
         dockerConfig = section.read("docker_config", .path, or: nil)
+        containerdHostsDirectory = section.read("containerd_hosts", .path, or: nil)
         if !section.read("public", .flag, or: true) { (entries, takesOthers) = ([], false) }
         // Built-in registries use `registry.fresh_for` unless a table overrides it.
         for index in entries.indices {

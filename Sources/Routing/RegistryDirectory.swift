@@ -16,13 +16,15 @@ public struct RegistryDirectory: Sendable {
     /// Maps names and aliases to their index in `all`.
     private let positions: [RegistryHost: Int]
     /// How long tags of unlisted registries are served without revalidation.
-    private let freshFor: Duration
+    package let freshFor: Duration
     /// The short registry names of this node, its parents and the members of its cluster.
     package let shortNames: ShortNames
     /// The DNS names of the hosted registries: `HOST/site/app` is the repository `site/app`.
     package let hosts: [RegistryHost]
     /// The registries that this node or a parent hosts.
     private let hosted: Set<RegistryHost>
+    /// If set, unlisted registries that no parent serves are contacted directly.
+    package let containerd: ContainerdHosts?
 
     /// - Throws: `RegistryDirectoryError.taken` if two registries share a name or an alias, or `.noDefault`
     ///   if the default is not among them.
@@ -41,7 +43,7 @@ public struct RegistryDirectory: Sendable {
     /// - Throws: `RegistryDirectoryError.taken` if two of `upstreams` share a name or an alias.
     package init(
         _ upstreams: [RegistryUpstream], defaultHost: RegistryHost?, parents: [Upstream],
-        inherited: NameTable, hosts: [RegistryHost] = [],
+        inherited: NameTable, hosts: [RegistryHost] = [], containerd: ContainerdHosts? = nil,
         freshFor: Duration
     ) throws(RegistryDirectoryError) {
         var positions: [RegistryHost: Int] = [:]
@@ -73,6 +75,7 @@ public struct RegistryDirectory: Sendable {
         for position in all.indices where all[position].host == .dockerHub {
             all[position].ambiguousNames = shortNames
         }
+        self.containerd = containerd
         self.hosts = hosts.filter { positions[$0] == nil }
         hosted = Set(
             upstreams.compactMap(\.hosted?.host) + inherited.registries.filter(\.isHosted).map(\.host))
@@ -229,11 +232,27 @@ public struct RegistryDirectory: Sendable {
         let host: RegistryHost
         do throws(RegistryNameError) { host = try RegistryHost(text) } catch { throw .name(error) }
         if let upstream = upstream(host) { return upstream }
+        if let direct = discovered(host) {
+            guard !parents.isEmpty else { return direct }
+            // The route is chosen later. A connection to a parent never sends the client's credentials.
+            var upstream = RegistryUpstream(host, through: parents, freshFor: freshFor)
+            (upstream.isDiscovered, upstream.passesCredentials) = (true, true)
+            return upstream
+        }
         guard !parents.isEmpty else {
             throw shortNames.contains(host.text[...]) || hosted.contains(host)
                 ? .elsewhere(host) : .unknown(host)
         }
         return RegistryUpstream(host, through: parents, freshFor: freshFor)
+    }
+
+    /// Returns the direct route to an unlisted registry, or nil if the node must not contact it.
+    package func discovered(_ host: RegistryHost) -> RegistryUpstream? {
+        guard positions[host] == nil, !hosted.contains(host), !hosts.contains(host),
+            var upstream = containerd?.upstream(host)
+        else { return nil }
+        (upstream.freshFor, upstream.isDiscovered) = (freshFor, true)
+        return upstream
     }
 
     private func repository(
@@ -258,7 +277,7 @@ public struct RegistryDirectory: Sendable {
         if let mark = segment.lastIndex(of: "_") {
             let host = "\(segment[..<mark]):\(segment[segment.index(after: mark)...])"
             if positions[RegistryHost(trusted: host)] != nil || dnsName(host) != nil
-                || !parents.isEmpty && ImageReference.isHost(segment[..<mark])
+                || (!parents.isEmpty || containerd != nil) && ImageReference.isHost(segment[..<mark])
                     && (try? RegistryHost(host)) != nil
             {
                 return (host, rest)

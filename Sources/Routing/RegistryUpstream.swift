@@ -12,6 +12,12 @@ public struct RegistryUpstream: Sendable, Equatable {
     /// The base URLs, without `/v2/`, in the order in which they are tried. The next one is tried after any
     /// failure except 401, 403 and 404.
     public var endpoints: [UpstreamURL]
+    /// The endpoints that are containerd's mirrors. The next endpoint is also tried after their 403 and 404.
+    package internal(set) var mirrors: Set<UpstreamURL> = []
+    /// The endpoints whose path replaces `/v2`.
+    package internal(set) var apiRoots: Set<UpstreamURL> = []
+    /// Whether the registry is unlisted, and may be contacted directly under `registry.containerd_hosts`.
+    package internal(set) var isDiscovered = false
     /// Other names that clients use for the registry.
     public var aliases: [RegistryHost] = []
     /// Rules applied to repository names before anything else; the first match wins.

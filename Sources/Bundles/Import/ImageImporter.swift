@@ -69,7 +69,8 @@ struct ImageImporter: Sendable {
     private func noteUnknown(_ references: [Reference]) {
         for reference in references {
             guard case .link(let repository, _) = StoredImageName(reference.name),
-                registries.upstream(repository.registry) == nil
+                registries.upstream(repository.registry) == nil,
+                registries.discovered(repository.registry) == nil
             else { continue }
             tally.note(
                 "clients cannot pull \(repository): \(RegistryDirectoryError.unknown(repository.registry))")

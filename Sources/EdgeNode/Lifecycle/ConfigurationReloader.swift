@@ -240,7 +240,12 @@ final class ConfigurationReloader: Sendable {
         do {
             try await exclusively {
                 let configuration = self.parts.configuration
-                if isSecret { return try await self.apply(configuration) }
+                if isSecret {
+                    let current = try await NodeSecrets.threads.get().run {
+                        configuration.withContainerdHosts()
+                    }
+                    return try await self.apply(current)
+                }
                 guard let fronts = self.fronts.withLock({ $0 }) else { return }
                 try await self.showCertificate(of: configuration, fronts.server)
             }

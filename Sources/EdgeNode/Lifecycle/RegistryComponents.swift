@@ -37,6 +37,10 @@ struct RegistryComponents: Sendable {
             throw CommandFailure(.configuration, "registry.upstream: \(error)")
         }
         var settings = RegistryServerSettings()
+        if let containerd = configuration.registry.containerdHosts {
+            for warning in containerd.warnings { logger.warning("registry.containerd_hosts: \(warning)") }
+            settings.localAddresses = NetworkInterfaces.addresses
+        }
         settings.missFor = configuration.registry.missFor
         settings.missForAtLeast = NodeConfiguration.shortestMiss
         settings.fillLimit = configuration.registry.fillLimit

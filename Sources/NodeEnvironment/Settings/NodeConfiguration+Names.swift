@@ -55,7 +55,7 @@ extension NodeConfiguration {
             return try RegistryDirectory(
                 registryUpstreams(credentials) + registry.hosted.map { RegistryUpstream(hosting: $0) },
                 defaultHost: defaultRegistry, parents: parentsForOthers, inherited: inherited,
-                hosts: dnsNames,
+                hosts: dnsNames, containerd: registry.takesOthers ? registry.containerdHosts : nil,
                 freshFor: registry.freshFor)
         } catch {
             throw CommandFailure(.configuration, "registry: \(error)")

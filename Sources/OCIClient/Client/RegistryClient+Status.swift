@@ -62,6 +62,15 @@ extension RegistryConnection {
         endpoints.contains { pool.isAsked($0.upstream) && rest(of: .head, at: $0) == nil }
     }
 
+    /// Returns whether no endpoint has answered a request or a probe in the 3 seconds after `start`.
+    package func isUnresponsive(since start: ContinuousClock.Instant) async -> Bool {
+        for endpoint in endpoints {
+            guard await pool.isSilent(endpoint.upstream, since: start) else { return false }
+        }
+        try? await Task.sleep(until: start + .seconds(3))
+        return endpoints.allSatisfy { pool.isSilent($0.upstream) }
+    }
+
     /// Returns the remaining backoff for a kind of request if it applies to both anonymous requests and the
     /// node's own, otherwise nil.
     private func rest(of kind: UpstreamRegistryRequest.Kind, at endpoint: Endpoint) -> Duration? {

@@ -14,6 +14,7 @@ public final class RegistryClient: RegistrySource {
     /// Recently used connections to registries that only the parents know.
     private let others = Mutex<[RegistryHost: RegistryConnection]>([:])
     private static let othersAtMost = 256
+    private let discovered: DiscoveredRegistries
     private let parents: [Upstream]
     /// Has the aliases and rewrites of registries that only the parents list.
     private let directory: RegistryDirectory?
@@ -60,6 +61,12 @@ public final class RegistryClient: RegistrySource {
         (self.listed, self.make) = (connections, make)
         (self.parents, self.directory) = (parents, directory)
         self.pool = pool
+        discovered = DiscoveredRegistries(resolver: resolver, logger: logger) { upstream in
+            do throws(UpstreamClientError) { return try make(upstream) } catch {
+                logger.warning("not mirroring \(upstream.host): \(error)")
+                return nil
+            }
+        }
         self.metrics = metrics
     }
 
@@ -67,15 +74,47 @@ public final class RegistryClient: RegistrySource {
 
     /// The configured connections and the recently used others.
     package var connections: [RegistryConnection] {
-        Array(listed.values) + others.withLock { Array($0.values) }
+        let throughParents = others.withLock { Array($0.values) }.filter {
+            discovered.connection($0.upstream.host) == nil
+        }
+        return Array(listed.values) + discovered.connections + throughParents
+    }
+
+    /// Chooses between the parents and a direct connection for an unlisted registry.
+    /// - Parameters:
+    ///   - reference: the manifest that the client requests, if any.
+    ///   - mayIntroduce: whether the request may add a registry that is not in use yet.
+    package func discover(
+        _ repository: Repository, reference: ManifestReference?, mayIntroduce: () async -> Bool
+    ) async {
+        let host = repository.registry
+        guard let upstream = directory?.discovered(host) else { return }
+        if !discovered.contains(host), directory?.containerd?.entries[host] == nil, await !mayIntroduce() {
+            return
+        }
+        await discovered.add(upstream) {
+            guard let parents = self.parentConnection(host) else { return true }
+            return await parents.isUnknownToParents(
+                reference.map { Self.ask(.manifest, $0, repository, []) }
+                    ?? UpstreamRegistryRequest(
+                        kind: .list, repository: repository.name, resource: "tags/list", query: "n=1",
+                        limit: Manifest.limit))
+        }
     }
 
     private func connection(_ registry: RegistryHost) -> RegistryConnection? {
-        if let connection = listed[registry] { return connection }
+        listed[registry] ?? discovered.connection(registry) ?? parentConnection(registry)
+    }
+
+    private func parentConnection(_ registry: RegistryHost) -> RegistryConnection? {
         if parents.isEmpty { return nil }
         return others.withLock { others in
             if let connection = others[registry] { return connection }
-            let upstream = directory?.upstream(registry) ?? RegistryUpstream(registry, through: parents)
+            let upstream =
+                directory.map {
+                    $0.upstream(registry)
+                        ?? RegistryUpstream(registry, through: parents, freshFor: $0.freshFor)
+                } ?? RegistryUpstream(registry, through: parents)
             // These connections cache little of value, and any client can invent names.
             if others.count >= Self.othersAtMost { others = [:] }
             others[registry] = try? make(upstream)
@@ -85,6 +124,11 @@ public final class RegistryClient: RegistrySource {
 
     private func connection(_ repository: Repository) throws(UpstreamFailure) -> RegistryConnection {
         guard let connection = connection(repository.registry) else {
+            if directory?.containerd != nil {
+                throw .unusable(
+                    upstream: repository.registry.text,
+                    reason: "\(RegistryDirectoryError.unknown(repository.registry))")
+            }
             throw .unreachable(upstream: repository.registry.text, reason: "the registry is not configured")
         }
         return connection
@@ -228,10 +272,12 @@ public final class RegistryClient: RegistrySource {
         _ kind: UpstreamRegistryRequest.Kind, _ reference: ManifestReference, _ repository: Repository,
         _ accept: [String]
     ) -> UpstreamRegistryRequest {
-        UpstreamRegistryRequest(
+        var request = UpstreamRegistryRequest(
             kind: kind, repository: repository.name, resource: "manifests/\(reference)",
             limit: Manifest.limit, digest: reference.digest,
             accept: accept.isEmpty ? MediaType.manifests : accept)
+        if case .tag(let tag) = reference { request.tag = tag }
+        return request
     }
 }
 

@@ -133,7 +133,18 @@ package final class RegistryConnection: Sendable {
         while true {
             var request = registryRequest.request(
                 at: endpoint.upstream.base, namespace: endpoint.servesMany ? upstream.host : nil,
-                as: parentName(of: registryRequest.repository))
+                as: parentName(of: registryRequest.repository),
+                isAPIRoot: upstream.apiRoots.contains(endpoint.upstream.base))
+            if endpoint.servesMany, let tag = registryRequest.tag,
+                let repository = try? Repository(upstream.host, registryRequest.repository),
+                upstream.freshFor(repository, tag) == .zero
+            {
+                request.ownHeaders["Cache-Control"] = "no-cache"
+            }
+            // One of containerd's mirrors may be a node that leads back to this one.
+            if upstream.mirrors.contains(endpoint.upstream.base) {
+                request.via = pool.localHop.map(RequestChain.current.via)
+            }
             request.authorization = endpoint.upstream.isParent ? .configured : permit.authorization
             request.passes = passes
             do throws(UpstreamFailure) {
@@ -202,7 +213,10 @@ package final class RegistryConnection: Sendable {
         let answer: UpstreamResponse
         do throws(UpstreamFailure) { answer = try await pool.get(request, from: endpoint.upstream) } catch {
             guard case .refused(let refusal) = error else { throw error }
-            if endpoint.servesMany, refusal.isTemporaryNotFound {
+            let isMirrorMiss =
+                upstream.mirrors.contains(endpoint.upstream.base)
+                && (refusal.isNotFound || refusal.status == 403)
+            if isMirrorMiss || endpoint.servesMany && refusal.isTemporaryNotFound {
                 throw .unable(upstream: endpoint.upstream.name, reason: refusal.words)
             }
             if endpoint.upstream.isParent {

@@ -25,6 +25,8 @@ package struct UpstreamRegistryRequest: Sendable {
     package var limit: Int64
     /// The expected digest of content that is requested by digest.
     package var digest: Digest?
+    /// The tag of a manifest that is requested by tag.
+    var tag: Tag?
     var accept: [String] = []
     package var span: UpstreamRequest.Span?
     /// The URL of a later page of a list. It is requested instead of `resource`, at the endpoint that named
@@ -81,10 +83,13 @@ package struct UpstreamRegistryRequest: Sendable {
     /// - Parameters:
     ///   - namespace: the intended registry, for an endpoint that may serve others too.
     ///   - name: the endpoint's name for the repository, if it differs from this node's.
-    package func request(at base: UpstreamURL, namespace: RegistryHost?, as name: String? = nil)
+    ///   - isAPIRoot: whether the path of `base` replaces `/v2`.
+    package func request(
+        at base: UpstreamURL, namespace: RegistryHost?, as name: String? = nil, isAPIRoot: Bool = false
+    )
         -> UpstreamRequest
     {
-        let location = base.appending(name.map { "/v2/\($0)/\(resource)" } ?? path)
+        let location = base.appending("\(isAPIRoot ? "" : "/v2")/\(name ?? repository.text)/\(resource)")
         let url = page ?? UpstreamURL(origin: location.origin, path: location.path, query: query)
         var request = UpstreamRequest(
             url.naming(namespace), limit: limit, span: span, accept: accept,

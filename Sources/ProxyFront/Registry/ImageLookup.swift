@@ -12,6 +12,7 @@ import Support
 /// Finds the content of mirrored and hosted repositories, for HTTP requests, deltas and `LocalContentService`.
 struct ImageLookup: Sendable {
     let directory: RegistryDirectory
+    let discovery: RegistryDiscovery
     let access: any AccessControl
     let manifests: ManifestEndpoint
     let blobs: BlobEndpoint
@@ -86,6 +87,8 @@ struct ImageLookup: Sendable {
             let admitted = AdmittedRequest(request: context, target: target, admission: admission)
             do throws(RegistryError) {
                 guard !admitted.lacksCertificateAccess else { throw admitted.privacyError }
+                let isInternal = if case .client = caller { false } else { true }
+                await discovery.prepare(admitted, isInternal: isInternal)
                 return try await lookup(admitted)
             } catch {
                 record(error, admitted)

@@ -11,6 +11,7 @@ import RegistryCore
 import Routing
 import StatusReport
 import Support
+import Upstream
 
 /// The registry mirror. Serves every read endpoint of the OCI distribution specification 1.1 from the store,
 /// from a download in progress, or from the upstream (docs/registry.md). Mount it at `/v2` and `/v2/`.
@@ -91,7 +92,11 @@ public final class RegistryResponder: Responder {
                 service: hosting, pushes: queue, audit: audit,
                 logger: logger) : nil
         lookup = ImageLookup(
-            directory: directory, access: access, manifests: manifests, blobs: blobs, lists: lists,
+            directory: directory,
+            discovery: RegistryDiscovery(
+                client: source as? RegistryClient, store: coordinator.store,
+                localAddresses: settings.localAddresses.compactMap { NetworkAddress($0) }),
+            access: access, manifests: manifests, blobs: blobs, lists: lists,
             hosted: hosted, audit: audit, failures: failures)
         deltas = hosting.deltas.map { [lookup] in
             DeltaEndpoint(sender: $0.sender, store: coordinator.store, lookup: lookup)
@@ -344,6 +349,7 @@ public final class RegistryResponder: Responder {
     }
 
     private func cold(_ admitted: AdmittedRequest) async -> Response {
+        await lookup.discovery.prepare(admitted)
         do throws(RegistryError) {
             switch admitted.asked.endpoint {
             case .manifest(let reference):

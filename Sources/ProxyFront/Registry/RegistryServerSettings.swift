@@ -9,6 +9,8 @@ public struct RegistryServerSettings: Sendable {
     public var missFor: Duration = .seconds(60)
     /// The minimum for `missFor`, used if the upstream responded quickly. If nil, `missFor` always applies.
     public var missForAtLeast: Duration?
+    /// This machine's addresses, from which clients may introduce unlisted registries.
+    package var localAddresses: [String] = []
     /// The maximum number of cached "not found" responses, counted separately for anonymous requests and the
     /// node's own.
     public var missesAtMost = 20_000

@@ -50,6 +50,17 @@ struct RequestedManifest: RegistryResource {
         }
     }
 
+    /// Signature tags are exempt, because clients look them up for every image and they rarely exist.
+    var isAlwaysRevalidated: Bool {
+        guard case .tag(let tag) = reference, !tag.isOfDigest else { return false }
+        return admitted.upstream.freshFor(repository, tag) == .zero
+    }
+
+    func isSilent(since start: ContinuousClock.Instant) async -> Bool {
+        guard isAlwaysRevalidated, let connections = source as? any RegistryConnections else { return false }
+        return await connections.connection(to: repository.registry)?.isUnresponsive(since: start) ?? false
+    }
+
     // MARK: upstream
 
     func fetch(

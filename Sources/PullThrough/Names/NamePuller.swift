@@ -41,6 +41,8 @@ package final class NamePuller: Sendable {
     }
 
     private static let slowFor = Duration.seconds(30)
+    /// Replaces `Settings.timeout` for resources that are always revalidated, as long as upstream answers probes.
+    private static let extendedTimeout = Duration.seconds(15)
 
     private let coordinator: FetchCoordinator
     private let settings: Settings
@@ -234,10 +236,17 @@ package final class NamePuller: Sendable {
         let (upstream, start) = (resource.upstream, ContinuousClock.now)
         let watching = Task { if await resource.isSilent(since: start) { reply.fulfil(nil) } }
         defer { watching.cancel() }
+        let timeout = resource.isAlwaysRevalidated ? Self.extendedTimeout : settings.timeout
         do {
-            if let said = try await reply.value(within: settings.timeout) {
+            if let said = try await reply.value(within: timeout) {
                 slow.withLock { $0[upstream] = nil }
                 return said
+            }
+            // The circuit breaker shortens later waits, and notices the end of the outage sooner than `slow`.
+            if resource.isAlwaysRevalidated {
+                let outage = UpstreamFailure.timeout(
+                    upstream: upstream, phase: .waiting, after: settings.timeout)
+                return Reply(result: .failure(.upstream(outage)), requester: .anonymous)
             }
         } catch {
             guard !Task.isCancelled else { return Reply(result: .failure(.cancelled), requester: .anonymous) }
@@ -247,7 +256,7 @@ package final class NamePuller: Sendable {
             if names.count < 2 { names.insert(resource.name) }
             slow[upstream] = (names, .now + Self.slowFor)
         }
-        let late = UpstreamFailure.timeout(upstream: upstream, phase: .waiting, after: settings.timeout)
+        let late = UpstreamFailure.timeout(upstream: upstream, phase: .waiting, after: timeout)
         return Reply(result: .failure(.upstream(late)), requester: .anonymous)
     }
 
@@ -263,7 +272,14 @@ package final class NamePuller: Sendable {
                         await self.fetch(resource, as: requester, isRefresh: isRefresh)
                     }
                 }
-                let (answer, joined) = try await questions.run(question, fetch)
+                var (answer, joined) = try await questions.run(question, fetch)
+                if joined, resource.isAlwaysRevalidated {
+                    // The shared request may predate a push that this client has seen; the next one cannot.
+                    switch answer {
+                    case .failure(let failure) where resource.verdict(of: failure) != .missing: break
+                    default: (answer, joined) = try await questions.run(question, fetch)
+                    }
+                }
                 result = joined ? answer.map(\.joined) : answer
             } catch {
                 return Reply(result: .failure(.cancelled), requester: requester)
@@ -286,7 +302,7 @@ package final class NamePuller: Sendable {
             return .success(cached)
         }
         // While upstream is unreachable, cached content takes precedence over its last "not found".
-        if cached == nil || !resource.isUnreachable {
+        if !resource.isAlwaysRevalidated, cached == nil || !resource.isUnreachable {
             do throws(FetchFailure) { try misses.check(resource.name, as: requester) } catch {
                 return .failure(error)
             }

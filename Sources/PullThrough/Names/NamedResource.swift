@@ -19,6 +19,9 @@ package protocol NamedResource: Sendable {
     /// Determines whether upstream is unresponsive, for a pending request that was sent at `start`.
     func isSilent(since start: ContinuousClock.Instant) async -> Bool
 
+    /// Whether every request needs a response that upstream gave after the request arrived, even if that is slow.
+    var isAlwaysRevalidated: Bool { get }
+
     /// Returns how long a cached entry stays valid.
     func lifetime(of cached: Reference) -> NamePlan.Lifetime
 
@@ -79,6 +82,7 @@ package protocol NamedResource: Sendable {
 
 extension NamedResource {
     package var isLongUnreachable: Bool { false }
+    package var isAlwaysRevalidated: Bool { false }
     package var isSilent: Bool { false }
     package func isSilent(since start: ContinuousClock.Instant) async -> Bool { false }
     package func inferredNotFound() async -> UpstreamErrorResponse? { nil }
