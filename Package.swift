@@ -315,7 +315,7 @@ let package = Package(
         library(
             "NodeCluster",
             [
-                "SiteInventory",
+                "SiteInventory", "Kubernetes", "FeatureSettings",
                 "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange",
                 "PullThrough", "OCI", "Access", "Routing", "StatusReport", "FleetSync", "BucketStore",
                 "ProxyFront", "StatusUI", "NodeConfig", "NodeEnvironment", "NodeLogging",

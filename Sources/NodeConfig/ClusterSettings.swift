@@ -1,3 +1,4 @@
+import FeatureSettings
 import Glibc
 import Gossip
 
@@ -23,6 +24,10 @@ package struct ClusterSettings: Sendable, Equatable {
     /// A file with the cluster secret, for clusters with a static member list.
     package var secretFile: String?
     package var members: [StaticMember] = []
+    /// The Secret in the pod's namespace through which the pods form a cluster.
+    package var kubernetesSecret: String?
+    /// The API that has `kubernetesSecret`.
+    package var kubernetes = KeepSettings.Kubernetes()
 
     /// The default listen host: all IPv4 addresses, or all IPv6 addresses on an IPv6-only machine.
     package static func everywhere(among interfaces: [String] = NetworkInterfaces.addresses) -> String {
@@ -52,7 +57,7 @@ extension ClusterSettings: ConfigurationSection {
         if self != new { report.needRestart.append(Self.reportName) }
     }
 
-    init(_ section: SectionReader) {
+    init(_ section: SectionReader, api: KeepSettings.Kubernetes, environment: [String: String]) {
         self.init()
         listen = section.read("listen", .address, or: listen)
         if listen.port == 0 {
@@ -93,7 +98,38 @@ extension ClusterSettings: ConfigurationSection {
                 "cannot be used with [[cluster.member]], which has no revocation list; to revoke a node, remove it from the member list"
             )
         }
+        readKubernetes(section, api: api, environment: environment)
         section.finish()
+    }
+
+    private mutating func readKubernetes(
+        _ section: SectionReader, api: KeepSettings.Kubernetes, environment: [String: String]
+    ) {
+        let name = section.read("kubernetes_secret", .string, or: "")
+        guard !name.isEmpty else { return }
+        guard name.utf8.count <= 253, name.first != ".",
+            name.utf8.allSatisfy("abcdefghijklmnopqrstuvwxyz0123456789-.".utf8.contains)
+        else {
+            return section.refuse("kubernetes_secret", "must be the name of a Secret in the pod's namespace")
+        }
+        kubernetes = api
+        if !api.server.hasPrefix("https://") {
+            kubernetes.server = KeepSettings.Kubernetes(environment: environment).server
+        }
+        guard !kubernetes.server.isEmpty else {
+            return section.warn("kubernetes_secret", "has no effect outside a Kubernetes pod")
+        }
+        kubernetesSecret = name
+        // The first interface of a Kubernetes machine may be a bridge that other machines cannot reach.
+        guard advertise == nil, let host = environment["POD_IP"], Endpoint(host: host, port: 1) != nil else {
+            return
+        }
+        if host.contains(":"), !section.has("listen") {
+            listen = ListenAddress(trusted: "::", port: listen.port)
+        }
+        if listen.host == "::" || listen.host == "0.0.0.0" && !host.contains(":") {
+            advertise = ListenAddress(trusted: host, port: listen.port)
+        }
     }
 
     private func readMember(_ section: SectionReader) -> StaticMember? {

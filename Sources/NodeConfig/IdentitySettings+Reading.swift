@@ -25,6 +25,20 @@ extension IdentitySettings {
         }
     }
 
+    /// In a pod, replaces the Kubernetes API's name in `keys_url` by its address. The node must not depend on the
+    /// cluster's DNS server, whose image it serves.
+    mutating func useKubernetesAddress(environment: [String: String]) {
+        let server = KeepSettings.Kubernetes(environment: environment).server
+        guard !server.isEmpty else { return }
+        let names = ["kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc.cluster.local"]
+        for index in providers.indices {
+            guard let url = providers[index].keysURL, names.contains(url.origin.host), url.origin.port == 443,
+                let direct = try? Provider.secureURL(server + "\(url)".dropFirst("\(url.origin)".count))
+            else { continue }
+            providers[index].keysURL = direct
+        }
+    }
+
     private static func provider(_ table: SectionReader) -> Provider {
         var provider = Provider()
         provider.name = table.read("name", .principalName, or: nil) ?? ""

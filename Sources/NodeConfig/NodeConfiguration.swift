@@ -153,8 +153,10 @@ extension NodeConfiguration {
             reader.section(BucketSettings.self), hostsContent: !registry.hosted.isEmpty || !go.hosted.isEmpty,
             environment: environment)
         aws = AWSSettings(reader.section(AWSSettings.self), environment: environment)
-        cluster = ClusterSettings(reader.section(ClusterSettings.self))
+        cluster = ClusterSettings(
+            reader.section(ClusterSettings.self), api: keep.kubernetes, environment: environment)
         access = AccessSection(reader.section(AccessSection.self), registry: registry, go: go)
+        access.identity.useKubernetesAddress(environment: environment)
         vulndb = VulnDBSettings(reader.section(VulnDBSettings.self))
         policy = PolicyEntry.read(
             reader.list(PolicyEntry.self), registry: registry, hasDatabase: vulndb.enabled)

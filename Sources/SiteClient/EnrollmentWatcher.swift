@@ -7,6 +7,8 @@ import Support
 
 /// Tells a running node when it has joined a site. A reload cannot change its key, listeners or cluster.
 package struct EnrollmentWatcher: Sendable {
+    /// Why the node has not joined with the site token in `cluster.join_token_file`.
+    package let problem = Watched<String?>(nil)
     private let started: NodeConfiguration
     private let logger: Logger
 
@@ -46,14 +48,16 @@ package struct EnrollmentWatcher: Sendable {
     /// Retries until the node has joined with the site token in `cluster.join_token_file`.
     private func joinWithTokenFile(_ reading: @escaping @Sendable () throws -> NodeConfiguration) async {
         guard let file = started.cluster.joinTokenFile, started.enrollment == nil else { return }
-        var (backoff, last) = (Backoff(initial: .seconds(1), maximum: .seconds(60)), "")
+        var backoff = Backoff(initial: .seconds(1), maximum: .seconds(60))
         await PeriodicTask.run {
             // `ClusterRuntime` reports a missing or unreadable file, and handles cluster tokens.
             let text = try? await StateFile.onThread {
                 try NodeSecrets.token(in: file, key: "cluster.join_token_file")
             }
-            guard let text else { return backoff.next() }
-            guard text.hasPrefix(SiteToken.prefix) else { return nil }
+            guard let text, text.hasPrefix(SiteToken.prefix) else {
+                problem.update { $0 = nil }
+                return .seconds(2)
+            }
             do {
                 let enroller = try await StateFile.onThread {
                     try SiteEnroller(try SiteToken(parsing: text), site: nil, configuration: try reading())
@@ -61,10 +65,9 @@ package struct EnrollmentWatcher: Sendable {
                 _ = try await enroller.enroll()
                 return nil
             } catch {
-                if last != "\(error)", !Task.isCancelled {
-                    logger.error("failed to join the site; retrying: \(error)")
-                }
-                last = "\(error)"
+                let failure = "failed to join the site; retrying: \(error)"
+                if failure != problem.value, !Task.isCancelled { logger.error("\(failure)") }
+                problem.update { $0 = failure }
                 return backoff.next()
             }
         }

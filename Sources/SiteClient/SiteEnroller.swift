@@ -37,7 +37,7 @@ package struct SiteEnroller: Sendable {
         let parts = [token.secret, self.site, name, machine, configuration.node.dataDirectory]
         id = String(SiteToken.hash(of: parts.joined(separator: "\n")).prefix(32))
         let cluster = ClusterDirectory(data)
-        guard !cluster.isJoined else {
+        guard !cluster.isJoined || cluster.isGenerated && configuration.cluster.kubernetesSecret != nil else {
             throw CommandFailure(
                 .configuration, "this node is a member of a cluster. " + cluster.leaving("join a site"))
         }

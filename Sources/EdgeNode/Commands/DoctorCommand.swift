@@ -153,6 +153,7 @@ struct DoctorCommand: AsyncParsableCommand {
             isSite ? "join again with a new token" : "remove node.key and cluster/, then invite it again"
         findings += members.sharedKeys.map { .bad("key", $0, "on the cloned machine, \(remedy)") }
         if isSite, cluster.configuration.cluster.members.count == 1 { return findings }
+        if cluster.isOnlyPod, members.peers.isEmpty { return findings }
         let connectivityProbes = try await client.connectivityProbes()
         let refusals = cluster.refusals(members)
         // A rejection shows that the network path works, so skip the connectivity findings.

@@ -1,10 +1,10 @@
 import ArgumentParser
 import FoundationEssentials
 import Glibc
+import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import NodeLogging
-import SiteClient
 import Upstream
 
 struct RunCommand: AsyncParsableCommand {
@@ -44,19 +44,20 @@ struct RunCommand: AsyncParsableCommand {
             }
             return parsed.configuration
         }
-        func launch(_ configuration: NodeConfiguration, replacing previous: Node? = nil) -> Task<Void, Never>
-        {
+        func launch(
+            _ configuration: NodeConfiguration, replacing previous: Node? = nil,
+            change: KubernetesMembership.Change? = nil
+        ) -> Task<Void, Never> {
             Task {
                 // A stop signal cancels this task, which must not cut the shutdown short.
                 if let previous { await Task { await previous.stop() }.value }
                 do {
                     let node = try await Node.start(
-                        configuration, output: output, reading: reading, progress: { manager.starting($0) })
+                        configuration, output: output, reading: reading, change: change,
+                        progress: { manager.starting($0) })
                     happened.yield(.started(node))
-                    if let next = await EnrollmentWatcher(configuration, logger: logger).next(
-                        reading: reading)
-                    {
-                        happened.yield(.enrolled(next))
+                    if let reason = await node.restarts.next(reading: reading) {
+                        happened.yield(.restart(reason))
                     }
                 } catch { happened.yield(.failed(error)) }
             }
@@ -81,7 +82,11 @@ struct RunCommand: AsyncParsableCommand {
                 for url in node.front { logger.notice("serving", metadata: ["url": "\(url)"]) }
                 manager.ready()
                 ProgramPages.relinquish()
-            case .enrolled(let next):
+            case .restart(.clusterChanged(let change)):
+                logger.notice("restarting to join the cluster")
+                let next = (try? reading()) ?? running?.configuration ?? configuration
+                start = launch(next, replacing: running.take(), change: change)
+            case .restart(.enrolled(let next)):
                 logger.notice("restarting as a node of the site \(next.fleet.site)")
                 start = launch(next, replacing: running.take())
             case .failed(let error):
@@ -119,8 +124,7 @@ struct RunCommand: AsyncParsableCommand {
     /// The events that the command waits for.
     private enum Event: Sendable {
         case started(Node)
-        /// The running node has joined a site, and needs a restart with this configuration.
-        case enrolled(NodeConfiguration)
+        case restart(RestartWatcher.Reason)
         case failed(any Error)
         case signal(Signals.Event)
     }

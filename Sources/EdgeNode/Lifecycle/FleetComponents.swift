@@ -176,10 +176,11 @@ struct FleetComponents: Sendable {
     }
 
     /// Adds this node's rollouts and kept images to its status.
-    func complete(_ status: inout NodeStatus) async {
+    func complete(_ status: inout NodeStatus, joinProblems: [String]) async {
         let (rollouts, problems) = (
             await service.progress,
-            await service.problems + [enrollmentProblem, profiles.problem.value].compactMap(\.self)
+            await service.problems + joinProblems
+                + [enrollmentProblem, profiles.problem.value].compactMap(\.self)
         )
         if !rollouts.isEmpty || !problems.isEmpty {
             status.site = NodeStatus.Site(name: service.siteName, rollouts: rollouts, problems: problems)

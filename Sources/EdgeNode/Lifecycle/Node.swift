@@ -20,6 +20,7 @@ import Warming
 package final class Node: Sendable {
     /// The URLs at which clients on this machine reach the HTTP server.
     package let front: [String]
+    let restarts: RestartWatcher
     private let parts: NodeComponents
     private let reloader: ConfigurationReloader
     private let server: HTTPServer
@@ -32,8 +33,9 @@ package final class Node: Sendable {
     private init(
         parts: NodeComponents, reloader: ConfigurationReloader, server: HTTPServer, control: HTTPServer,
         runFile: RunFile,
-        folder: DataDirectory, maintenance: Task<Void, Never>, logger: Logger
+        folder: DataDirectory, maintenance: Task<Void, Never>, restarts: RestartWatcher, logger: Logger
     ) {
+        self.restarts = restarts
         self.parts = parts
         self.reloader = reloader
         self.server = server
@@ -48,12 +50,14 @@ package final class Node: Sendable {
     /// Opens the store, starts serving and writes the run file. No upstream has to be reachable.
     /// - Parameters:
     ///   - reading: rereads the configuration for `reload`.
+    ///   - change: the cluster membership that the previous node's `restarts` returned.
     ///   - progress: called every second with the current step if the store is slow to open. Cancelling the
     ///     task aborts the opening.
     /// - Throws: `CommandFailure` with the remedy. Nothing is left running.
     package static func start(
         _ configuration: NodeConfiguration, output: LogOutput,
         reading: (@Sendable () throws -> NodeConfiguration)? = nil,
+        change: KubernetesMembership.Change? = nil,
         progress: @escaping @Sendable (String) -> Void = { _ in }
     ) async throws -> Node {
         let logger = output.logger("node")
@@ -93,6 +97,8 @@ package final class Node: Sendable {
         let secrets = try NodeSecrets.read(for: configuration)
         let token = RunFile.newToken()
         let bandwidth = BandwidthLimiter(configuration.effectiveRates)
+        let kubernetes = KubernetesMembership(configuration, key: key, logger: output.logger("cluster"))
+        await kubernetes?.prepare(applying: change)
         let (cluster, trouble) = try await join(
             configuration, folder: folder, key: key, bandwidth: bandwidth, output: output)
         let parts: NodeComponents
@@ -113,8 +119,13 @@ package final class Node: Sendable {
             try await parts.joinCluster()
             let reloader = ConfigurationReloader(
                 parts, reading: reading, token: token, key: key, output: output)
+            let restarts = RestartWatcher(
+                enrollment: EnrollmentWatcher(configuration, logger: logger), kubernetes: kubernetes,
+                cluster: cluster)
+            parts.status.follows(restarts)
             return try await serve(
-                parts, reloader, configuration, folder: folder, key: key, token: token, output: output)
+                parts, reloader, restarts, configuration, folder: folder, key: key, token: token,
+                output: output)
         } catch {
             await parts.close()
             throw error
@@ -141,7 +152,8 @@ package final class Node: Sendable {
     }
 
     private static func serve(
-        _ parts: NodeComponents, _ reloader: ConfigurationReloader, _ configuration: NodeConfiguration,
+        _ parts: NodeComponents, _ reloader: ConfigurationReloader, _ restarts: RestartWatcher,
+        _ configuration: NodeConfiguration,
         folder: DataDirectory,
         key: NodeKey, token: String, output: LogOutput
     ) async throws -> Node {
@@ -207,7 +219,7 @@ package final class Node: Sendable {
         }
         return Node(
             parts: parts, reloader: reloader, server: server, control: control, runFile: runFile,
-            folder: folder, maintenance: maintenance, logger: logger)
+            folder: folder, maintenance: maintenance, restarts: restarts, logger: logger)
     }
 
     private static func listen(
@@ -240,6 +252,9 @@ package final class Node: Sendable {
             return "\(secure ? "https" : "http")://\(ListenAddress(trusted: near, port: port))"
         }
     }
+
+    /// The active configuration.
+    var configuration: NodeConfiguration { parts.configuration }
 
     /// Reloads the configuration and applies the settings that can change at run time.
     /// - Throws: an error describing the problem. The previous configuration stays active.

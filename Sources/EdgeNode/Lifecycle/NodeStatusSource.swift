@@ -29,6 +29,7 @@ final class NodeStatusSource: StatusSource {
     private let counts = Mutex((evicted: 0, evictedBytes: Int64(0)))
     private let stopping = Mutex(false)
     private let standaloneReason = Mutex<String?>(nil)
+    private let restarts = Mutex<RestartWatcher?>(nil)
     private let warming = Mutex<ScheduledWarming?>(nil)
     private let plainClients = Mutex<PlainClients?>(nil)
     private let certificateEnd = Mutex<Int?>(nil)
@@ -117,6 +118,8 @@ final class NodeStatusSource: StatusSource {
     /// Sets the warming schedule to report on.
     func follows(_ schedule: ScheduledWarming) { warming.withLock { $0 = schedule } }
 
+    func follows(_ watcher: RestartWatcher) { restarts.withLock { $0 = watcher } }
+
     func follows(_ clients: PlainClients) { plainClients.withLock { $0 = clients } }
 
     func alarmsSeen(until time: String) { output.alarmsSeen(until: time) }
@@ -139,7 +142,7 @@ final class NodeStatusSource: StatusSource {
         let checks = asked.withLock { $0 }.checks()
         if !checks.isEmpty { status.checks = checks }
         if let guarantee = await guaranteeCheck() { status.checks = checks + [guarantee] }
-        await fleet.complete(&status)
+        await fleet.complete(&status, joinProblems: restarts.withLock { $0 }?.problems ?? [])
         return status
     }
 

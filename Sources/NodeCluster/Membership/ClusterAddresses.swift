@@ -29,6 +29,8 @@ package struct ClusterAddresses: Sendable {
         self.seeds = Watched(seeds)
     }
 
+    var configured: [(address: String, node: NodeID?)] { seeds.value }
+
     func replaceSeeds(_ new: [(address: String, node: NodeID?)]) { seeds.update { $0 = new } }
 
     /// Returns the IPv4 and IPv6 endpoints at which peers reach this node. The result is empty while the node

@@ -1,3 +1,4 @@
+import FoundationEssentials
 import Glibc
 import Gossip
 import NodeEnvironment
@@ -9,8 +10,8 @@ package struct ClusterDirectory: Sendable {
 
     package init(_ folder: DataDirectory) { path = folder.path + "/cluster" }
 
-    /// The root's private key. It exists only on the node that created the cluster, until it is moved to a
-    /// safe place.
+    /// The root's private key. It exists on the node that created the cluster, until it is moved to a safe
+    /// place, and on every member of a generated cluster.
     package var rootKey: String { path + "/root.key" }
     package var secret: String { path + "/secret" }
     package var membership: String { path + "/membership" }
@@ -23,6 +24,19 @@ package struct ClusterDirectory: Sendable {
     /// enough, because a rejected invitation may have left it behind.
     package var isJoined: Bool {
         access(membership, F_OK) == 0 || access(secret, F_OK) == 0 && access(state, F_OK) == 0
+    }
+
+    var generatedMarker: String { path + "/generated" }
+    /// Whether Kubernetes pods created the cluster. The node leaves such a cluster for any other.
+    package var isGenerated: Bool { access(generatedMarker, F_OK) == 0 }
+
+    /// Removes the files of a generated cluster. The marker is last, so that an interrupted removal is repeated.
+    func removeIfGenerated() throws {
+        guard isGenerated else { return }
+        let paths = try FileManager.default.contentsOfDirectory(atPath: path).map { "\(path)/\($0)" }
+        for file in paths.filter({ $0 != generatedMarker }) + [generatedMarker] {
+            try FileManager.default.removeItem(atPath: file)
+        }
     }
 
     /// Moves unreadable files aside, so that the node can join again.

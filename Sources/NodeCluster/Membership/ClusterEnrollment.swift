@@ -51,7 +51,7 @@ package struct ClusterEnrollment {
         return token
     }
 
-    private func invitation(
+    func invitation(
         root: NodeKey, first: NodeID, secret: ClusterSecret, seeds: [ClusterSeed], zone: Zone, roles: Roles,
         valid: Double,
         isForMany: Bool = false
@@ -77,6 +77,12 @@ package struct ClusterEnrollment {
         guard ClusterID(root: first) == certificate.cluster else {
             throw CommandFailure(.usage, "\(folder.rootKey) is the root key of another cluster")
         }
+        return try renew(certificate, roles: roles, root: root)
+    }
+
+    func renew(_ certificate: NodeCertificate, roles: Roles, root: NodeKey) throws(CommandFailure)
+        -> NodeCertificate
+    {
         let oneTime = try key(Blake2b.random(32))
         // The newer certificate wins, so this one must be newer even if the first was issued with a wrong
         // clock.
@@ -100,7 +106,7 @@ package struct ClusterEnrollment {
         try accept(token)
     }
 
-    private func accept(_ token: ClusterToken) throws(CommandFailure) {
+    func accept(_ token: ClusterToken) throws(CommandFailure) {
         guard now() <= token.invitation.deadline else {
             throw CommandFailure(
                 .noPermission,

@@ -24,6 +24,9 @@ package final class ClusterRuntime: Sendable {
     package let rotation: RotationService
     /// Whether the node knew any peer addresses at startup.
     let hasSeeds: Bool
+    /// Empty outside Kubernetes.
+    let pods: Watched<PodAddresses>
+    private let initialSeeds: [(address: String, node: NodeID?)]
     private let connections: PeerConnections
     private let pieceLists: PieceListStore
     private let identity: SessionIdentity
@@ -70,6 +73,9 @@ package final class ClusterRuntime: Sendable {
         (self.identity, self.limits, self.settings, self.host) = (identity, limits, settings, host)
         (self.credentials, self.revocations, self.logger) = (credentials, revocations, logger)
         (self.addresses, hasSeeds) = (addresses, !addresses.known.isEmpty)
+        initialSeeds = addresses.configured
+        pods = Watched(
+            settings.kubernetesSecret.flatMap { _ in PodAddresses.read(from: files) } ?? PodAddresses())
         running = Running()
         rotation = RotationService(
             gossip: gossip, network: network, connections: connections, files: files, logger: logger)
@@ -274,6 +280,28 @@ package final class ClusterRuntime: Sendable {
     package func setStaticMembers(of settings: ClusterSettings) {
         gossip.setStaticMembers(settings.members)
         addresses.replaceSeeds(Self.seeds(settings, own: credentials.key.id))
+    }
+
+    /// Records the IP addresses of the installation's pods, and uses them as seeds.
+    func setPods(_ hosts: [String]) async throws {
+        let (last, port) = (pods.value, UInt16(clamping: settings.listen.port))
+        var next = PodAddresses(
+            current: Set(hosts.compactMap { Endpoint(host: $0, port: port)?.description }))
+        next.removed = last.current.union(last.removed).subtracting(next.current)
+            .intersection(gossip.members.map(\.endpoint.description))
+        if settings.members.isEmpty {
+            let others = next.current.subtracting([gossip.endpoint.description]).sorted()
+            addresses.replaceSeeds(initialSeeds + others.prefix(ClusterToken.seedLimit).map { ($0, nil) })
+        }
+        guard next != last else { return }
+        pods.update { [next] in $0 = next }
+        try await PodAddresses.file(in: files).save(json: next)
+    }
+
+    /// The peers, except for the machines that were removed from Kubernetes.
+    var expectedMembers: [MemberView] {
+        let removed = pods.value.removed
+        return gossip.members.filter { $0.state == .alive || !removed.contains($0.endpoint.description) }
     }
 
     /// The address that this node advertises, or nil while the machine has none.

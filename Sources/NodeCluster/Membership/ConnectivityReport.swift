@@ -34,7 +34,7 @@ extension ClusterRuntime {
     private static let trialsAtOnce = 16
 
     package func tryPeers() async -> [ConnectivityReport] {
-        let views = gossip.members.filter { $0.state != .left }
+        let views = expectedMembers.filter { $0.state != .left }
         return await withTaskGroup(of: ConnectivityReport.self) { group in
             var (lines, rest): ([ConnectivityReport], ArraySlice<MemberView>) = ([], views[...])
             for view in rest.prefix(Self.trialsAtOnce) { group.addTask { await self.tryPeer(view) } }

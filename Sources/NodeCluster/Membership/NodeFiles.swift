@@ -13,7 +13,7 @@ package struct NodeFiles {
     /// The key is last, so that an interrupted restore leaves a directory without an identity.
     private static let identity = [
         "cluster/root.key", "cluster/secret", membership, "cluster/state", "cluster/revocations",
-        "cluster/rotations",
+        "cluster/rotations", "cluster/generated",
         "identity/revocations", "tls/ca.key", "tls/ca.crt", "tls/ca.names", "tls/trusted.crt", "tls/node.key",
         "tls/node.crt", "tls/grants.json", "site/login.token", "site/head-office.crt", "site/cluster.secret",
         "site/enrollment.json", key,

@@ -115,7 +115,7 @@ extension ClusterRuntime: ClusterAdministration {
             revocationList: gossip.revocationNumber, datagramsIn: counters.datagramsIn,
             datagramsOut: counters.datagramsOut, datagramBytesIn: counters.bytesIn,
             datagramBytesOut: counters.bytesOut,
-            peers: gossip.members.sorted { ($0.zone, $0.node.description) < ($1.zone, $1.node.description) }
+            peers: expectedMembers.sorted { ($0.zone, $0.node.description) < ($1.zone, $1.node.description) }
                 .map { view in
                     let moved = peers[view.node] ?? ExchangeCounters.Peer()
                     return PeerSummary(
@@ -140,7 +140,7 @@ extension ClusterRuntime: ClusterAdministration {
     /// The peers as shown in the metrics and the status.
     package var peers: [NodeStatus.Peer] {
         let moved = network.counters.peers
-        return gossip.members.map { view in
+        return expectedMembers.map { view in
             let counts = moved[view.node] ?? ExchangeCounters.Peer()
             return NodeStatus.Peer(
                 node: "\(view.node)", zone: view.zone.text, state: view.state.rawValue,

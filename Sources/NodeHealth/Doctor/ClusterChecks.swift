@@ -20,6 +20,8 @@ package struct ClusterChecks {
 
     private var folder: ClusterDirectory { ClusterDirectory(DataDirectory(configuration.node.dataDirectory)) }
     package var isInCluster: Bool { folder.isJoined || !configuration.cluster.members.isEmpty }
+    /// Whether the node is the only pod of its Kubernetes installation, and so has no peer to discover.
+    package var isOnlyPod: Bool { folder.isGenerated && PodAddresses.read(from: folder)?.current.count == 1 }
 
     // MARK: certificates
 
@@ -84,7 +86,7 @@ package struct ClusterChecks {
                         "invite this node again: edgenode cluster invite")
                     : .good("certificate", until))
         }
-        if access(folder.rootKey, F_OK) == 0 {
+        if access(folder.rootKey, F_OK) == 0, !folder.isGenerated {
             findings.append(
                 .warning(
                     "root key", "\(folder.rootKey) is on this machine",

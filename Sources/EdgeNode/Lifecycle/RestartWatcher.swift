@@ -1,0 +1,29 @@
+import NodeCluster
+import NodeConfig
+import SiteClient
+
+/// Waits for the changes that need a restart of the node within its process.
+struct RestartWatcher: Sendable {
+    enum Reason: Sendable {
+        /// The node has joined a site, and has this configuration.
+        case enrolled(NodeConfiguration)
+        case clusterChanged(KubernetesMembership.Change)
+    }
+
+    let enrollment: EnrollmentWatcher
+    let kubernetes: KubernetesMembership?
+    let cluster: ClusterRuntime?
+
+    /// The failures that keep the node out of its site or cluster.
+    var problems: [String] { [enrollment.problem.value, kubernetes?.problem.value].compactMap(\.self) }
+
+    /// Returns nil if the task is cancelled.
+    func next(reading: @escaping @Sendable () throws -> NodeConfiguration) async -> Reason? {
+        await withTaskGroup(of: Reason?.self) { group in
+            group.addTask { await enrollment.next(reading: reading).map { .enrolled($0) } }
+            if let kubernetes { group.addTask { await kubernetes.run(cluster).map { .clusterChanged($0) } } }
+            defer { group.cancelAll() }
+            return await group.next() ?? nil
+        }
+    }
+}
