@@ -102,7 +102,8 @@ public struct RegistryDirectory: Sendable {
                 rewrites: RewriteChain([upstream.rewrites] + upstream.parentRewrites.stages),
                 addsLibrary: upstream.addsLibrary, isPrivate: isPrivate)
             entry.isHosted = hosted.contains(upstream.host)
-            let isPlain = entry == NameTable.Registry(host: upstream.host, isPrivate: isPrivate)
+            // A child must know which registries' private content comes from this node; see `discovered`.
+            let isPlain = entry == NameTable.Registry(host: upstream.host, isPrivate: false)
             return isPlain && !upstream.host.isShort && upstream.host != defaultHost ? nil : entry
         }
     }

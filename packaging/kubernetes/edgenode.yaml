@@ -180,6 +180,9 @@ spec:
           image: localhost/edgenode:0.3.0
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
+          env:
+            - name: SSL_CERT_DIR
+              value: /run/host-ca
           securityContext:
             runAsNonRoot: true
             runAsUser: 65532
@@ -216,6 +219,7 @@ spec:
             - {name: join, mountPath: /run/secrets/join, readOnly: true}
             - {name: containerd-config, mountPath: "/etc/containerd", readOnly: true}
             - {name: containerd-hosts, mountPath: "/etc/containerd/certs.d", readOnly: true}
+            - {name: host-ca, mountPath: /run/host-ca, readOnly: true}
       volumes:
         - name: configuration
           configMap:
@@ -232,3 +236,5 @@ spec:
           hostPath: {path: "/etc/containerd", type: DirectoryOrCreate}
         - name: containerd-hosts
           hostPath: {path: "/etc/containerd/certs.d", type: DirectoryOrCreate}
+        - name: host-ca
+          hostPath: {path: "/etc/ssl/certs", type: DirectoryOrCreate}

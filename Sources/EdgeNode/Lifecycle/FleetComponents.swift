@@ -15,6 +15,7 @@ import OCI
 import Prefetch
 import PullThrough
 import Replication
+import Routing
 import SiteClient
 import StatusReport
 import Support
@@ -107,8 +108,13 @@ struct FleetComponents: Sendable {
             content.hosted.read { $0.uses.groups.filter { $0.registry != nil } }.compactMap(\.repository)
         }
         if configuration.inherited.isComplete {
+            // A registry that is listed only for its credentials is not hosted.
+            let candidates = configuration.inherited.registries.filter {
+                $0 != NameTable.Registry(host: $0.host) || $0.host.isShort
+                    || configuration.inherited.defaultRegistry == .registry($0.host)
+            }
             environment.parentRegistries = Set(
-                configuration.inherited.registries.map(\.host).filter { $0 != .dockerHub }.map(\.text))
+                candidates.map(\.host).filter { $0 != .dockerHub }.map(\.text))
         }
         environment.inventory = { [sites = persistent.sites] in sites.directory }
         environment.deltaSize = { [deltas = persistent.deltas] in

@@ -8,6 +8,13 @@ terminationMessagePolicy: FallbackToLogsOnError
 {{- if .Values.containerd.configure }}
   {{- $env = prepend $env (dict "name" "CONTAINERD_REPORT" "value" "/run/containerd-report/report.json") }}
 {{- end }}
+{{- if and .Values.containerd.enabled .Values.containerd.caDir }}
+  {{- $names := list }}
+  {{- range $env }}{{ $names = append $names .name }}{{ end }}
+  {{- if not (has "SSL_CERT_DIR" $names) }}
+    {{- $env = prepend $env (dict "name" "SSL_CERT_DIR" "value" "/run/host-ca") }}
+  {{- end }}
+{{- end }}
 {{- with $env }}
 env: {{- toYaml . | nindent 2 }}
 {{- end }}
@@ -51,6 +58,9 @@ securityContext:
 {{- end }}
 - {name: containerd-report, mountPath: /run/containerd-report, readOnly: true}
 {{- end }}
+{{- if and .Values.containerd.enabled .Values.containerd.caDir }}
+- {name: host-ca, mountPath: /run/host-ca, readOnly: true}
+{{- end }}
 {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 0 }}{{ end }}
 {{- end }}
 
@@ -76,6 +86,10 @@ securityContext:
   hostPath: {path: /etc/docker/certs.d, type: DirectoryOrCreate}
 - name: containerd-report
   emptyDir: {medium: Memory}
+{{- end }}
+{{- if and .Values.containerd.enabled .Values.containerd.caDir }}
+- name: host-ca
+  hostPath: {path: {{ quote .Values.containerd.caDir }}, type: DirectoryOrCreate}
 {{- end }}
 {{- with .Values.extraVolumes }}{{ toYaml . | nindent 0 }}{{ end }}
 {{- end }}

@@ -8,7 +8,7 @@ non-empty default that an earlier chart lacks is repeated here. Include this bef
   "priorityClassName" "system-node-critical"
   "pullSecrets" list
   "config" dict
-  "containerd" (dict "enabled" true "configure" true "configDir" "/etc/containerd" "hostsDir" "/etc/containerd/certs.d")
+  "containerd" (dict "enabled" true "configure" true "caDir" "/etc/ssl/certs" "configDir" "/etc/containerd" "hostsDir" "/etc/containerd/certs.d")
   "serviceMonitor" dict
   "prometheusRule" dict
   "dashboard" (dict "labels" (dict "grafana_dashboard" "1")))) }}
