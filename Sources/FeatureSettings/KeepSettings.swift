@@ -19,6 +19,10 @@ package struct KeepSettings: Sendable, Equatable {
     package var kubernetes = Kubernetes()
     /// The path of containerd's configuration, which names the pause image.
     package var containerdConfig: String?
+    /// The Kubernetes Secrets with registry logins, each `NAME` or `NAMESPACE/NAME`.
+    package var pullSecrets: [String] = []
+    /// Whether to fetch with the credentials with which this machine's container runtime has pulled.
+    package var reusesCredentials = false
     /// How long an image stays pinned after its last use.
     package var retention = Duration.seconds(7 * 86_400)
     /// The interval at which files are read and tags are resolved again.

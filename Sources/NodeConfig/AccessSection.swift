@@ -34,6 +34,8 @@ extension AccessSection: RebuiltSection {
         settings.showsStatusToAnyone =
             section.read("status", .choice, or: StatusFor.anyone) == .anyone
         settings.challenges = section.read("challenge", .flag, or: settings.challenges)
+        settings.acceptsPlaintextRegistryCredentials = section.read(
+            "plaintext_registry_credentials", .flag, or: false)
         trustedProxies = section.read("trusted_proxies", .networks, or: [])
         settings.rememberFor = section.read(
             "remember_for", .anyDuration, or: settings.rememberFor)

@@ -8,6 +8,8 @@ extension KeepSettings: KeyedSection {
             SectionKey("images", \.sources, .sources, on: .reload),
             SectionKey("kubernetes", \.watchesKubernetes, .flag, on: .reload),
             SectionKey("containerd_config", \.containerdConfig, .path, on: .reload),
+            SectionKey("pull_secrets", \.pullSecrets, .strings, on: .reload),
+            SectionKey("reuse_credentials", \.reusesCredentials, .flag, on: .reload),
             SectionKey("after_last_use", \.retention, .anyDuration, on: .reload),
             SectionKey("interval", \.interval, .duration(.milliseconds(100)...Duration.decade), on: .reload),
             SectionKey("api_server", \.kubernetes.server, .string, on: .reload),
@@ -18,10 +20,32 @@ extension KeepSettings: KeyedSection {
         ]
     }
 
+    private static func isSecretName(_ text: String) -> Bool {
+        let parts = text.split(separator: "/", omittingEmptySubsequences: false)
+        return parts.count <= 2
+            && parts.allSatisfy { part in
+                (1...253).contains(part.utf8.count) && part.first != "."
+                    && part.utf8.allSatisfy("abcdefghijklmnopqrstuvwxyz0123456789-.".utf8.contains)
+            }
+    }
+
     init(_ section: SectionReader, environment: [String: String]) {
         self.init()
         read(section)
+        if !pullSecrets.allSatisfy(Self.isSecretName) {
+            section.refuse(
+                "pull_secrets",
+                "each entry must name a Kubernetes Secret as NAME or NAMESPACE/NAME, in lower case")
+        }
+        if reusesCredentials, !isEnabled {
+            section.warn("reuse_credentials", "has no effect without keep.images or keep.kubernetes = true")
+            reusesCredentials = false
+        }
         guard watchesKubernetes else {
+            if !pullSecrets.isEmpty {
+                section.warn("pull_secrets", "has no effect without keep.kubernetes = true")
+                pullSecrets = []
+            }
             if containerdConfig != nil {
                 section.warn("containerd_config", "has no effect without keep.kubernetes = true")
             }

@@ -46,7 +46,7 @@ package struct Prefetcher: Sendable {
     private static let partSizeLimit: Int64 = 1 << 40
 
     package let store: ChunkStore
-    package let content: any ContentService
+    package var content: any ContentService
     package var priority = FetchOptions.Priority.prefetch
     package let directory: RegistryDirectory
     package var platforms: [Platform]

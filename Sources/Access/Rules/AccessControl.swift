@@ -49,6 +49,8 @@ public struct Admission: Sendable, Equatable {
     public var mayDelete = false
     /// Whether the client may remove the resource from the cache.
     public var mayAdminister = false
+    /// Whether the client may send an upstream registry's credentials although its connection has no TLS.
+    package var maySendPlaintext = false
     /// For the node as a whole: the client's groups, claims, networks and certificate names.
     package var labels: [String] = []
 

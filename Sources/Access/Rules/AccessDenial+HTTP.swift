@@ -88,12 +88,15 @@ extension Admission {
 
     /// Returns the denial for private content that this admission does not include.
     /// - Parameter subject: a description of the requested content, such as `module example.com/a`.
-    public func refusal(ofPrivate subject: String, to request: Request) -> AccessDenial {
+    /// - Parameter passesCredentials: whether an upstream registry's credentials could grant the content.
+    public func refusal(ofPrivate subject: String, to request: Request, passesCredentials: Bool = false)
+        -> AccessDenial
+    {
         if let rejectionReason { return rejectionReason }
         if let user {
             return .forbidden(reason: "\(subject) is private, and no access rule grants it to \(user)")
         }
-        guard request.mayCarrySecrets else {
+        guard request.mayCarrySecrets || maySendPlaintext && passesCredentials else {
             return .forbidden(
                 reason:
                     "\(subject) is private, and no access rule of this node grants it to anonymous clients; "

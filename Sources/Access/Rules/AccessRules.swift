@@ -1,6 +1,7 @@
 import Glibc
 import HTTPFront
 import Logging
+import OCI
 import Support
 import Synchronization
 import Upstream
@@ -23,6 +24,11 @@ public final class AccessRules: AccessControl {
         let resources: @Sendable (_ site: String) -> [RolloutResources]
     }
 
+    private struct RegistryFilter {
+        let contains: @Sendable (RegistryHost) -> Bool
+    }
+
+    private let loginRequired = Mutex(RegistryFilter { _ in false })
     private let settings: AccessSettings
     private let users: [String: AccessUser]
     private let tokens: [Digest: AccessToken]
@@ -105,6 +111,12 @@ public final class AccessRules: AccessControl {
         rollouts.withLock { $0 = RolloutSource(resources: resources) }
     }
 
+    /// Withholds the private content of some registries from clients that the rules know only by their network.
+    /// `registries` is called on the event loop.
+    package func requireLogin(for registries: @escaping @Sendable (RegistryHost) -> Bool) {
+        loginRequired.withLock { $0 = RegistryFilter(contains: registries) }
+    }
+
     /// Returns the enrolled site and the key of the node whose token a request carries.
     package func site(of request: Request) -> (site: String, node: String)? {
         guard request.mayCarrySecrets, let header = request.headers["Authorization"] else { return nil }
@@ -144,6 +156,12 @@ public final class AccessRules: AccessControl {
         guard let header = request.headers["Authorization"] else {
             return .now(decide(.anybody(), request, resource))
         }
+        if acceptsPlaintext(request, resource),
+            case .basic(let name, let password) = ClientCredential(parsing: header),
+            users[name] == nil, !password.hasPrefix(AccessToken.prefix), external?.identify(password) == nil
+        {
+            return .now(decide(.anybody(foreign: .basic(user: name, password: password)), request, resource))
+        }
         guard let admissions, let epoch = external?.epoch, request.mayCarrySecrets,
             request.clientCertificate == nil
         else {
@@ -159,6 +177,15 @@ public final class AccessRules: AccessControl {
             admissions[key, epoch] = admission
         }
         return decision
+    }
+
+    /// Returns whether `access.plaintext_registry_credentials` applies to a request.
+    private func acceptsPlaintext(_ request: Request, _ resource: AccessResource) -> Bool {
+        guard settings.acceptsPlaintextRegistryCredentials, case .repository = resource,
+            !request.mayCarrySecrets,
+            request.method == .get || request.method == .head
+        else { return false }
+        return request.client.flatMap { NetworkAddress($0) }?.isPublic == false
     }
 
     private func admit(_ identification: Identification, _ request: Request, to resource: AccessResource)
@@ -229,7 +256,7 @@ public final class AccessRules: AccessControl {
     /// label that the rules name.
     package func servesAnyClient(_ resource: AccessResource, isPrivate: Bool) -> Bool {
         func serves(_ principal: Principal?) -> Bool {
-            let rights = authorizer.rights(of: principal, on: resource)
+            let rights = self.rights(of: principal, on: resource)
             return rights.mayPull && (rights.includesPrivate || !isPrivate)
         }
         if serves(nil) { return true }
@@ -455,6 +482,7 @@ public final class AccessRules: AccessControl {
                 admission.sharesPublic = authorizer.rights(of: nil, on: resource).mayPull
             }
             (admission.includesPrivate, admission.mayPush) = (rights.includesPrivate, rights.mayPush)
+            admission.maySendPlaintext = acceptsPlaintext(request, resource)
             (admission.mayDelete, admission.mayAdminister) = (rights.mayDelete, rights.mayAdminister)
         }
         return .success(admission)
@@ -462,7 +490,15 @@ public final class AccessRules: AccessControl {
 
     private func rights(of principal: Principal?, on resource: AccessResource) -> Authorizer.Rights {
         guard let site = principal, site.kind == .site else {
-            return authorizer.rights(of: principal, on: resource)
+            var rights = authorizer.rights(of: principal, on: resource)
+            if rights.includesPrivate, let principal, principal.kind == .client,
+                case .repository(let repository) = resource,
+                principal.labels.allSatisfy({ $0.hasPrefix("network:") }),
+                loginRequired.withLock({ $0 }).contains(repository.registry)
+            {
+                rights.includesPrivate = authorizer.rights(of: nil, on: resource).includesPrivate
+            }
+            return rights
         }
         let rights = siteAuthorizer.rights(of: site, on: resource)
         if rights.includesPrivate { return rights }

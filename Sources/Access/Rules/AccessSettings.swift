@@ -12,6 +12,8 @@ public struct AccessSettings: Sendable, Equatable {
     public var showsStatusToAnyone = true
     /// Whether the registry challenges clients without credentials before they name an image.
     public var challenges = false
+    /// Whether clients with a private address may pull with an upstream registry's credentials without TLS.
+    public var acceptsPlaintextRegistryCredentials = false
     /// How long a correct password is accepted without being hashed again.
     public var rememberFor: Duration = .seconds(600)
 

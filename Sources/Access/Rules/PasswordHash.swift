@@ -77,6 +77,20 @@ public struct PasswordHash: Hashable, Sendable {
             parsing: String(decoding: text.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self))
     }
 
+    static let saltSize = Int(crypto_pwhash_SALTBYTES)
+
+    /// Returns the Base64 form of a secret's hash with a given salt, or nil if memory is short. Blocks like `make`.
+    /// The parameters are part of a stored format.
+    static func derive(_ secret: String, salt: [UInt8]) -> String? {
+        var hash = [UInt8](repeating: 0, count: 32)
+        let bytes = secret.utf8.map { CChar(bitPattern: $0) }
+        guard isReady, salt.count == saltSize,
+            crypto_pwhash(
+                &hash, 32, bytes, UInt64(bytes.count), salt, 3, 16 << 20, crypto_pwhash_ALG_ARGON2ID13) == 0
+        else { return nil }
+        return Base64.encode(hash)
+    }
+
     /// Returns whether this is the hash of `password`. Blocks for tens of milliseconds and uses 16 MiB.
     package func matches(_ password: String) -> Bool {
         let size = Int(crypto_pwhash_STRBYTES)

@@ -6,9 +6,9 @@ import Upstream
 /// Caches which upstream credentials grant access to which repository, so that cached private content is
 /// served only to clients that may read it (docs/access.md).
 ///
-/// Credentials are stored only as keyed hashes. When a verdict expires, the upstream is queried again; while
-/// it is unreachable, previously valid credentials stay valid for a grace period. The cache is in memory
-/// only, so all credentials are verified again after a restart.
+/// Verdicts are cached under keyed hashes. When a verdict expires, the upstream is queried again; while
+/// it is unreachable, previously valid credentials stay valid for a grace period. After a restart, all
+/// credentials are verified again, or looked up in the `CredentialHashStore` if the upstream is unreachable.
 public final class VerifiedCredentialCache: Sendable {
     public struct Configuration: Sendable, Equatable {
         /// How long an acceptance by the upstream is cached.
@@ -29,6 +29,8 @@ public final class VerifiedCredentialCache: Sendable {
 
     private enum Step {
         case known(Bool)
+        /// Too many verifications are running, or have failed for this address.
+        case throttled
         case join(OneShot<Bool>)
         case verify(OneShot<Bool>)
     }
@@ -41,6 +43,11 @@ public final class VerifiedCredentialCache: Sendable {
         var proofs: [KeyedHash.Value: OneShot<Bool>] = [:]
     }
 
+    /// How long saved credentials wait for the upstream's verdict before the upstream counts as unreachable.
+    private static let verdictTimeout = Duration.seconds(5)
+
+    package let store: CredentialHashStore?
+    package let reusable = ReusableCredentials()
     private let configuration: Configuration
     private let now: @Sendable () -> ContinuousClock.Instant
     private let hash = KeyedHash()
@@ -50,9 +57,15 @@ public final class VerifiedCredentialCache: Sendable {
         self.init(configuration, now: { .now })
     }
 
+    package convenience init(_ configuration: Configuration, store: CredentialHashStore?) {
+        self.init(configuration, store: store, now: { .now })
+    }
+
     package init(
-        _ configuration: Configuration, now: @escaping @Sendable () -> ContinuousClock.Instant
+        _ configuration: Configuration, store: CredentialHashStore? = nil,
+        now: @escaping @Sendable () -> ContinuousClock.Instant
     ) {
+        self.store = store
         self.configuration = configuration
         self.now = now
         state = Mutex(
@@ -82,23 +95,40 @@ public final class VerifiedCredentialCache: Sendable {
     /// - Parameters:
     ///   - client: the address that sent the credentials. After repeated failures, its credentials are not
     ///     tried upstream for a while.
+    ///   - isLimited: false for the node's own credentials, whose failures are not guesses.
     ///   - verify: requests content of the repository with these credentials, and returns if the upstream
     ///     serves it. Status 401, 403 or 404 rejects the credentials, but 404 rejects only this call if they
     ///     were valid before. Any other failure means that the upstream is unreachable.
     public func admits(
         _ credential: UpstreamCredential, to repository: Repository, client: String? = nil,
+        isLimited: Bool = true,
         verify: @escaping @Sendable () async throws(UpstreamFailure) -> Void
     ) async -> Bool {
         let key = key(credential, repository)
-        let address = AddressBlock(client)
+        let address = isLimited ? AddressBlock(client) : nil
         switch step(key, address) {
         case .known(let verdict): return verdict
+        case .throttled:
+            guard await store?.isNewGuess(credential, for: repository) == false else { return false }
+            return await isSaved(credential, repository)
         case .join(let proof): return (try? await proof.value()) ?? false
         case .verify(let proof):
             Task.detached {
+                let isNewGuess = await self.store?.isNewGuess(credential, for: repository) == true
+                let timeout = Task {
+                    try await Task.sleep(for: Self.verdictTimeout)
+                    if await self.isSaved(credential, repository), !Task.isCancelled { proof.fulfil(true) }
+                }
                 var failure: UpstreamFailure?
                 do throws(UpstreamFailure) { try await verify() } catch { failure = error }
-                proof.fulfil(self.judge(failure, key, address))
+                timeout.cancel()
+                if failure == nil { await self.save(credential, to: repository) }
+                let isSaved = await self.isSaved(credential, repository)
+                let verdict = self.judge(failure, key, address, isSaved: isSaved, isNewGuess: isNewGuess)
+                if !verdict, self.isRefused(credential, to: repository) {
+                    await self.forget(credential, repository)
+                }
+                proof.fulfil(verdict)
             }
             return (try? await proof.value()) ?? false
         }
@@ -108,6 +138,27 @@ public final class VerifiedCredentialCache: Sendable {
     public func refused(_ credential: UpstreamCredential, to repository: Repository) {
         let key = key(credential, repository)
         state.withLock { refuse(key, &$0) }
+        Task.detached { await self.forget(credential, repository) }
+    }
+
+    /// Returns whether the upstream has recently rejected the credentials.
+    package func isRefused(_ credential: UpstreamCredential, to repository: Repository) -> Bool {
+        let key = key(credential, repository)
+        return state.withLock { $0.refused.value(for: key, now: now()) != nil }
+    }
+
+    /// Saves credentials that the upstream has just accepted, for use during an outage.
+    package func save(_ credential: UpstreamCredential, to repository: Repository) async {
+        await store?.insert(credential, for: repository, grace: configuration.grace)
+    }
+
+    private func isSaved(_ credential: UpstreamCredential, _ repository: Repository) async -> Bool {
+        await store?.contains(credential, for: repository, grace: configuration.grace) == true
+    }
+
+    private func forget(_ credential: UpstreamCredential, _ repository: Repository) async {
+        reusable.refused(credential, for: repository)
+        await store?.remove(credential, for: repository)
     }
 
     private func key(_ credential: UpstreamCredential, _ repository: Repository) -> KeyedHash.Value {
@@ -117,7 +168,7 @@ public final class VerifiedCredentialCache: Sendable {
         }
     }
 
-    private func step(_ key: KeyedHash.Value, _ address: AddressBlock) -> Step {
+    private func step(_ key: KeyedHash.Value, _ address: AddressBlock?) -> Step {
         let now = now()
         return state.withLock { state in
             let proven = state.proven.value(for: key, now: now)
@@ -125,35 +176,38 @@ public final class VerifiedCredentialCache: Sendable {
             if state.refused.value(for: key, now: now) != nil { return .known(false) }
             if let proof = state.proofs[key] { return .join(proof) }
             guard state.proofs.count < configuration.proofsAtMost,
-                proven != nil || state.guesses.consumeAttempt(address, now: now) == nil
-            else { return .known(proven != nil) }
+                proven != nil || address.flatMap({ state.guesses.consumeAttempt($0, now: now) }) == nil
+            else { return proven != nil ? .known(true) : .throttled }
             let proof = OneShot<Bool>()
             state.proofs[key] = proof
             return .verify(proof)
         }
     }
 
-    private func judge(_ failure: UpstreamFailure?, _ key: KeyedHash.Value, _ address: AddressBlock) -> Bool {
+    private func judge(
+        _ failure: UpstreamFailure?, _ key: KeyedHash.Value, _ address: AddressBlock?, isSaved: Bool,
+        isNewGuess: Bool
+    ) -> Bool {
         let now = now()
         return state.withLock { state in
             state.proofs[key] = nil
+            let wasValid = isSaved || state.proven.value(for: key, now: now) != nil
             switch failure {
             case nil:
                 state.refused.remove(key)
                 state.proven.set(now, for: key, until: now + max(configuration.grace, configuration.freshFor))
-                state.guesses.refundAttempt(address, now: now)
+                if let address { state.guesses.refundAttempt(address, now: now) }
                 return true
-            case .refused(let refusal)
-            where refusal.isNotFound && state.proven.value(for: key, now: now) != nil:
+            case .refused(let refusal) where refusal.isNotFound && wasValid:
                 // The requested content is gone, but the rest of the repository may still be accessible.
                 return false
             case .refused(let refusal) where [401, 403, 404, 410].contains(refusal.status):
                 refuse(key, &state)
                 return false
             default:
-                // An upstream outage does not count as a failed attempt.
-                state.guesses.refundAttempt(address, now: now)
-                return state.proven.value(for: key, now: now) != nil
+                // An upstream outage does not count as a failed attempt, but a guess at the saved hashes does.
+                if let address, wasValid || !isNewGuess { state.guesses.refundAttempt(address, now: now) }
+                return wasValid
             }
         }
     }

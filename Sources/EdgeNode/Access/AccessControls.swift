@@ -48,7 +48,12 @@ struct AccessControls: Sendable {
             throw CommandFailure(.unavailable, "cannot start password verification: \(error)")
         }
         self.verifiedCredentials =
-            verifiedCredentials ?? VerifiedCredentialCache(configuration.access.verifiedCredentials)
+            verifiedCredentials
+            ?? VerifiedCredentialCache(
+                configuration.access.verifiedCredentials,
+                store: CredentialHashStore(
+                    file: DataDirectory(configuration.node.dataDirectory).credentialHashes,
+                    logger: output.logger("access")))
         for message in secrets.access.unknownNames {
             output.logger("access").warning("unknown name in the access configuration: \(message)")
         }

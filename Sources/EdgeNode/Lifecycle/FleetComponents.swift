@@ -1,3 +1,4 @@
+import Access
 import ChunkStore
 import DeltaTransfer
 import Enrollment
@@ -53,6 +54,8 @@ struct FleetComponents: Sendable {
             Self.environment(serving, persistent, keeper),
             logger: logger)
         serving.enrollment.connect { [service] in service.headOfficeURLs }
+        serving.clients.accessControls.verifiedCredentials.store?.connect { [keeper] in await keeper.keeps($0)
+        }
     }
 
     /// Applies a new configuration.
@@ -149,10 +152,13 @@ struct FleetComponents: Sendable {
         async let sharing: Void = sharePins(
             persistent.hosting.content, logger: persistent.output.logger("hosting"))
         let logger = persistent.output.logger("keep")
+        let secrets = PullSecrets(settings)
+        var prefetcher = Self.prefetcher(serving, persistent)
+        prefetcher.content = serving.content(for: keeper, secrets: secrets)
         // The files are read at every interval.
         let logged = Mutex(Set<String>())
         await keeper.run(
-            ImageKeeper.Plan(settings, prefetcher: Self.prefetcher(serving, persistent)) {
+            ImageKeeper.Plan(settings, prefetcher: prefetcher, pullSecrets: secrets) {
                 try settings.images(names) { warning in
                     if logged.withLock({ $0.insert(warning).inserted }) {
                         logger.warning("keep.images: \(warning)")

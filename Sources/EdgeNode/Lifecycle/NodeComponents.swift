@@ -282,12 +282,15 @@ final class NodeComponents: Sendable {
     func renew(_ configuration: NodeConfiguration, prepare: () async throws -> Void) async throws {
         let secrets = try await NodeSecrets.readAside(for: configuration)
         let last = serving.withLock { $0 }
+        let verified = last.clients.accessControls.verifiedCredentials
         let isSame = last.configuration.access.verifiedCredentials == configuration.access.verifiedCredentials
         let clients = try await ServingClients(
             configuration, secrets: secrets, commandSecret: persistent.commandSecret,
             logins: persistent.logins,
             output: persistent.output,
-            verifiedCredentials: isSame ? last.clients.accessControls.verifiedCredentials : nil)
+            verifiedCredentials: isSame
+                ? verified
+                : VerifiedCredentialCache(configuration.access.verifiedCredentials, store: verified.store))
         let next: ServingComponents
         do {
             next = try await ServingComponents(

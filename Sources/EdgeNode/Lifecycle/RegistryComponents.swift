@@ -27,6 +27,10 @@ struct RegistryComponents: Sendable {
         hosting: HostingService, output: LogOutput
     ) throws(CommandFailure) {
         directory = try configuration.registryDirectory(secrets.registries)
+        if configuration.siteProfile != nil, directory.containerd != nil {
+            // The site's rule is meant for content from the head office, not for images fetched with pull secrets.
+            accessControls.access.requireLogin { [directory] in directory.discovered($0) != nil }
+        }
         let logger = output.logger("registry")
         do throws(UpstreamClientError) {
             client = try RegistryClient(

@@ -24,6 +24,8 @@ package struct DataDirectory: Sendable {
     package var fleet: String { path + "/fleet" }
     /// The owners of the pins that the node creates itself.
     package var managedPins: String { path + "/pins.json" }
+    /// The hashes of the client credentials that registries have accepted.
+    package var credentialHashes: String { path + "/verified-credentials.json" }
     /// When the images of `[keep]` were last in use.
     package var keptImages: String { path + "/keep.json" }
     /// The keys of OIDC providers, and revoked logins.

@@ -8,6 +8,7 @@ import RegistryCore
 import Routing
 import StatusReport
 import Support
+import Upstream
 
 /// Finds the content of mirrored and hosted repositories, for HTTP requests, deltas and `LocalContentService`.
 struct ImageLookup: Sendable {
@@ -20,6 +21,8 @@ struct ImageLookup: Sendable {
     let hosted: PushEndpoint?
     let audit: any AuditLog
     let failures: ServingFailures
+    /// Set only for the lookups of `[keep]`.
+    var pullSecrets: (@Sendable (Repository) -> [UpstreamCredential])?
 
     /// Returns nil for a mirrored repository.
     private func host(of admitted: AdmittedRequest) async throws(RegistryError) -> PushEndpoint? {
@@ -89,12 +92,44 @@ struct ImageLookup: Sendable {
                 guard !admitted.lacksCertificateAccess else { throw admitted.privacyError }
                 let isInternal = if case .client = caller { false } else { true }
                 await discovery.prepare(admitted, isInternal: isInternal)
-                return try await lookup(admitted)
+                return try await tryingPullSecrets(admitted, lookup)
             } catch {
                 record(error, admitted)
                 throw error
             }
         }
+    }
+
+    /// Returns the request as a client with each of the repository's pull secrets would send it. Such a request
+    /// shares its downloads with the pods that have the same secret.
+    private func withPullSecrets(_ admitted: AdmittedRequest) -> [AdmittedRequest] {
+        guard let pullSecrets, admitted.upstream.passesCredentials, !admitted.upstream.wantsCertificate
+        else { return [] }
+        var seen = Set<UpstreamCredential>()
+        return pullSecrets(admitted.repository).filter {
+            seen.insert($0).inserted
+                && !manifests.access.verifiedCredentials.isRefused($0, to: admitted.repository)
+        }.map {
+            AdmittedRequest(
+                request: admitted.request, target: admitted.target,
+                admission: Admission(user: Admission.command.user, foreignCredential: $0))
+        }
+    }
+
+    /// Runs a lookup with each pull secret until one has access, and then with the caller's own rights.
+    private func tryingPullSecrets<Value>(
+        _ admitted: AdmittedRequest, _ lookup: (AdmittedRequest) async throws(RegistryError) -> Value
+    ) async throws(RegistryError) -> Value {
+        var failure: RegistryError?
+        for attempt in withPullSecrets(admitted) {
+            do { return try await lookup(attempt) } catch {
+                if error.code == .unauthorized || error.code == .denied { continue }
+                failure = error
+                // Some registries hide a repository from an account without access.
+                if error.status != .notFound { break }
+            }
+        }
+        do { return try await lookup(admitted) } catch { throw failure ?? error }
     }
 
     /// Finds content for a caller, or starts its download.
@@ -106,6 +141,9 @@ struct ImageLookup: Sendable {
             case .manifest(let reference):
                 let (content, stale) = try await manifest(reference, admitted)
                 await manifests.record(content, admitted)
+                for client in withPullSecrets(admitted) {
+                    await manifests.verifyCredentials(of: client, for: content.reference)
+                }
                 return OpenedContent(content, stale: stale)
             case .blob(let digest):
                 guard case .body(let body) = try await blob(digest, admitted) else {

@@ -12,7 +12,7 @@ final class ManifestEndpoint: Sendable {
     /// A manifest that the client may read and that the policy allows.
     typealias Found = (content: NamedContent, stale: Staleness?)
 
-    private let access: RepositoryAccess
+    let access: RepositoryAccess
     private let names: NamePuller
     private let manifests: ManifestFetch
     private let manifestStore: ManifestStore
@@ -91,6 +91,12 @@ final class ManifestEndpoint: Sendable {
         try await access.obey(
             .manifest(admitted.repository, tag: tag, found.content.reference.digest), admitted)
         return found
+    }
+
+    /// Verifies a client's credentials for a manifest, so that they are known during an outage.
+    func verifyCredentials(of admitted: AdmittedRequest, for link: Reference) async {
+        _ = await access.mayHave(
+            link, admitted, probe: manifests.probe(.digest(link.digest), of: admitted.repository))
     }
 
     // MARK: by tag

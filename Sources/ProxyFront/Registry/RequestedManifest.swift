@@ -207,6 +207,11 @@ struct RequestedManifest: RegistryResource {
 
     func stored(_ content: NamedContent, as requester: UpstreamIdentity?) {
         if requester != nil { tagsInUse.record(name.text, isDeleted: false) }
+        if case .client(let credential) = requester, case .tag = reference,
+            content.reference.access == .private
+        {
+            access.accepted(credential, admitted)
+        }
         guard let requester, content.source != .local else { return }
         RequestChain.detached { await linker.linkParts(of: content, for: admitted, as: requester) }
     }

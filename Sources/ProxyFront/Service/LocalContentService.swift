@@ -9,6 +9,7 @@ import OCI
 import PullThrough
 import RegistryCore
 import Support
+import Upstream
 
 /// The node's `ContentService`. It runs the same lookups as HTTP requests that miss the cache.
 package struct LocalContentService: ContentService {
@@ -18,6 +19,8 @@ package struct LocalContentService: ContentService {
         case module(GoRequest)
     }
 
+    /// Registry credentials to try before the node's own. A service that has them must not serve clients.
+    package var pullSecrets: (@Sendable (Repository) -> [UpstreamCredential])?
     private let images: ImageLookup
     let modules: GoModuleResponder
     private let imageGate, moduleGate: NameGate?
@@ -122,7 +125,9 @@ package struct LocalContentService: ContentService {
     }
 
     private func lookup(for asked: RegistryRequest) async throws -> ImageLookup {
-        try await imageGate?.successor(for: asked)?.lookup(for: asked) ?? images
+        var lookup = try await imageGate?.successor(for: asked)?.lookup(for: asked) ?? images
+        lookup.pullSecrets = pullSecrets
+        return lookup
     }
 
     private func run<Value>(as caller: Caller, _ options: FetchOptions, _ body: () async throws -> Value)

@@ -73,7 +73,9 @@ package struct AdmittedRequest: Sendable {
 
     /// The error for content that this client may not read.
     package var privacyError: RegistryError {
-        RegistryError(admission.refusal(ofPrivate: "\(repository)", to: request))
+        RegistryError(
+            admission.refusal(
+                ofPrivate: "\(repository)", to: request, passesCredentials: upstream.passesCredentials))
     }
 }
 

@@ -13,7 +13,7 @@ package final class RepositoryAccess: Sendable {
     package typealias Probe = @Sendable (UpstreamIdentity) async throws(UpstreamFailure) -> Void
 
     private let policy: any PolicyControl
-    private let verifiedCredentials: VerifiedCredentialCache
+    package let verifiedCredentials: VerifiedCredentialCache
     private let manifestStore: ManifestStore
     package let links: RepositoryLinks
     /// The known visibility of repositories. Downloads from public repositories are shared; private ones use
@@ -89,9 +89,24 @@ package final class RepositoryAccess: Sendable {
     private func isVerified(
         _ credential: UpstreamCredential, _ admitted: AdmittedRequest, probe: @escaping Probe
     ) async -> Bool {
-        await verifiedCredentials.admits(
-            credential, to: admitted.repository, client: admitted.request.client
+        let isValid = await verifiedCredentials.admits(
+            credential, to: admitted.repository, client: admitted.request.client,
+            isLimited: admitted.admission.user != Admission.command.user
         ) { () async throws(UpstreamFailure) in try await probe(.client(credential)) }
+        if isValid { offerForReuse(credential, admitted) }
+        return isValid
+    }
+
+    /// Records that the upstream has resolved a private tag with a client's credentials. A runtime that already has
+    /// the image sends no further request by which they could be verified.
+    package func accepted(_ credential: UpstreamCredential, _ admitted: AdmittedRequest) {
+        offerForReuse(credential, admitted)
+        Task.detached { await self.verifiedCredentials.save(credential, to: admitted.repository) }
+    }
+
+    private func offerForReuse(_ credential: UpstreamCredential, _ admitted: AdmittedRequest) {
+        guard admitted.request.isLoopback, admitted.admission.user == nil else { return }
+        verifiedCredentials.reusable.accepted(credential, for: admitted.repository)
     }
 
     /// Returns whether private content that peers link to the repository may be fetched for the requester.

@@ -1,4 +1,5 @@
 import ChunkStore
+import ContentAPI
 import FeatureSettings
 import Logging
 import OCI
@@ -16,12 +17,14 @@ package actor ImageKeeper {
         let listed: @Sendable () throws -> [String]
         /// Returns the pause image in containerd's configuration, or nil if it names none. Blocks.
         package var configuredPauseImage: (@Sendable () throws -> String?)?
+        let pullSecrets: PullSecrets?
 
         package init(
-            _ settings: KeepSettings, prefetcher: Prefetcher,
+            _ settings: KeepSettings, prefetcher: Prefetcher, pullSecrets: PullSecrets? = nil,
             listed: @escaping @Sendable () throws -> [String]
         ) {
             (self.settings, self.prefetcher, self.listed) = (settings, prefetcher, listed)
+            self.pullSecrets = pullSecrets
         }
     }
 
@@ -53,6 +56,8 @@ package actor ImageKeeper {
     private let pins: ManagedPins
     private let file: StateFile
     private let logger: Logger
+    private var watcher: KubernetesWatcher?
+    private var hasNewCredentials = false
     /// By pin.
     private var entries: [String: Entry] = [:]
     private var results: [String: (failure: String?, due: ContinuousClock.Instant)] = [:]
@@ -93,6 +98,9 @@ package actor ImageKeeper {
         let watcher = plan.settings.watchesKubernetes ? KubernetesWatcher(plan.settings.kubernetes) : nil
         async let watching: Void? = watcher?.run()
         async let completing: Void = fetchOptionalParts(plan.prefetcher)
+        async let reading: Void? = plan.pullSecrets?.run { await self.credentialsChanged() }
+        self.watcher = watcher
+        await plan.pullSecrets?.waitUntilRead()
         while !Task.isCancelled {
             let cluster = watcher?.state.value
             await update(plan, cluster)
@@ -101,11 +109,23 @@ package actor ImageKeeper {
             let pause = min(plan.settings.interval, .seconds(60), retry ?? .seconds(60))
             try? await Task.sleep(for: watcher == nil ? pause : min(pause, .seconds(1)))
             _ = try? await watcher?.state.wait(within: pause) {
-                $0.images != images || $0.isComplete != isComplete
+                $0.images != images || $0.isComplete != isComplete || $0.wakeUps != cluster?.wakeUps
             }
         }
         await watching
         await completing
+        await reading
+    }
+
+    /// Makes all images due, so that failed ones are retried and new credentials are verified for stored ones.
+    package func credentialsChanged() {
+        hasNewCredentials = true
+        watcher?.state.update { $0.wakeUps += 1 }
+    }
+
+    /// Returns whether an image of the repository is kept. Unlike `namesInUse`, this is known right after a restart.
+    package func keeps(_ repository: Repository) -> Bool {
+        entries.keys.contains { RepositoryKey($0)?.value == repository }
     }
 
     private func update(_ plan: Plan, _ cluster: KubernetesWatcher.State?) async {
@@ -119,6 +139,10 @@ package actor ImageKeeper {
         // The other images were imported into the runtime. They are kept if a registry has them too.
         let required = pauseImages.union(cluster?.pulledImages ?? []).filter { !$0.hasPrefix("localhost/") }
             .union(listed)
+        problems += plan.pullSecrets?.problems ?? []
+        if hasNewCredentials {
+            (results, hasNewCredentials) = (results.mapValues { ($0.failure, .now) }, false)
+        }
         retries = retries.filter { names.contains($0.key) }
         results = results.filter { names.contains($0.key) }
         completed = completed.filter { names.contains($0.key) }
@@ -134,7 +158,7 @@ package actor ImageKeeper {
             // All images are pinned before any is downloaded, so that no download evicts another.
             var pinned: [(name: String, images: [ImageReference])] = []
             for name in names.sorted() where results[name].map({ $0.due <= .now }) ?? true {
-                do { pinned.append((name, try await pin(name, plan.prefetcher))) } catch {
+                do { pinned.append((name, try await pin(name, among: names, plan.prefetcher))) } catch {
                     if Task.isCancelled { return }
                     fail(name, error)
                 }
@@ -224,10 +248,28 @@ package actor ImageKeeper {
             + ", so the cached image is served; push it again or deploy another tag"
     }
 
-    private func pin(_ name: String, _ prefetcher: Prefetcher) async throws -> [ImageReference] {
+    private func pin(_ name: String, among names: Set<String>, _ prefetcher: Prefetcher) async throws
+        -> [ImageReference]
+    {
         var resolved: [ImageReference] = []
         for image in try await prefetcher.images(selectedBy: name) {
-            resolved.append(try await prefetcher.resolve(image, revalidates: false).0)
+            do {
+                resolved.append(try await prefetcher.resolve(image, revalidates: false).0)
+            } catch let error as ContentFailure
+                where watcher != nil && [.unauthorized, .denied].contains(error.kind)
+            {
+                // Without credentials the tag cannot be resolved, but a peer may have the digest that a pod runs.
+                if let running = names.filter({ $0.hasPrefix(name + "@") }).min(),
+                    let found = try? await prefetcher.resolve(
+                        prefetcher.directory.image(parsing: running), revalidates: false)
+                {
+                    resolved.append(found.0)
+                    continue
+                }
+                throw Prefetcher.Failure(
+                    "\(error); if the image needs a pull secret, name a valid one in the chart's value pullSecrets (keep.pull_secrets)"
+                )
+            }
         }
         var next = entries
         for image in resolved {

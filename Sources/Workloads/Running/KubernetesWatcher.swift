@@ -29,6 +29,8 @@ final class KubernetesWatcher: Sendable {
         /// The images of each object, by resource and UID. A failed list leaves the last ones in place.
         var objects: [String: [String: Usage]] = [:]
         var failures: [String: String] = [:]
+        /// Incremented to wake the task that waits for changes.
+        var wakeUps = 0
 
         var images: Set<String> {
             objects.values.lazy.flatMap(\.values).reduce(into: []) { $0.formUnion($1.images) }
