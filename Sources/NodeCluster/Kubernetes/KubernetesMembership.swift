@@ -210,6 +210,8 @@ package struct KubernetesMembership: Sendable {
     private func apply(_ change: Change) throws {
         if (try? ClusterMembership.read(files.membership))?.root != change.token.root {
             try files.removeIfGenerated()
+            // A running node saves its gossip state again after the operator has removed the directory.
+            unlink(files.state)
         }
         try files.create()
         try change.keys?.installRootKey(in: files)

@@ -16,6 +16,8 @@ package struct ClusterAddresses: Sendable {
 
     private let settings: ClusterSettings
     private let port: UInt16
+    /// The seeds at startup.
+    let initial: [(address: String, node: NodeID?)]
     /// Shared by all copies of this value.
     private let seeds: Watched<[(address: String, node: NodeID?)]>
     /// The last resolved addresses of each seed host name. A host can have several, both IPv4 and IPv6.
@@ -26,10 +28,8 @@ package struct ClusterAddresses: Sendable {
     package init(_ settings: ClusterSettings, seeds: [(address: String, node: NodeID?)] = []) {
         self.settings = settings
         port = UInt16(clamping: settings.listen.port)
-        self.seeds = Watched(seeds)
+        (initial, self.seeds) = (seeds, Watched(seeds))
     }
-
-    var configured: [(address: String, node: NodeID?)] { seeds.value }
 
     func replaceSeeds(_ new: [(address: String, node: NodeID?)]) { seeds.update { $0 = new } }
 
@@ -72,7 +72,11 @@ package struct ClusterAddresses: Sendable {
 
     /// Reports address changes to the gossip service until the task is cancelled.
     package mutating func follow(_ gossip: GossipService, logger: Logger) async {
-        var told = (own: gossip.certifiedRecord.record.endpoints, seeds: known)
+        // The seeds may have been replaced since the gossip service was bound.
+        var told = (
+            own: gossip.certifiedRecord.record.endpoints,
+            seeds: seeds.value.elementsEqual(initial, by: ==) ? known : []
+        )
         func tell(_ addresses: ClusterAddresses) {
             let own = addresses.own(told: told.own)
             let now = (own: own.isEmpty ? told.own : own, seeds: addresses.known)

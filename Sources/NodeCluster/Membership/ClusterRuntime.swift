@@ -26,7 +26,6 @@ package final class ClusterRuntime: Sendable {
     let hasSeeds: Bool
     /// Empty outside Kubernetes.
     let pods: Watched<PodAddresses>
-    private let initialSeeds: [(address: String, node: NodeID?)]
     private let connections: PeerConnections
     private let pieceLists: PieceListStore
     private let identity: SessionIdentity
@@ -73,7 +72,6 @@ package final class ClusterRuntime: Sendable {
         (self.identity, self.limits, self.settings, self.host) = (identity, limits, settings, host)
         (self.credentials, self.revocations, self.logger) = (credentials, revocations, logger)
         (self.addresses, hasSeeds) = (addresses, !addresses.known.isEmpty)
-        initialSeeds = addresses.configured
         pods = Watched(
             settings.kubernetesSecret.flatMap { _ in PodAddresses.read(from: files) } ?? PodAddresses())
         running = Running()
@@ -254,6 +252,7 @@ package final class ClusterRuntime: Sendable {
             default: break
             }
         }
+        usePodsAsSeeds()
         let (addresses, logger) = (addresses, logger)
         await running.begin(server, inventory) {
             var addresses = addresses
@@ -289,13 +288,16 @@ package final class ClusterRuntime: Sendable {
             current: Set(hosts.compactMap { Endpoint(host: $0, port: port)?.description }))
         next.removed = last.current.union(last.removed).subtracting(next.current)
             .intersection(gossip.members.map(\.endpoint.description))
-        if settings.members.isEmpty {
-            let others = next.current.subtracting([gossip.endpoint.description]).sorted()
-            addresses.replaceSeeds(initialSeeds + others.prefix(ClusterToken.seedLimit).map { ($0, nil) })
-        }
         guard next != last else { return }
         pods.update { [next] in $0 = next }
+        usePodsAsSeeds()
         try await PodAddresses.file(in: files).save(json: next)
+    }
+
+    private func usePodsAsSeeds() {
+        guard settings.members.isEmpty else { return }
+        let others = pods.value.current.subtracting([gossip.endpoint.description]).sorted()
+        addresses.replaceSeeds(addresses.initial + others.prefix(ClusterToken.seedLimit).map { ($0, nil) })
     }
 
     /// The peers, except for the machines that were removed from Kubernetes.
