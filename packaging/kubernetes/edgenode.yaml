@@ -84,7 +84,7 @@ metadata:
   namespace: edgenode
   labels: {app.kubernetes.io/name: edgenode, app.kubernetes.io/instance: edgenode}
 rules:
-  - {apiGroups: [""], resources: [secrets], resourceNames: [edgenode-cluster], verbs: [get, update]}
+  - {apiGroups: [""], resources: [secrets], resourceNames: [edgenode-cluster], verbs: [get, patch]}
   - {apiGroups: [""], resources: [pods], verbs: [list]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -183,6 +183,10 @@ spec:
           env:
             - name: SSL_CERT_DIR
               value: /run/host-ca
+            - name: POD_IP
+              valueFrom:
+                fieldRef:
+                  fieldPath: status.podIP
           securityContext:
             runAsNonRoot: true
             runAsUser: 65532

@@ -15,6 +15,7 @@ terminationMessagePolicy: FallbackToLogsOnError
     {{- $env = prepend $env (dict "name" "SSL_CERT_DIR" "value" "/run/host-ca") }}
   {{- end }}
 {{- end }}
+{{- $env = append $env (dict "name" "POD_IP" "valueFrom" (dict "fieldRef" (dict "fieldPath" "status.podIP"))) }}
 {{- with $env }}
 env: {{- toYaml . | nindent 2 }}
 {{- end }}

@@ -13,7 +13,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{ include "edgenode.labels" . }}
 rules:
-  - {apiGroups: [""], resources: [secrets], resourceNames: [{{ .Release.Name }}-cluster], verbs: [get, update]}
+  - {apiGroups: [""], resources: [secrets], resourceNames: [{{ .Release.Name }}-cluster], verbs: [get, patch]}
   - {apiGroups: [""], resources: [pods], verbs: [list]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
