@@ -311,6 +311,7 @@ let package = Package(
                 "GoGit", "OCIClient", "DeltaTransfer", "Sigstore", "BucketStore", "Webhooks", "Replication",
                 "ProxyFront", "NodeConfig", "Selectors", "Logging", "NIOCore", "NIOPosix", "FeatureSettings",
             ], compact),
+        library("ContainerdConfig", ["Support", "Upstream", "NodeConfig"], compact),
         library("NodeLogging", ["Support", "PullThrough", "NodeConfig", "NodeEnvironment", "Logging"]),
         library(
             "NodeCluster",
@@ -362,7 +363,7 @@ let package = Package(
         program(
             "EdgeNode",
             [
-                "ContentAdmin", "SiteInventory", "Enrollment", "Kubernetes",
+                "ContainerdConfig", "ContentAdmin", "SiteInventory", "Enrollment", "Kubernetes",
                 "Support", "ContentAPI", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore",
                 "NodeEnvironment", "NodeLogging", "NodeCluster", "NodeHealth", "ClientConfig",
                 "PeerExchange",

@@ -2,8 +2,8 @@ import CTOMLParser
 import Support
 
 /// A TOML value and its line number.
-struct TOMLNode: Sendable {
-    enum Value: Sendable {
+package struct TOMLNode: Sendable {
+    package enum Value: Sendable {
         case string(String)
         case integer(Int)
         case number(Double)
@@ -26,13 +26,13 @@ struct TOMLNode: Sendable {
         }
     }
 
-    var value: Value
+    package var value: Value
     /// Counted from 1; nil if unknown.
-    var line: Int?
+    package var line: Int?
 
     /// Parses a document into its root table.
     /// - Throws: A `ConfigurationIssue` with the line of the first syntax error.
-    static func parse(_ text: String) throws(ConfigurationIssue) -> TOMLNode {
+    package static func parse(_ text: String) throws(ConfigurationIssue) -> TOMLNode {
         // The parser takes a C string, so it would silently ignore everything after a zero byte.
         if let zero = text.utf8.firstIndex(of: 0) {
             let line = text.utf8[..<zero].count { $0 == UInt8(ascii: "\n") } + 1

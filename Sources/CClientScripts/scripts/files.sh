@@ -32,6 +32,10 @@ names_node() {
 # put PATH TEXT: writes a file. One that the script has not written is replaced only with consent.
 put() {
     file=$root$1 text=$2
+    if grep -qsx '# BEGIN edgenode' "$file"; then
+        say "$file is managed by the Helm chart and was not changed"
+        return
+    fi
     settle
 }
 settle() {

@@ -34,7 +34,7 @@ struct EdgeNodeCommand: AsyncParsableCommand {
             PublishCommand.self, BackupCommand.self, RestoreCommand.self, BucketCommand.self,
             InventoryCommand.self, ClusterCommand.self, JoinCommand.self, PeersCommand.self,
             DoctorCommand.self, AlarmsCommand.self, TopCommand.self,
-            KeyCommand.self, TLSCommand.self, DataFolderCommand.self,
+            KeyCommand.self, TLSCommand.self, DataFolderCommand.self, KubernetesCommand.self,
             PasswordCommand.self, TokenCommand.self, LoginCommand.self, LogoutCommand.self,
             CredentialsCommand.self, ScanCommand.self, SignatureCommand.self,
             ClientConfigCommand.self, ConfigCommand.self, VersionCommand.self,

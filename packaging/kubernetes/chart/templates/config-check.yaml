@@ -24,20 +24,7 @@ spec:
   {{- include "edgenode.pod" . | nindent 2 }}
   restartPolicy: Never
   terminationGracePeriodSeconds: 1
-  {{- with (.Values.affinity | default dict).nodeAffinity }}
-  affinity: {nodeAffinity: {{ toJson . }}}
-  {{- end }}
-  tolerations:
-    # The check must avoid machines that are down. This entry matches no taint, and suppresses the default toleration.
-    - {key: node.kubernetes.io/unreachable, value: never, effect: NoExecute}
-    {{- range .Values.tolerations }}
-    {{- if not .key }}
-    - {operator: Exists, effect: NoSchedule}
-    - {key: CriticalAddonsOnly, operator: Exists}
-    {{- else if ne .key "node.kubernetes.io/unreachable" }}
-    - {{ toJson . }}
-    {{- end }}
-    {{- end }}
+  {{- include "edgenode.hookPlacement" . | trim | nindent 2 }}
   containers:
     - name: check
       args: [config, check]

@@ -1,0 +1,199 @@
+import Glibc
+import Support
+
+/// containerd's directory of registry settings (docs/containerd.md). All methods block.
+///
+/// containerd uses only the first directory that exists for a registry: its own, then `_default`, then those in the
+/// later entries of `config_path`. In that directory, a `hosts.toml` replaces the certificate files.
+package struct HostsDirectory {
+    private static let fallback = "_default"
+    private static let createdComment = "# edgenode created this directory."
+
+    private let path: String
+    private let log: (String) -> Void
+    private var caCopy: String { path + "/edgenode-ca.crt" }
+
+    /// - Parameter log: receives a line for each changed file.
+    package init(_ path: String, log: @escaping (String) -> Void = { _ in }) {
+        self.path = path.count > 1 && path.hasSuffix("/") ? String(path.dropLast()) : path
+        self.log = log
+    }
+
+    /// Puts the mirrors first for all registries. A file that cannot be changed safely is left as it is and reported.
+    /// - Parameter ca: the PEM certificates with which containerd verifies the mirrors.
+    package func configure(_ mirrors: [MirrorEndpoint], ca: [UInt8]?, configDirectory: String)
+        -> ContainerdReport
+    {
+        var report = ContainerdReport(hostsDirectory: path)
+        var config: DaemonConfig?
+        do { config = try DaemonConfig(directory: configDirectory) } catch {
+            report.problems.append(
+                "cannot tell whether config_path is set: \(error); fix the file and restart containerd and this pod, or "
+                    + DaemonConfig.otherRuntimeAdvice)
+        }
+        report.sandboxImage = config?.sandboxImage
+        var usable: [MirrorEndpoint] = []
+        for mirror in mirrors where !usable.contains(mirror) {
+            if mirror.isIPv6, config?.version ?? 1 < 3 {
+                report.problems.append(
+                    "the mirror \(mirror.origin) is not used, because containerd 1.x cannot parse an IPv6 address in "
+                        + "hosts.toml; use containerd 2 with a version 3 configuration (containerd config migrate)"
+                )
+            } else {
+                usable.append(mirror)
+            }
+        }
+        do {
+            try HostFiles.createDirectory(path)
+            if let problem = config?.problem(using: path) { report.problems.append(problem) }
+            // containerd fails every pull while a CA file is missing, so it gets a copy that outlives the pod.
+            if let ca { try HostFiles.write(ca, to: caCopy) }
+            let sources = try certificateSources(config?.hostsDirectories ?? [], problems: &report.problems)
+            // `_default` is last, because it hides the directories that are not converted yet.
+            for name in sources.keys.sorted().filter({ $0 != Self.fallback }) + [Self.fallback] {
+                guard let source = sources[name] else { continue }
+                do { try add(usable, to: name, certificatesIn: source, caFile: ca.map { _ in caCopy }) } catch
+                {
+                    report.problems.append(
+                        "cannot add the mirrors to \(file(name)): \(error); fix it and restart this pod")
+                }
+            }
+        } catch {
+            report.problems.append("\(error); fix it and restart this pod")
+        }
+        return report
+    }
+
+    /// Removes the managed blocks, and the files that `client-config` wrote for `mirrors`.
+    /// - Returns: the failures.
+    package func restore(_ mirrors: [MirrorEndpoint]) throws -> [String] {
+        guard HostFiles.exists(path) else { return [] }
+        var failures: [String] = []
+        for name in try HostFiles.subdirectories(of: path) {
+            do { try remove(mirrors, from: name) } catch {
+                failures.append("cannot restore \(file(name)): \(error)")
+            }
+        }
+        if failures.isEmpty { try HostFiles.remove(caCopy) }
+        return failures
+    }
+
+    /// The files that are known to lack the block. The node's user cannot read all files.
+    var unmanagedFiles: [String] {
+        guard let names = try? HostFiles.subdirectories(of: path) else { return [] }
+        return Set(names + [Self.fallback]).sorted().map(file).filter { file in
+            guard let hosts = try? HostsFile(HostFiles.read(file) ?? []) else { return false }
+            return hosts.block == nil && !hosts.original.starts(with: "# \(file)\n".utf8)
+        }
+    }
+
+    private func file(_ name: String) -> String { "\(path)/\(name)/hosts.toml" }
+
+    /// Returns the registries to configure, each with the directory of its certificate files.
+    private func certificateSources(_ searchPath: [String], problems: inout [String]) throws -> [String:
+        String]
+    {
+        var sources: [String: String] = [:]
+        var created: Set<String> = []
+        for name in try HostFiles.subdirectories(of: path) {
+            sources[name] = "\(path)/\(name)"
+            let block = (try? HostsFile(HostFiles.read(file(name)) ?? []))?.block ?? []
+            if block.contains(Self.createdComment) { created.insert(name) }
+        }
+        guard sources[Self.fallback] == nil || created.contains(Self.fallback) else { return sources }
+        let docker = "/etc/docker/certs.d"
+        let later =
+            searchPath.isEmpty && path == "/etc/containerd/certs.d"
+            ? [docker] : searchPath.drop { HostFiles.resolved($0) != HostFiles.resolved(path) }.dropFirst()
+        var hidden: [String] = []
+        for root in later {
+            guard HostFiles.exists(root) else {
+                // The chart mounts only Docker's directory, so any other may exist on the host.
+                if root != docker { hidden.append(root) }
+                continue
+            }
+            for name in try HostFiles.subdirectories(of: root) {
+                guard created.remove(name) != nil || sources[name] == nil else { continue }
+                if HostFiles.exists("\(root)/\(name)/hosts.toml") {
+                    hidden.append("\(root)/\(name)")
+                } else {
+                    sources[name] = "\(root)/\(name)"
+                }
+            }
+        }
+        if hidden.isEmpty {
+            sources[Self.fallback] = sources[Self.fallback] ?? "\(path)/\(Self.fallback)"
+        } else {
+            sources[Self.fallback] = nil
+            try remove([], from: Self.fallback)
+            problems.append(
+                "most pulls bypass edgenode, because \(file(Self.fallback)) would hide \(hidden.joined(separator: ", ")); "
+                    + "move those settings to \(path), make it the only config_path, and restart containerd and this pod"
+            )
+        }
+        return sources
+    }
+
+    private func add(
+        _ mirrors: [MirrorEndpoint], to name: String, certificatesIn source: String, caFile: String?
+    ) throws {
+        let directory = "\(path)/\(name)"
+        let current = try HostFiles.read(file(name)) ?? []
+        let hosts = try HostsFile(current)
+        let isNew = !HostFiles.exists(directory)
+        let bytes = try hosts.adding(
+            mirrors, caFile: caFile,
+            certificates: try Self.certificateKeys(
+                in: source, prefix: source == directory ? "" : source + "/"),
+            comments: isNew || hosts.block?.contains(Self.createdComment) == true ? [Self.createdComment] : []
+        )
+        guard bytes != current else { return }
+        if isNew {
+            // An empty directory that a crash left behind would hide other settings.
+            let staging = path + "/.edgenode-new"
+            try HostFiles.createDirectory(staging)
+            try HostFiles.write(bytes, to: staging + "/hosts.toml")
+            guard rename(staging, directory) == 0 else {
+                throw CommandFailure(.cannotCreate, ErrorMessage.system(errno))
+            }
+        } else {
+            try HostFiles.write(bytes, to: file(name))
+        }
+        log("added the mirrors to \(file(name))")
+    }
+
+    private func remove(_ mirrors: [MirrorEndpoint], from name: String) throws {
+        let file = file(name)
+        // `configure` does not change a dangling link either.
+        guard HostFiles.exists(file), let current = try HostFiles.read(file) else { return }
+        let hosts = try HostsFile(current)
+        // A backup means that client-config replaced a file of the administrator's.
+        let isGenerated = hosts.isFromClientConfig(at: file, for: mirrors) && !HostFiles.exists(file + ".old")
+        let isLink = HostFiles.resolved(file) != HostFiles.resolved("\(path)/\(name)") + "/hosts.toml"
+        if !isLink, isGenerated || hosts.block != nil && hosts.original.isEmpty {
+            try HostFiles.remove(file)
+            if isGenerated || hosts.block?.contains(Self.createdComment) == true { rmdir("\(path)/\(name)") }
+            return log("removed \(file)")
+        }
+        if hosts.block != nil {
+            try HostFiles.write(hosts.original, to: file)
+            log("restored \(file)")
+        }
+        if hosts.refers(to: mirrors) {
+            log("\(file) lists the node among other settings; remove that entry by hand")
+        }
+    }
+
+    /// Returns the values of `ca` and `client` for certificate files in Docker's layout.
+    private static func certificateKeys(in directory: String, prefix: String) throws -> [String: String] {
+        guard HostFiles.exists(directory) else { return [:] }
+        let names = try HostFiles.names(in: directory).filter { !HostFiles.exists("\(directory)/\($0)/") }
+        func quoted(_ name: String) -> String { StringLiteral.quoted(prefix + name) }
+        let pairs = names.filter { $0.hasSuffix(".cert") }.map { name in
+            let key = "\(name.dropLast(".cert".count)).key"
+            return "[\(quoted(name)), \(quoted(names.contains(key) ? key : name))]"
+        }
+        let keys = ["ca": names.filter { $0.hasSuffix(".crt") }.map(quoted), "client": pairs]
+        return keys.filter { !$0.value.isEmpty }.mapValues { "[\($0.joined(separator: ", "))]" }
+    }
+}
