@@ -14,6 +14,10 @@ struct DaemonConfig {
     /// Whether there are registry settings that containerd rejects together with `config_path`.
     private var hasLegacySettings = false
     private var isCRIDisabled = false
+    /// Whether containerd 2.1 pulls without its transfer service, which takes all of `config_path` as one directory.
+    private var pullsLocally = false
+    /// The last file with a CRI section, if it lacks `config_path`. containerd 1.x uses only that file's section.
+    private var overridingFile: String?
 
     /// - Throws: `CommandFailure` if a file is missing, unreadable or not TOML.
     init(directory: String) throws {
@@ -30,7 +34,7 @@ struct DaemonConfig {
                 throw CommandFailure(.badData, "\(file): \(error)")
             }
             guard let root else { throw CommandFailure(.noInput, "\(file) was not found") }
-            merge(root.members, isMain: file == path)
+            merge(root.members, from: file)
             pending += (root.members["imports"]?.stringValues ?? []).flatMap { Self.expand($0, in: file) }
         }
     }
@@ -48,11 +52,20 @@ struct DaemonConfig {
                 + "set config_path = \"\(directory)\" in [plugins.\"\(Self.plugin(version))\".registry], "
                 + "then restart containerd and this pod"
         }
-        guard !hostsDirectories.map(HostFiles.resolved).contains(HostFiles.resolved(directory)) else {
-            return nil
+        if !hostsDirectories.map(HostFiles.resolved).contains(HostFiles.resolved(directory)) {
+            return "config_path in \(path) does not include \(directory), so pulls bypass edgenode; "
+                + "set the chart value containerd.hostsDir to \(hostsDirectories[0])"
         }
-        return "config_path in \(path) does not include \(directory), so pulls bypass edgenode; "
-            + "set the chart value containerd.hostsDir to \(hostsDirectories[0])"
+        if version < 3, let overridingFile {
+            return
+                "containerd 1.x ignores config_path, because \(overridingFile) replaces the CRI plugin's settings; "
+                + "set config_path in that file too, then restart containerd and this pod"
+        }
+        if hostsDirectories.count > 1, !pullsLocally {
+            return "config_path in \(path) lists several directories, which containerd 2.1 ignores; "
+                + "set it to \"\(directory)\" alone, then restart containerd and this pod"
+        }
+        return nil
     }
 
     static let otherRuntimeAdvice =
@@ -63,10 +76,10 @@ struct DaemonConfig {
         version >= 3 ? "io.containerd.cri.v1.images" : version == 2 ? "io.containerd.grpc.v1.cri" : "cri"
     }
 
-    private mutating func merge(_ root: [String: TOMLNode], isMain: Bool) {
+    private mutating func merge(_ root: [String: TOMLNode], from file: String) {
         var fileVersion = version
         if case .integer(let number) = root["version"]?.value { fileVersion = number }
-        if isMain { version = fileVersion }
+        if file == path { version = fileVersion }
         let disabled = root["disabled_plugins"]?.stringValues ?? []
         if (1...3).contains(where: { disabled.contains(Self.plugin($0)) }) { isCRIDisabled = true }
         let plugin = root["plugins"]?.members[Self.plugin(fileVersion)]?.members ?? [:]
@@ -75,6 +88,11 @@ struct DaemonConfig {
         let registry = plugin["registry"]?.members ?? [:]
         if let list = registry["config_path"]?.stringValue {
             hostsDirectories = list.split(separator: ":").map(String.init)
+        }
+        if !plugin.isEmpty { overridingFile = registry["config_path"] == nil ? file : nil }
+        let pull = fileVersion >= 3 ? plugin : plugin["containerd"]?.members ?? [:]
+        for key in ["use_local_image_pull", "discard_unpacked_layers"] {
+            if case .flag(true) = pull[key]?.value { pullsLocally = true }
         }
         let hasTLS = registry["configs"]?.members.values.contains { $0.members["tls"] != nil } == true
         if hasTLS || registry["mirrors"]?.members.isEmpty == false { hasLegacySettings = true }

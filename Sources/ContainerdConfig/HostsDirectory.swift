@@ -102,6 +102,7 @@ package struct HostsDirectory {
         }
         guard sources[Self.fallback] == nil || created.contains(Self.fallback) else { return sources }
         let docker = "/etc/docker/certs.d"
+        // Without a config_path, nerdctl still searches both directories.
         let later =
             searchPath.isEmpty && path == "/etc/containerd/certs.d"
             ? [docker] : searchPath.drop { HostFiles.resolved($0) != HostFiles.resolved(path) }.dropFirst()

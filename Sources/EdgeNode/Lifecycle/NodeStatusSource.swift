@@ -1,4 +1,5 @@
 import ChunkStore
+import ContainerdConfig
 import GoGit
 import HTTPFront
 import Hosting
@@ -142,6 +143,7 @@ final class NodeStatusSource: StatusSource {
         let checks = asked.withLock { $0 }.checks()
         if !checks.isEmpty { status.checks = checks }
         if let guarantee = await guaranteeCheck() { status.checks = checks + [guarantee] }
+        if let containerd = await containerdCheck() { status.checks = (status.checks ?? []) + [containerd] }
         await fleet.complete(&status, joinProblems: restarts.withLock { $0 }?.problems ?? [])
         return status
     }
@@ -157,6 +159,16 @@ final class NodeStatusSource: StatusSource {
             ? "\(ByteSize.rounded(size)) available"
             : "not met: \(cause) limits the store to \(ByteSize.rounded(limit)) of \(ByteSize.rounded(size))"
         return NodeStatus.Check(name: "guarantee", summary: summary, problem: nil)
+    }
+
+    /// Returns nil unless the node's pod configures containerd.
+    private func containerdCheck() async -> NodeStatus.Check? {
+        guard let report = ContainerdReport.current else { return nil }
+        return try? await StateFile.onThread {
+            let problem = report.currentProblem().map { "containerd: \($0)" }
+            let summary = problem == nil ? "configured to pull through edgenode" : "not fully configured"
+            return NodeStatus.Check(name: "containerd", summary: summary, problem: problem)
+        }
     }
 
     private func status(with hosting: HostedHealthMonitor.Report) async -> NodeStatus {
