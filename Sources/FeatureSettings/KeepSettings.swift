@@ -17,8 +17,6 @@ package struct KeepSettings: Sendable, Equatable {
     package var sources: [String] = []
     package var watchesKubernetes = false
     package var kubernetes = Kubernetes()
-    /// The path of containerd's configuration, which names the pause image.
-    package var containerdConfig: String?
     /// The Kubernetes Secrets with registry logins, each `NAME` or `NAMESPACE/NAME`.
     package var pullSecrets: [String] = []
     /// Whether to fetch with the credentials with which this machine's container runtime has pulled.

@@ -7,7 +7,6 @@ extension KeepSettings: KeyedSection {
         [
             SectionKey("images", \.sources, .sources, on: .reload),
             SectionKey("kubernetes", \.watchesKubernetes, .flag, on: .reload),
-            SectionKey("containerd_config", \.containerdConfig, .path, on: .reload),
             SectionKey("pull_secrets", \.pullSecrets, .strings, on: .reload),
             SectionKey("reuse_credentials", \.reusesCredentials, .flag, on: .reload),
             SectionKey("after_last_use", \.retention, .anyDuration, on: .reload),
@@ -45,9 +44,6 @@ extension KeepSettings: KeyedSection {
             if !pullSecrets.isEmpty {
                 section.warn("pull_secrets", "has no effect without keep.kubernetes = true")
                 pullSecrets = []
-            }
-            if containerdConfig != nil {
-                section.warn("containerd_config", "has no effect without keep.kubernetes = true")
             }
             if !kubernetes.server.isEmpty {
                 section.warn("api_server", "has no effect without keep.kubernetes = true")

@@ -56,7 +56,6 @@ data:
   
     [keep]
     reuse_credentials = true
-    containerd_config = "/etc/containerd/config.toml"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -142,7 +141,7 @@ spec:
         app.kubernetes.io/name: edgenode
       annotations:
         # A configuration change triggers a rolling restart.
-        checksum/configuration: a053360b1700874c07105c1e5fd889489b68459a2425fe255ff81d0d8a7804ce
+        checksum/configuration: 485d478f5cfda0db237e49f71e70acc507abb1e49af265f979646ca5846f3f58
         kubectl.kubernetes.io/default-container: edgenode
         prometheus.io/port: "4890"
         prometheus.io/scrape: "true"

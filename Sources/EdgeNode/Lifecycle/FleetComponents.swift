@@ -1,5 +1,6 @@
 import Access
 import ChunkStore
+import ContainerdConfig
 import DeltaTransfer
 import Enrollment
 import Fleet
@@ -48,7 +49,11 @@ struct FleetComponents: Sendable {
         }
         (node, profiles) = (key.id, persistent.profiles)
         enrollmentProblem = serving.configuration.enrollmentFailure?.description
-        keeper = ImageKeeper(pins: pins, file: folder.keptImages, logger: logger)
+        let containerd = ContainerdReport.current
+        let pauseImage =
+            containerd?.sandboxImage.map(ImageKeeper.PauseImage.named)
+            ?? (containerd?.problems.isEmpty == true ? .runtimeDefault : .unknown)
+        keeper = ImageKeeper(pins: pins, file: folder.keptImages, pauseImage: pauseImage, logger: logger)
         service = FleetService(
             directory: folder.fleet, key: key, records: records, pins: pins,
             Self.environment(serving, persistent, keeper),

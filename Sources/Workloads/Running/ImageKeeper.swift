@@ -15,8 +15,6 @@ package actor ImageKeeper {
         let prefetcher: Prefetcher
         /// Returns the images that the configured sources name now. Blocks.
         let listed: @Sendable () throws -> [String]
-        /// Returns the pause image in containerd's configuration, or nil if it names none. Blocks.
-        package var configuredPauseImage: (@Sendable () throws -> String?)?
         let pullSecrets: PullSecrets?
 
         package init(
@@ -47,6 +45,12 @@ package actor ImageKeeper {
         var tags: Set<String>?
     }
 
+    /// What the configuration of this machine's containerd says about its pause image.
+    package enum PauseImage: Sendable {
+        case unknown, runtimeDefault
+        case named(String)
+    }
+
     package static let owner = "[keep]"
 
     /// Nil while the feature is off.
@@ -58,6 +62,7 @@ package actor ImageKeeper {
     private let logger: Logger
     private var watcher: KubernetesWatcher?
     private var hasNewCredentials = false
+    private let pauseImage: PauseImage
     /// By pin.
     private var entries: [String: Entry] = [:]
     private var results: [String: (failure: String?, due: ContinuousClock.Instant)] = [:]
@@ -71,7 +76,8 @@ package actor ImageKeeper {
     private let incomplete = Watched([String: [ImageReference]]())
 
     /// Blocks.
-    package init(pins: ManagedPins, file: String, logger: Logger) {
+    package init(pins: ManagedPins, file: String, pauseImage: PauseImage, logger: Logger) {
+        self.pauseImage = pauseImage
         (self.pins, self.file, self.logger) = (pins, StateFile(file), logger)
         do {
             let saved = try self.file.read([String: Entry].self) ?? [:]
@@ -134,7 +140,7 @@ package actor ImageKeeper {
         var listed: [String] = []
         do { listed = try await StateFile.onThread(plan.listed) } catch { problems.append("\(error)") }
         let isKnown = problems.isEmpty && cluster?.isComplete != false
-        let pauseImages = await unlistedPauseImages(plan, cluster, listed: listed)
+        let pauseImages = unlistedPauseImages(cluster, listed: listed)
         let names = pauseImages.union(listed).union(cluster?.images ?? [])
         // The other images were imported into the runtime. They are kept if a registry has them too.
         let required = pauseImages.union(cluster?.pulledImages ?? []).filter { !$0.hasPrefix("localhost/") }
@@ -197,10 +203,7 @@ package actor ImageKeeper {
     }
 
     /// Returns the pause images that may be in use although the Node objects do not list them.
-    private func unlistedPauseImages(_ plan: Plan, _ cluster: KubernetesWatcher.State?, listed: [String])
-        async
-        -> Set<String>
-    {
+    private func unlistedPauseImages(_ cluster: KubernetesWatcher.State?, listed: [String]) -> Set<String> {
         seenPauseImages.formUnion(cluster?.images.filter(KubernetesObject.isPauseImage) ?? [])
         guard let cluster, cluster.nodes.isEmpty || !cluster.nodes.allSatisfy(\.showsPauseImage) else {
             return []
@@ -208,18 +211,12 @@ package actor ImageKeeper {
         // A pause image stays in use until every machine shows that it has another.
         let earlier = (entries.values.flatMap(\.names) + results.keys.filter(seenPauseImages.contains))
         var images = Set(earlier.filter(KubernetesObject.isPauseImage))
-        guard let configured = plan.configuredPauseImage, !cluster.nodes.isEmpty,
+        if case .named(let image) = pauseImage {
+            images.insert(image)
+        } else if case .runtimeDefault = pauseImage, seenPauseImages.isEmpty,
             !listed.contains(where: { $0.contains("pause") })
-        else { return images }
-        do {
-            if let image = try await StateFile.onThread(configured) {
-                images.insert(image)
-            } else if seenPauseImages.isEmpty {
-                images.formUnion(cluster.nodes.compactMap(\.defaultPauseImage))
-            }
-        } catch {
-            // The caller reports a problem if no other source names a pause image.
-            logger.debug("cannot read keep.containerd_config: \(error)")
+        {
+            images.formUnion(cluster.nodes.compactMap(\.defaultPauseImage))
         }
         return images
     }

@@ -29,9 +29,6 @@ minimum_free = "16%"
 
 [keep]
 reuse_credentials = true
-{{- if .Values.containerd.enabled }}
-containerd_config = {{ printf "%s/config.toml" (clean .Values.containerd.configDir) | quote }}
-{{- end }}
 {{- end }}
 {{- end }}
 
