@@ -168,8 +168,11 @@ package struct HostsDirectory {
         // `configure` does not change a dangling link either.
         guard HostFiles.exists(file), let current = try HostFiles.read(file) else { return }
         let hosts = try HostsFile(current)
+        let certificates = try Self.certificateKeys(in: "\(path)/\(name)", prefix: "")
         // A backup means that client-config replaced a file of the administrator's.
-        let isGenerated = hosts.isFromClientConfig(at: file, for: mirrors) && !HostFiles.exists(file + ".old")
+        let isGenerated =
+            hosts.isFromClientConfig(at: file, for: mirrors, certificates: certificates)
+            && !HostFiles.exists(file + ".old")
         let isLink = HostFiles.resolved(file) != HostFiles.resolved("\(path)/\(name)") + "/hosts.toml"
         if !isLink, isGenerated || hosts.block != nil && hosts.original.isEmpty {
             try HostFiles.remove(file)
@@ -177,7 +180,7 @@ package struct HostsDirectory {
             return log("removed \(file)")
         }
         if hosts.block != nil {
-            try HostFiles.write(hosts.original, to: file)
+            try HostFiles.write(hosts.restored, to: file)
             log("restored \(file)")
         }
         if hosts.refers(to: mirrors) {

@@ -34,6 +34,14 @@ struct HostsFile {
     /// The file without the block.
     var original: [UInt8] { Array(lines.joined(separator: [Self.newline])) }
 
+    /// The file without the mirrors. If the administrator has added to a file that edgenode created, it still hides the
+    /// certificate files, so the keys that list them stay.
+    var restored: [UInt8] {
+        let keys = (block ?? []).filter { $0.hasPrefix("ca = [") || $0.hasPrefix("client = [") }
+        let bytes = keys.flatMap { ($0 + "\n").utf8 } + original
+        return original.isEmpty || (try? TOMLNode(bytes: bytes)) == nil ? original : bytes
+    }
+
     /// Returns the file with a new block, which precedes the other mirrors.
     /// - Parameters:
     ///   - certificates: the top-level keys for the certificate files that containerd uses if there is no `hosts.toml`.
@@ -41,6 +49,10 @@ struct HostsFile {
     func adding(
         _ mirrors: [MirrorEndpoint], caFile: String?, certificates: [String: String], comments: [String]
     ) throws -> [UInt8] {
+        guard !original.starts(with: [0xef, 0xbb, 0xbf]) else {
+            throw CommandFailure(
+                .badData, "the file starts with a byte order mark, which containerd 2 rejects")
+        }
         let root = try TOMLNode(bytes: original).members
         let hosts = root["host"]?.members ?? [:]
         var added =
@@ -67,7 +79,7 @@ struct HostsFile {
             (try? TOMLNode(bytes: bytes)) != nil
         else {
             throw CommandFailure(
-                .badData, "each mirror must be a [host.\"URL\"] table, in UTF-8 without a byte order mark")
+                .badData, "each mirror must be a [host.\"URL\"] table")
         }
         return bytes
     }
@@ -80,11 +92,14 @@ struct HostsFile {
     }
 
     /// Whether `edgenode client-config` wrote the file for these mirrors, and it has no other settings.
-    func isFromClientConfig(at path: String, for mirrors: [MirrorEndpoint]) -> Bool {
+    func isFromClientConfig(at path: String, for mirrors: [MirrorEndpoint], certificates: [String: String])
+        -> Bool
+    {
         guard lines.first.map(Self.text) == "# \(path)", refers(to: mirrors),
             let root = (try? TOMLNode(bytes: original))?.members
         else { return false }
-        return Set(root.keys).isSubset(of: [
+        let implied = certificates.filter { lines.map(Self.text).contains("\($0.key) = \($0.value)") }
+        return Set(root.keys).subtracting(implied.keys).isSubset(of: [
             "server", "capabilities", "override_path", "dial_timeout", "host",
         ])
             && (root["host"]?.members ?? [:]).keys.allSatisfy { url in mirrors.contains { $0.matches(url) } }

@@ -38,6 +38,8 @@ containerd:
   configDir: /etc/containerd
   # The registry config_path in that file.
   hostsDir: /etc/containerd/certs.d
+  # With scheme HTTPS: the key in `secret` of the CA with which containerd verifies the NodePort.
+  caKey: ""
   # The host directory with the CA bundle that containerd trusts, or "" for none. The bundle must not be a link to
   # another directory: use /etc/pki/ca-trust/extracted/pem on RHEL, and /var/lib/ca-certificates on SUSE.
   caDir: /etc/ssl/certs

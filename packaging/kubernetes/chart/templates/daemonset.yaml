@@ -56,6 +56,10 @@ spec:
             {{- if .Values.nodePort }}
             - --mirror={{ lower .Values.scheme }}://$(HOST_IP):{{ .Values.nodePort }}
             {{- end }}
+            {{- with .Values.containerd.caKey }}
+            {{- if or (not $.Values.secret) (ne $.Values.scheme "HTTPS") }}{{ fail "containerd.caKey needs the values secret and scheme=HTTPS" }}{{ end }}
+            - --ca=/run/secrets/edgenode/{{ . }}
+            {{- end }}
             - --report=/run/containerd-report/report.json
           env:
             - {name: HOST_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
@@ -71,6 +75,9 @@ spec:
             - {name: docker-certs, mountPath: /etc/docker/certs.d, readOnly: true}
             {{- end }}
             - {name: containerd-report, mountPath: /run/containerd-report}
+            {{- if .Values.containerd.caKey }}
+            - {name: secret, mountPath: /run/secrets/edgenode, readOnly: true}
+            {{- end }}
         {{- end }}
       containers:
         - name: edgenode
