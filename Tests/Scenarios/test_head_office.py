@@ -186,7 +186,9 @@ class Restored(OfficeScenario):
         with tarfile.open(FIXTURES / "backup.tar.gz") as archive:
             archive.extractall(hq.folder)
         hq.command("restore", hq.folder / "backup")
+        shutil.copyfile(FIXTURES / "unreported-sites.json", data(hq) / "store/unreported-sites.json")
         hq.start()
+        self.assertEqual([hq.command("retention", "--forget", "shop-a", check=False).returncode for _ in range(2)], [0, 64])
         self.assertEqual(sites(hq), ["shop-a"])
         self.assertEqual(rollout(hq, "rollback")["details"]["images"][0]["digest"], BUILDS[1].digest)
 
