@@ -146,12 +146,12 @@ package struct KubernetesMembership: Sendable {
         async throws -> Change?
     {
         var shared = try secret.keys()
-        let root = local.manualRoot ?? local.token?.root ?? shared?.root ?? local.keys?.root
+        var root = local.manualRoot ?? local.token?.root ?? shared?.root ?? local.keys?.root
         if let update = root == nil ? try SharedClusterKeys.generate() : newerKeys(local, root, than: shared)
         {
             try await secret.write(update)
             logger.notice("saved the cluster's keys in the Secret \(name)")
-            shared = update
+            (shared, root) = (update, update.root)
         }
         guard let keys = shared, keys.root == root else { return try joinWithToken(local, root, shared) }
         guard let membership = local.membership, membership.root == root else {
