@@ -187,7 +187,7 @@ class Files(Machine):
 
 
 @needs_root
-@needs_tools("kubernetes/sid/usr/bin/ctr")
+@needs_tools("clients/usr/bin/ctr")
 class Clients(Machine):
     """Every registry is named by a loopback address, so that no fallback leaves the machine."""
 
@@ -212,9 +212,10 @@ class Clients(Machine):
         daemon = self.enterContext(subprocess.Popen(["unshare", "--net", "--mount", *command], stderr=subprocess.DEVNULL))
         self.addCleanup(daemon.kill)
         wait_until(socket.exists, "containerd listens")
-        for release in ("clients", "kubernetes/sid"):
+        # make soak adds containerd 2.
+        for ctr in [ROOT / ".cache/clients/usr/bin/ctr", *ROOT.glob(".cache/kubernetes/*/usr/bin/ctr")]:
             for reference, is_direct in ((f"{name}/app:mirror", False), (f"127.0.0.1:{free_port()}/app:mirror", False), (f"{name}/app:origin", True)):
                 origin.requests.clear()
-                command = [ROOT / ".cache" / release / "usr/bin/ctr", "-a", socket, "content", "fetch", "--hosts-dir", self.hosts, reference]
+                command = [ctr, "-a", socket, "content", "fetch", "--hosts-dir", self.hosts, reference]
                 result = subprocess.run(command, env={}, capture_output=True, text=True, timeout=60, check=False)
-                self.assertEqual((result.returncode, bool(origin.requests)), (0, is_direct), release + result.stderr)
+                self.assertEqual((result.returncode, bool(origin.requests)), (0, is_direct), f"{ctr}: {result.stderr}")
