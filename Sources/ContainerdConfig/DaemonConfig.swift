@@ -34,6 +34,9 @@ struct DaemonConfig {
                 throw CommandFailure(.badData, "\(file): \(error)")
             }
             guard let root else { throw CommandFailure(.noInput, "\(file) was not found") }
+            guard root.members["version"]?.stringValue == nil else {
+                throw CommandFailure(.badData, "\(file): version must be a number without quotes")
+            }
             merge(root.members, from: file)
             pending += (root.members["imports"]?.stringValues ?? []).flatMap { Self.expand($0, in: file) }
         }

@@ -120,6 +120,7 @@ class Files(Machine):
             (f'version = 2\n{V2}.registry]\nconfig_path = "{self.hosts}:{self.etc}/conf.d"', "several directories"),
             (f'version = 2\nimports = ["gpu.toml"]\n{V2}{self.setting}', "gpu.toml replaces"),
             ('imports = ["gone.toml"]', "gone.toml was not found"),
+            ('version = "2"', "without quotes"),
             ('disabled_plugins = ["cri"]', "another runtime"),
         ]:
             with self.subTest(text):
