@@ -9,7 +9,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from harness import Scenario, basic, token, token_table, wait_until
+from cluster import ClusterScenario
+from harness import basic, token, token_table, wait_until
 from requirements import needs_root
 from upstreams import Image, Registry
 
@@ -18,7 +19,7 @@ CLONE_NEWNET = 0x40000000
 OLD, NEW = Image("old"), Image("new")
 
 
-class MirrorScenario(Scenario):
+class MirrorScenario(ClusterScenario):
     def registry(self, image=OLD, logins=()):
         registry = self.serve(Registry(logins))
         registry.add("team/app", "v1", image)
@@ -80,6 +81,16 @@ class UnlistedRegistries(MirrorScenario):
         for registry.down in (False, True):
             self.restart(node)
             self.pull(node, NEW, source=NEIGHBOR)
+
+    def test_peers_share_layers_online_and_offline(self):
+        registry = self.corp()
+        first, second, third = self.cluster(3, f'[registry]\nfresh_for = "0s"\ncontainerd_hosts = "{self.folder}/certs.d"\n')
+        self.pull(first, OLD)
+        self.pull(second, OLD)
+        self.assertEqual(sum(method == "GET" and OLD.layer_digest in path for method, path, _ in registry.requests), 1)
+        registry.down = True
+        wait_until(lambda: self.head(third, source=NEIGHBOR).status == 200, "the peers resolve the tag", 30)
+        self.pull(third, OLD, source=NEIGHBOR)
 
     def test_keep_introduces_a_registry(self):
         registry = self.corp()
