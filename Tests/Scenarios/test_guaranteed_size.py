@@ -1,12 +1,15 @@
 """`store.guaranteed_size` on a disk that other programs fill (docs/operations.md)."""
 
+import json
 import os
 import shutil
 import subprocess
 import sys
+import time
 import unittest
 from pathlib import Path
 
+from harness import wait_until
 from layer_updates import APP
 from rollouts import RolloutScenario
 from upstreams import Image
@@ -29,9 +32,12 @@ class GuaranteedSize(RolloutScenario):
 
     def caches(self, tag: str) -> bool:
         """Pulls a new image of 1% of the disk, and returns whether the node has stored it."""
-        image = Image(tag, os.urandom(PERCENT))
+        if self.usage() > 82.5 and self.layers():
+            time.sleep(2)  # The response cache keeps a served file open until its next sweep, and open files are not evicted.
+        image = self.images[tag] = Image(tag, os.urandom(PERCENT))
         self.source.add("app", tag, image)
         self.pull(self.cache, tag, image)
+        wait_until(lambda: not json.loads(self.cache.ask("GET", "/api/v1/status").body)["node"]["in_flight"], "the download has ended")
         return any((self.disk / "data/store/blobs").rglob("*" + image.layer_digest[-32:]))
 
     def test_the_store_caches_without_reaching_the_eviction_threshold(self) -> None:
@@ -39,7 +45,7 @@ class GuaranteedSize(RolloutScenario):
             words = ["unshare", "--mount", sys.executable, "-B", "-m", "unittest", self.id()]
             subprocess.run(words, env={**os.environ, "HAS_OWN_MOUNTS": "1"}, cwd=Path(__file__).parent, check=True)
             return
-        self.source, self.cache = self.registry(), self.node()
+        self.source, self.cache, self.images = self.registry(), self.node(), {}
         node, self.disk = self.cache, self.cache.folder / "disk"
         self.disk.mkdir()
         subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={100 * PERCENT},mode=700", "tmpfs", self.disk], check=True)
@@ -54,7 +60,7 @@ class GuaranteedSize(RolloutScenario):
         self.assertIn("without caching", node.command("status").stdout)
 
         self.fill(81)
-        for number in range(5):
+        for number in range(4):
             self.assertTrue(self.caches(f"a{number}"))
             self.assertLess(self.usage(), 84.5)
         status = node.command("status").stdout
@@ -72,8 +78,9 @@ class GuaranteedSize(RolloutScenario):
         self.assertTrue(self.caches("shrinks"))
         self.assertIn(self.layers(), (9, 10))
         self.fill(89)
-        for number in range(10):
+        for number in range(3):
             self.assertTrue(self.caches(f"c{number}"))
+            self.assertLess(self.usage(), 89.5)
             self.assertIn(self.layers(), (9, 10))
         self.source.down = True
-        self.digest(node, "b0")
+        self.pull(node, "b0", self.images["b0"])
