@@ -1,7 +1,21 @@
 """Switched networks and NAT routers for the machines of machines.py, in namespaces with no route to any other host."""
 
+import ctypes
 import itertools
+import os
 import subprocess
+
+CLONE_NEWNET = 0x40000000
+
+
+def isolate(case, *networks):
+    """Moves this thread, and all that it starts, to a network namespace in which `networks` are local and nothing else is reachable."""
+    libc, original = ctypes.CDLL(None), os.open("/proc/thread-self/ns/net", os.O_RDONLY)
+    case.addCleanup(os.close, original)
+    case.assertEqual(libc.unshare(CLONE_NEWNET), 0)
+    case.addCleanup(lambda: case.assertEqual(libc.setns(original, CLONE_NEWNET), 0))
+    script = "ip link set lo up" + "".join(f"; ip route add local {network} dev lo" for network in networks)
+    subprocess.run(["sh", "-ec", script], env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}, check=True)
 
 
 class Network:

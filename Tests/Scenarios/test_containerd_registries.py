@@ -1,6 +1,5 @@
 """`registry.containerd_hosts` and `fresh_for = "0s"` (docs/registry.md)."""
 
-import ctypes
 import ssl
 import subprocess
 import tempfile
@@ -11,11 +10,11 @@ from pathlib import Path
 
 from cluster import ClusterScenario
 from harness import basic, token, token_table, wait_until
+from networks import isolate
 from requirements import needs_root
 from upstreams import Image, Registry
 
 CORP, NEIGHBOR = "10.56.0.1:5000", "10.56.0.2"
-CLONE_NEWNET = 0x40000000
 OLD, NEW = Image("old"), Image("new")
 
 
@@ -37,12 +36,9 @@ class MirrorScenario(ClusterScenario):
 @needs_root
 class UnlistedRegistries(MirrorScenario):
     def setUp(self):
-        """Moves this thread, and all that it starts, to a network namespace with no route to any other host."""
-        libc, original = ctypes.CDLL(None), self.enterContext(Path("/proc/thread-self/ns/net").open("rb"))
-        self.assertEqual(libc.unshare(CLONE_NEWNET), 0)
-        self.addCleanup(lambda: self.assertEqual(libc.setns(original.fileno(), CLONE_NEWNET), 0))
+        isolate(self, "10.56.0.0/24")
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-")))
-        script = """ip link set lo up; ip route add local 10.56.0.0/24 dev lo; mkdir certs.d
+        script = """mkdir certs.d
             openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=corp -keyout key -out ca \
                 -addext subjectAltName=IP:10.56.0.1"""
         subprocess.run(["sh", "-ec", script], cwd=self.folder, env={"PATH": "/usr/sbin:/usr/bin"}, capture_output=True, check=True)
