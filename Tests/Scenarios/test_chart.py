@@ -65,7 +65,8 @@ class Chart(unittest.TestCase):
             for path, text in files.items():
                 Path(folder, path).write_text(text)
             command = [PROGRAM, "config", verb, "--config", f"{folder}/cluster.toml"]
-            return subprocess.run(command, env={"HOME": folder}, capture_output=True, text=True, timeout=60, check=False)
+            pod = {"HOME": folder, "KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": "1"}
+            return subprocess.run(command, env=pod, capture_output=True, text=True, timeout=60, check=False)
 
     def settings(self, **values):
         result = self.config("show", node_files(self.render(**values)))
