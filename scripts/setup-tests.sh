@@ -116,7 +116,7 @@ need_packages "the tests and the demo" curl golang-go openssl pigz python3 zstd
 if [ "$(id -u)" = 0 ]; then
     need_packages "the tests and the demo" iproute2
     [ "${1:-}" = demo ] ||
-        need_packages "the tests of packages, clusters and the status page" binutils chromium debootstrap dpkg-dev ethtool gcc nftables
+        need_packages "the tests of packages, clusters and the status page" binutils chromium debootstrap dpkg-dev e2fsprogs ethtool gcc nftables
 fi
 python3 -m pip --version >/dev/null 2>&1 || need_packages "the tests and the demo" python3-pip
 [ "${1:-}" != packages ] || exit 0
@@ -131,3 +131,4 @@ for release in $releases; do build_tree "$release"; done
 [ "${1:-}" = demo ] || { build_toolchain; "$root/scripts/setup-checkers.sh"; "$root/scripts/setup-glewlwyd.sh"; }
 "$root/scripts/setup-containers.sh" "$cache/bin/$builder/images"
 [ "${1:-}" = demo ] || [ "$(id -u)" != 0 ] || "$root/scripts/setup-systemd-root.sh"
+[ "${1:-}" = demo ] || [ "$(id -u)" != 0 ] || [ ! -d /sys/fs/cgroup/memory ] || "$root/scripts/setup-kubernetes.sh"

@@ -19,3 +19,8 @@ def needs_tools(*paths: str):
     """The paths are relative to .cache."""
     missing = ", ".join(f".cache/{path}" for path in paths if not (ROOT / ".cache" / path).exists())
     return unittest.skipIf(missing, f"needs {missing}; install micromamba and run make test")
+
+
+def needs_kubelets(case):
+    needs_cgroup_v1 = unittest.skipUnless(os.path.isdir("/sys/fs/cgroup/memory"), "the kubelets' sandbox needs cgroup v1")
+    return needs_root(needs_cgroup_v1(needs_tools("kubernetes/conda/bin/kubelet")(case)))
