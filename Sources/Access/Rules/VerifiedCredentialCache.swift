@@ -109,8 +109,11 @@ public final class VerifiedCredentialCache: Sendable {
         switch step(key, address) {
         case .known(let verdict): return verdict
         case .throttled:
-            guard await store?.isNewGuess(credential, for: repository) == false else { return false }
-            return await isSaved(credential, repository)
+            // Saved credentials are exempt from the address's limit, but the upstream may have revoked them.
+            guard isLimited, await store?.isNewGuess(credential, for: repository) == false,
+                await isSaved(credential, repository)
+            else { return false }
+            return await admits(credential, to: repository, isLimited: false, verify: verify)
         case .join(let proof): return (try? await proof.value()) ?? false
         case .verify(let proof):
             Task.detached {
