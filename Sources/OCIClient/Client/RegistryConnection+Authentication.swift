@@ -11,7 +11,25 @@ extension RegistryConnection {
         to request: UpstreamRegistryRequest, as identity: UpstreamIdentity, at locations: [Endpoint]? = nil
     ) async throws(UpstreamFailure) -> Reply {
         try admit(identity)
-        let locations = locations ?? endpoints
+        var locations = locations ?? endpoints
+        while true {
+            let reply = try await firstReply(to: request, as: identity, at: locations)
+            // A response verifies a client's credentials for the whole repository, so it must not come from a
+            // mirror that ignores them.
+            guard case .client = identity, upstream.mirrors.contains(reply.endpoint.upstream.base),
+                classes[Location(request.repository, at: reply.endpoint)] != .private
+            else { return reply }
+            reply.answer.body.cancel()
+            locations.removeAll { $0.upstream.base == reply.endpoint.upstream.base }
+            guard !locations.isEmpty else {
+                throw .unable(upstream: reply.endpoint.upstream.name, reason: "the mirror does not check credentials")
+            }
+        }
+    }
+
+    private func firstReply(
+        to request: UpstreamRegistryRequest, as identity: UpstreamIdentity, at locations: [Endpoint]
+    ) async throws(UpstreamFailure) -> Reply {
         if !upstream.parents.isEmpty { return try await given(request, to: identity, by: locations) }
         let login = await login(of: identity, for: request.repository)
         if upstream.wantsCertificate { return try await closed(request, login, as: identity, at: locations) }

@@ -64,9 +64,10 @@ package final class RegistryConnection: Sendable {
         self.hash = hash
         self.metrics = metrics
         self.logger = logger
+        // New credentials must wait for the reload that removes containerd's mirrors.
         logins = RepositoryCredentials(
-            upstream.credential, at: upstream.host, files: credentials, transport: pool.transport,
-            logger: logger)
+            upstream.credential, at: upstream.host, files: upstream.mirrors.isEmpty ? credentials : nil,
+            transport: pool.transport, logger: logger)
         endpoints = try upstream.locations().map { location in
             Endpoint(
                 upstream: location,
