@@ -23,6 +23,8 @@ package actor CredentialHashStore {
 
     private static let (repositoryLimit, hashesPerRepository, queueLimit) = (1024, 32, 64)
 
+    /// The registries that had accepted credentials before the node started.
+    package nonisolated let registriesAtStart: Set<String>
     private let file: StateFile
     private let logger: Logger
     private let keyedHash = KeyedHash()
@@ -37,18 +39,24 @@ package actor CredentialHashStore {
     /// Blocks.
     package init(file: String, logger: Logger) {
         (self.file, self.logger) = (StateFile(file), logger)
+        let saved = Self.read(file, logger: logger) ?? Contents()
+        registriesAtStart = Set(saved.repositories.keys.map { name in String(name.prefix { $0 != "/" }) })
+        contents = saved
+        written = saved.repositories
+    }
+
+    private static func read(_ file: String, logger: Logger) -> Contents? {
         let consequence = "registry credentials work offline again once their registry has accepted them"
         do {
-            guard let saved = try self.file.read(Contents.self) else { return }
-            guard saved.version == 1, Base64.decode(saved.salt)?.count == PasswordHash.saltSize,
+            guard let saved = try StateFile(file).read(Contents.self) else { return nil }
+            if saved.version == 1, Base64.decode(saved.salt)?.count == PasswordHash.saltSize,
                 saved.repositories.values.allSatisfy({ $0.values.allSatisfy { $0 >= 0 } })
-            else {
-                logger.error("\(file) has an unknown format; \(consequence)")
-                return
+            {
+                return saved
             }
-            contents = saved
-            written = saved.repositories
+            logger.error("\(file) has an unknown format; \(consequence)")
         } catch { logger.error("failed to read \(file); \(consequence): \(error)") }
+        return nil
     }
 
     /// Sets the test for repositories of `[keep]`, whose credentials do not expire during an outage.

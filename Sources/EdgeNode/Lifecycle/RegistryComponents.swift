@@ -29,7 +29,12 @@ struct RegistryComponents: Sendable {
         directory = try configuration.registryDirectory(secrets.registries)
         if configuration.siteProfile != nil, directory.containerd != nil {
             // The site's rule is meant for content from the head office, not for images fetched with pull secrets.
-            accessControls.access.requireLogin { [directory] in directory.discovered($0) != nil }
+            let usedBeforeJoining = (accessControls.verifiedCredentials.store?.registriesAtStart ?? [])
+                .subtracting(configuration.inherited.registries.filter(\.isPrivate).map(\.host.text))
+            accessControls.access.requireLogin { [directory] in
+                directory.discovered($0) != nil
+                    || usedBeforeJoining.contains($0.text) && directory.upstream($0)?.parents.isEmpty == false
+            }
         }
         let logger = output.logger("registry")
         do throws(UpstreamClientError) {
