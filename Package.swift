@@ -535,7 +535,7 @@ let package = Package(
                 "StatusReport", "HostedLog",
                 "Retention", "Replication", "Hosting", "StatusUI", "Selectors",
                 "Bundles", "NodeConfig", "Prefetch", "EdgeNode", "NodeTestSupport", "ServerTesting",
-                "ArgumentParser",
+                "ArgumentParser", "Workloads",
                 "Logging", "NIOCore",
             ]),
         tests("ClientTests", ["Support", "NodeTestSupport", "ServerTesting"]),
