@@ -11,7 +11,8 @@ from concurrent.futures import ThreadPoolExecutor
 from cluster import ClusterScenario
 from harness import ROOT, basic, token, token_table, wait_until
 from networks import isolate
-from requirements import needs_root
+from ports import free_port
+from requirements import needs_root, needs_tools
 from rollouts import pins
 from sites import SiteScenario
 from upstreams import Image, Registry, Server
@@ -61,6 +62,13 @@ class PrivateScenario(ClusterScenario, SiteScenario):
             f'[keep]\nkubernetes = true\napi_server = "{self.api.url.replace("http", "https")}"\n'
             f'ca_file = "{files.folder}/ca"\ntoken_file = "{files.write("token", "reader")}"\n{more}\n'
         )
+
+    def containerd(self, text, registry=HOST):
+        """Returns the [registry] table of a node whose containerd has `text` as the registry's hosts.toml."""
+        hosts = self.node().folder
+        (hosts / registry).mkdir()
+        (hosts / registry / "hosts.toml").write_text(text)
+        return f'[registry]\nfresh_for = "0s"\ncontainerd_hosts = "{hosts}"\n'
 
     def replies(self, node, name, login, **options):
         image = IMAGES[name]
@@ -117,6 +125,35 @@ class SavedCredentials(PrivateScenario):
         node.start()
         self.assert_refused(node, "till", [SHOP])
         self.assertIn(HASHES, node.log)
+
+    def test_a_throttled_address_cannot_use_revoked_credentials(self):
+        node = self.node(self.table)
+        for name in IMAGES:
+            for login in (SHOP, OTHER):
+                self.pull(node, name, login)
+        self.restart_offline(node, *IMAGES)
+        self.registry.down, self.registry.logins = False, {SHOP}
+        self.pull(node, "till")
+        guesses = [basic("shop", str(number)) for number in range(40)]
+        self.assert_refused(node, "till", [OTHER, *guesses])
+        self.expect(node.ask("GET", f"/v2/shop/report/blobs/{IMAGES['report'].layer_digest}?ns={HOST}", OTHER), 401)
+        self.pull(node, "report")
+
+    def test_a_mirror_without_authentication_verifies_nothing(self):
+        mirror = self.serve(Registry())
+        node = self.node(self.containerd(f'server = "{self.registry.url}"\n[host."{mirror.url}"]\n'))
+        self.pull(node, "till")
+        self.restart_offline(node, "till")
+        self.registry.down = False
+        digest, blob = next(iter(IMAGES["till"].blobs.items()))
+        mirror.blobs["shop/till", digest] = blob
+        mirror.manifests.update(self.registry.manifests)
+        node.ask("GET", f"/v2/shop/till/blobs/{digest}?ns={HOST}", WRONG)
+        node.ask("GET", f"/v2/shop/till/manifests/{IMAGES['till'].digest}?ns={HOST}", basic("any", "one"))
+        layer = f"/v2/shop/till/blobs/{IMAGES['till'].layer_digest}?ns={HOST}"
+        for login in (WRONG, basic("any", "one")):
+            self.expect(node.ask("GET", layer, login), 401)
+        self.pull(node, "till")
 
     def test_a_silent_registry_delays_a_pull_only_briefly(self):
         node = self.node(self.table)
@@ -214,12 +251,10 @@ class OtherMachines(PrivateScenario):
             self.restart_offline(node, "till")
 
     def test_an_enrolled_site_requires_the_secret_but_not_for_hosted_images(self):
-        hq, hosts = self.head_office(), self.node().folder
+        hq = self.head_office()
         self.expect(hq.push("site/app", "1", IMAGES["report"], hq.ci), 201)
-        (hosts / HOST).mkdir()
-        (hosts / HOST / "hosts.toml").write_text(f'server = "{self.registry.url}"\n')
         self.secrets = {"shop/corp": secret(HOST, SHOP)}
-        more = f'[registry]\nfresh_for = "0s"\ncontainerd_hosts = "{hosts}"\n' + self.keep('pull_secrets = ["shop/corp"]')
+        more = self.containerd(f'server = "{self.registry.url}"\n') + self.keep('pull_secrets = ["shop/corp"]')
         node = self.enrolled_shop("oslo", more=more)
         self.wait_for_status(node, "2 of 2 images")
         for _ in ("online", "offline"):
@@ -228,3 +263,57 @@ class OtherMachines(PrivateScenario):
             self.expect(node.ask("GET", "/v2/site/app/manifests/1"), 200)
             hq.stop()
             self.restart_offline(node)
+
+    def test_a_new_login_of_the_node_is_not_sent_to_a_mirror(self):
+        node = self.node()
+        node.environment["HTTPS_PROXY"] = f"http://127.0.0.1:{free_port()}"
+        table = self.containerd(f'[host."{self.registry.url}"]\n', "quay.io")
+        rule = '[[access.rule]]\ncontent = "*"\nwho = "anyone"\ngrant = "private"\n'
+        node.configure(f'{table}docker_config = "{node.write("docker.json", "{}")}"\n{rule}')
+        node.start()
+        node.write("docker.json", json.dumps({"auths": {"quay.io": {"auth": SHOP.split()[1]}}}))
+        wait_until(lambda: node.ask("HEAD", "/v2/shop/till/manifests/1?ns=quay.io") and "reloaded changed" in node.log, "the node reloads", 30)
+        self.assertNotIn(SHOP, [login for _, _, login in self.registry.requests])
+
+    @needs_tools("clients/usr/bin/ctr")
+    def test_containerd_pulls_directly_what_the_head_office_cannot_and_status_says_so(self):
+        self.head_office(self.registry.table("docker.io") + self.registry.table(HOST))
+        images = [f"{registry}/shop/till:1" for registry in ("docker.io", HOST)]
+        self.pods = [{"spec": {"containers": [{"image": image} for image in images]}}]
+        self.secrets = {"shop/hub": secret("docker.io", SHOP), "shop/corp": secret(HOST, SHOP)}
+        server = f'server = "{self.registry.url}"\n'
+        node = self.enrolled_shop("oslo", more=self.containerd(server) + self.keep('pull_secrets = ["shop/hub", "shop/corp"]'))
+        tools, socket = ROOT / ".cache/clients/usr/bin", node.folder / "socket"
+        config = node.write("daemon.toml", 'version = 2\ndisabled_plugins = ["io.containerd.grpc.v1.cri", "io.containerd.internal.v1.opt"]')
+        command = [tools / "containerd", "-c", config, "-a", socket, "--root", node.folder / "root", "--state", node.folder / "state"]
+        daemon = self.enterContext(subprocess.Popen(["unshare", "--net", "--mount", *command], stderr=subprocess.DEVNULL))
+        self.addCleanup(daemon.kill)
+        wait_until(socket.exists, "containerd listens")
+        (node.folder / "_default").mkdir()
+        node.write("_default/hosts.toml", f'{server}[host."http://127.0.0.1:{node.port}"]\n')
+        for image in images:
+            command = [tools / "ctr", "-a", socket, "content", "fetch", "--hosts-dir", node.folder, "-u", "shop:hunter2", image]
+            result = subprocess.run(command, env={}, capture_output=True, text=True, timeout=60, check=False)
+            self.assertEqual(result.returncode, 0, result.stderr)
+        status = self.wait_for_status(node, "0 of 2 images")
+        for image in images:
+            self.assertRegex(status, f"{image} is in use but not stored.*give the parent credentials")
+
+    def test_joining_a_site_shares_only_what_the_head_office_has_credentials_for(self):
+        login = f'user = "shop"\npassword_file = "{self.node().write("password", "hunter2")}"'
+        hq = self.head_office(self.registry.table(HOST, login) + self.registry.table("ghcr.io", login))
+        node = self.machine("oslo-1", self.containerd(f'server = "{self.registry.url}"\n', "quay.io"))
+        node.start()
+        layer = f"/v2/shop/till/blobs/{IMAGES['till'].layer_digest}?ns=quay.io"
+        for path in ("/v2/shop/till/manifests/1?ns=quay.io", layer):
+            self.expect(type(node).ask(node, "GET", path, SHOP), 200)
+        wait_until(lambda: any(node.folder.rglob(HASHES)), "the credentials are saved")
+        node.process.terminate()
+        node.process.wait(60)
+        node.command("join", self.add_site("oslo"))
+        hq.command("rollout", "create", "report", "--from", hq.write("images.txt", f"{HOST}/shop/report:1\nghcr.io/shop/report:1\n"), "--to", "oslo")
+        node.start()
+        for name in (HOST, "ghcr.io"):
+            path = f"/v2/shop/report/manifests/1?ns={name}"
+            wait_until(lambda path=path: node.ask("GET", path).status == 200, f"the site serves {path}", 60)
+        self.assertIn(node.ask("GET", layer).status, (401, 403))

@@ -22,7 +22,8 @@ extension RegistryConnection {
             reply.answer.body.cancel()
             locations.removeAll { $0.upstream.base == reply.endpoint.upstream.base }
             guard !locations.isEmpty else {
-                throw .unable(upstream: reply.endpoint.upstream.name, reason: "the mirror does not check credentials")
+                throw .unable(
+                    upstream: reply.endpoint.upstream.name, reason: "the mirror does not check credentials")
             }
         }
     }

@@ -263,9 +263,7 @@ package actor ImageKeeper {
                     resolved.append(found.0)
                     continue
                 }
-                throw Prefetcher.Failure(
-                    "\(error); if the image needs a pull secret, name a valid one in the chart's value pullSecrets (keep.pull_secrets)"
-                )
+                throw Prefetcher.Failure("\(error); \(try Self.accessAdvice(for: image, prefetcher))")
             }
         }
         var next = entries
@@ -278,6 +276,17 @@ package actor ImageKeeper {
         }
         try await save(next)
         return resolved
+    }
+
+    private static func accessAdvice(for image: ImageReference, _ prefetcher: Prefetcher) throws -> String {
+        let upstream = try prefetcher.directory.known(prefetcher.storedRepository(of: image).registry.text)
+        let secret =
+            "if the image needs a pull secret, name a valid one in the chart's value pullSecrets (keep.pull_secrets)"
+        let parent =
+            "pull secrets have no effect for a registry that the parent serves: give the parent credentials for it "
+            + "and grant this site the image, for example with a rollout"
+        if upstream.parents.isEmpty { return secret }
+        return upstream.isDiscovered ? "\(secret); \(parent)" : parent
     }
 
     private func fetch(_ resolved: [ImageReference], of name: String, _ prefetcher: Prefetcher) async throws {
