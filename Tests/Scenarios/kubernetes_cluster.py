@@ -43,6 +43,7 @@ KUBELET = {
     "kind": "KubeletConfiguration",
     "authentication": {"anonymous": {"enabled": True}, "webhook": {"enabled": False}},
     "authorization": {"mode": "AlwaysAllow"},
+    "clusterDNS": [CONTROL],
     "failSwapOn": False,
     "makeIPTablesUtilChains": False,
     "nodeStatusUpdateFrequency": "4s",

@@ -89,6 +89,7 @@ class Release:
 
     def wait_until_kept(self, *references):
         self.wait_for("pins", lambda output: all(self.cluster.internet.digests[reference] in output for reference in references))
+        self.wait_for("status", lambda output: re.search(r" (\d+) of \1 images in use are stored", output))
 
 
 class HeadOffice:
