@@ -241,7 +241,7 @@ class Cluster:
         self.run("nft flush chain ip router outage")
 
     def wan_bytes(self):
-        """Both directions, with packet headers."""
+        """Counts both directions."""
         return sum(int(self.control.path(f"/sys/class/net/wan/statistics/{direction}_bytes").read_text()) for direction in ("rx", "tx"))
 
     def describe(self):
