@@ -74,7 +74,8 @@ struct BadDeltaTests {
     @Test func validChecksumsDoNotReplaceTheDigest() async throws {
         var delta: [UInt8] = []
         try await DeltaEncoder(
-            Digest(of: [1]), MemoryBlobSource(Self.text), bases: [], effort: .normal, DeltaCheck.resources()
+            Digest(of: [1]), MemoryBlobSource(Self.text), bases: [], effort: .normal, format: .newest,
+            DeltaCheck.resources()
         )
         .run { delta += $0.encoded }
         await #expect(throws: DeltaError.mismatch(at: 0)) { try await DeltaCheck.apply(delta, to: []) }
@@ -88,7 +89,8 @@ struct BadDeltaTests {
         let index = try BaseIndex([]) { false }
         try zeros.withUnsafeBufferPointer { try Diff(of: $0, against: index) }.write(level: 1, to: &data)
         try [Piece.skip(zeros.count)].write(to: &pack)
-        let header = DeltaHeader(target: Digest(of: [1]), size: 1, bases: [], isOpaque: false, checksums: [0])
+        let header = DeltaHeader(
+            format: .v1, target: Digest(of: [1]), size: 1, bases: [], isOpaque: false, checksums: [0])
         let step =
             DeltaFrame(.data, data.bytes).encoded + (isSkipped ? DeltaFrame(.pack, pack.bytes).encoded : [])
         await #expect(throws: DeltaError.tooLarge) {
@@ -100,7 +102,7 @@ struct BadDeltaTests {
     @Test func aFullDiskIsReported() async throws {
         let encoder = DeltaEncoder(
             Digest(of: Self.text), MemoryBlobSource(Self.text), bases: DeltaCheck.layers([DeltaCheck.base]),
-            effort: .normal, try DeltaCheck.resources(reserve: 1 << 60))
+            effort: .normal, format: .newest, try DeltaCheck.resources(reserve: 1 << 60))
         await #expect(throws: DeltaError.noSpace) { try await encoder.run { _ in } }
     }
 

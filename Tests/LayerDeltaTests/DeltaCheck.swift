@@ -24,12 +24,16 @@ enum DeltaCheck {
         blobs.map { BaseLayer(Digest(of: $0), blob: MemoryBlobSource($0)) }
     }
 
-    static func delta(of target: [UInt8], from bases: [[UInt8]], effort: DeltaEncoder.Effort = .normal)
+    static func delta(
+        of target: [UInt8], from bases: [[UInt8]], effort: DeltaEncoder.Effort = .normal,
+        format: DeltaFormat = .newest
+    )
         async throws -> [UInt8]
     {
         var delta: [UInt8] = []
         try await DeltaEncoder(
-            Digest(of: target), MemoryBlobSource(target), bases: layers(bases), effort: effort, resources()
+            Digest(of: target), MemoryBlobSource(target), bases: layers(bases), effort: effort,
+            format: format, resources()
         )
         .run { delta += $0.encoded }
         return delta

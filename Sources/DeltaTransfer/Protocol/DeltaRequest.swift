@@ -21,15 +21,18 @@ package struct DeltaRequest: Hashable, Sendable {
     /// The best base comes first. Without any, the delta is the layer in a denser compression.
     package var bases: [LayerName]
     package let effort: DeltaEncoder.Effort
+    package var format: DeltaFormat
 
-    package init(target: LayerName, bases: [LayerName], effort: DeltaEncoder.Effort) {
-        (self.target, self.bases, self.effort) = (target, bases, effort)
+    package init(
+        target: LayerName, bases: [LayerName], effort: DeltaEncoder.Effort, format: DeltaFormat = .v1
+    ) {
+        (self.target, self.bases, self.effort, self.format) = (target, bases, effort, format)
     }
 
     /// The name of the delta in the cache. It begins with `keyPrefix` of the target.
     var key: String {
         var writer = WireWriter()
-        writer.write([DeltaHeader.version, effort.rawValue])
+        writer.write([format.rawValue, effort.rawValue])
         for layer in [target] + bases { layer.digest.write(to: &writer) }
         return Self.keyPrefix(target.digest) + Digest(of: writer.bytes).hex.prefix(40)
     }
@@ -86,7 +89,7 @@ package enum DeltaStatus: Hashable, Sendable {
                 try reader.read(UInt8.self) == 1, Int64(try reader.readNumber(limit: 1 << 50))
             )
             var bases: [Digest] = []
-            for _ in 0..<(try reader.readCount(limit: DeltaHeader.baseLimit)) {
+            for _ in 0..<(try reader.readCount(limit: DeltaFormat.v1.baseLimit)) {
                 bases.append(try Digest(from: &reader))
             }
             self = .available(size: size, isComplete: isComplete, bases: bases)

@@ -3,7 +3,7 @@ import LayerDelta
 import RegistryCore
 import Support
 
-/// The HTTP form of requests about deltas: `/v2/<name>/_deltas/<digest>` (docs/layer-deltas.md). No component of a
+/// The HTTP form of requests about deltas: `/v2/<name>/_deltas/<digest>` (docs/delta-format.md). No component of a
 /// repository name begins with an underscore.
 package struct DeltaRoute: Sendable {
     package static let segment = "_deltas"
@@ -67,8 +67,8 @@ package struct DeltaRoute: Sendable {
             default: break
             }
         }
-        guard bases.count <= DeltaHeader.baseLimit else {
-            throw .malformed("at most \(DeltaHeader.baseLimit) bases are allowed")
+        guard bases.count <= DeltaFormat.v1.baseLimit else {
+            throw .malformed("at most \(DeltaFormat.v1.baseLimit) bases are allowed")
         }
         guard namespace != nil || bases.allSatisfy({ $0.path == path }) else {
             throw .malformed("a base in another repository requires the parameter ns")

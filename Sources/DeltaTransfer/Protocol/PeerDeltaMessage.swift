@@ -70,7 +70,7 @@ package enum PeerDeltaMessage: Hashable, Sendable {
         let first = Int64(try reader.readNumber(limit: 1 << 50))
         let second = try reader.readCount(limit: type == 4 ? DeltaAction.paddingLimit : Int(Self.readLimit))
         var layers: [LayerName] = []
-        for _ in 0...(try reader.readCount(limit: DeltaHeader.baseLimit)) {
+        for _ in 0...(try reader.readCount(limit: DeltaFormat.v1.baseLimit)) {
             layers.append(LayerName(try Repository(from: &reader), try Digest(from: &reader)))
         }
         let request = DeltaRequest(target: layers[0], bases: Array(layers[1...]), effort: effort)

@@ -150,11 +150,14 @@ package final class DeltaSender: Sendable {
         for base in request.bases {
             if let layer = try await context.open(base.digest) { bases.append(layer) }
         }
-        try await DeltaEncoder(digest, target.blob, bases: bases, effort: request.effort, context.resources())
-            .run { frame in
-                context.store.postponeIndexing()
-                try await file.append(frame.encoded)
-            }
+        try await DeltaEncoder(
+            digest, target.blob, bases: bases, effort: request.effort, format: request.format,
+            context.resources()
+        )
+        .run { frame in
+            context.store.postponeIndexing()
+            try await file.append(frame.encoded)
+        }
         context.metrics.computed.add()
     }
 }

@@ -18,23 +18,24 @@ package struct DeltaEncoder: Sendable {
     private let target: any BlobSource
     private let bases: [BaseLayer]
     private let effort: Effort
+    private let format: DeltaFormat
     private let resources: DeltaResources
 
     package init(
         _ digest: Digest, _ target: any BlobSource, bases: [BaseLayer], effort: Effort,
-        _ resources: DeltaResources
+        format: DeltaFormat, _ resources: DeltaResources
     ) {
         (self.digest, self.target, self.bases) = (digest, target, bases)
-        (self.effort, self.resources) = (effort, resources)
+        (self.effort, self.format, self.resources) = (effort, format, resources)
     }
 
     /// Passes the frames to `write` in order, each as soon as it is ready.
     package func run(write: (DeltaFrame) async throws -> Void) async throws {
-        guard target.size <= DeltaHeader.sizeLimit, bases.count <= DeltaHeader.baseLimit else {
+        guard target.size <= DeltaHeader.sizeLimit, bases.count <= format.baseLimit else {
             throw DeltaError.tooLarge
         }
         let reader = try await resources.run {
-            try TargetReader(target, windowSize: effort.windowSize, isCancelled: $0)
+            try TargetReader(target, format: format, windowSize: effort.windowSize, isCancelled: $0)
         }
         let isOpaque = reader.isOpaque
         async let checksums = resources.run { try blockChecksums(isCancelled: $0) }
@@ -42,7 +43,8 @@ package struct DeltaEncoder: Sendable {
         let index = try await resources.run { try BaseIndex(expanded.flatMap(\.base.areas), isCancelled: $0) }
         let known = expanded.reduce(into: Set<UInt64>()) { $0.formUnion($1.base.streams) }
         let header = DeltaHeader(
-            target: digest, size: target.size, bases: expanded.map(\.digest), isOpaque: isOpaque,
+            format: format, target: digest, size: target.size, bases: expanded.map(\.digest),
+            isOpaque: isOpaque,
             checksums: try await checksums)
         try await write(header.frame)
 

@@ -39,7 +39,7 @@ struct LayerUnpacker: ~Copyable {
     private var emitted: Int64 = 0
 
     /// Identifies the encoder, which compresses the beginning of a gzip layer and all of a zstd layer. Blocks.
-    init(_ blob: any BlobSource, isCancelled: () -> Bool) throws {
+    init(_ blob: any BlobSource, format: DeltaFormat, isCancelled: () -> Bool) throws {
         self.blob = blob
         let start = try blob.read(0..<min(blob.size, 18))
         if start.starts(with: GzipHeader.magic) {

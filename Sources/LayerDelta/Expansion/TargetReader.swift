@@ -25,8 +25,8 @@ final class TargetReader: @unchecked Sendable {
     private var (described, emitted) = (Int64(0), Int64(0))
 
     /// Blocks.
-    init(_ blob: any BlobSource, windowSize: Int, isCancelled: () -> Bool) throws {
-        unpacker = try LayerUnpacker(blob, isCancelled: isCancelled)
+    init(_ blob: any BlobSource, format: DeltaFormat, windowSize: Int, isCancelled: () -> Bool) throws {
+        unpacker = try LayerUnpacker(blob, format: format, isCancelled: isCancelled)
         scanner = InnerStreamScanner(windowSize: windowSize, blobSize: blob.size)
     }
 

@@ -1,7 +1,7 @@
 import Deflate
 import Support
 
-/// A delta is a sequence of frames (docs/layer-deltas.md).
+/// A delta is a sequence of frames (docs/delta-format.md).
 package struct DeltaFrame: Sendable {
     package enum Kind: UInt8, Sendable {
         case header = 1
@@ -41,13 +41,12 @@ package struct DeltaFrame: Sendable {
 
 /// The first frame of a delta.
 package struct DeltaHeader: Sendable {
-    package static let version: UInt8 = 1
-    package static let baseLimit = 4
     /// The largest blob for which there are deltas.
     package static let sizeLimit: Int64 = 256 << 30
     /// The number of bytes that one checksum covers.
     static let blockSize = 128 << 10
 
+    package let format: DeltaFormat
     package let target: Digest
     package let size: Int64
     package let bases: [Digest]
@@ -58,7 +57,7 @@ package struct DeltaHeader: Sendable {
 
     var frame: DeltaFrame {
         var writer = WireWriter()
-        writer.write([Self.version, isOpaque ? 1 : 0])
+        writer.write([format.rawValue, isOpaque ? 1 : 0])
         target.write(to: &writer)
         writer.writeNumber(UInt64(size))
         writer.writeNumber(bases.count)
@@ -72,11 +71,12 @@ extension DeltaHeader {
     package init(_ frame: DeltaFrame) throws {
         guard frame.kind == .header else { throw WireError.malformed("the delta has no header") }
         var reader = WireReader(frame.payload)
-        guard try reader.read(UInt8.self) == Self.version else { throw DeltaError.newerFormat }
+        guard let format = DeltaFormat(rawValue: try reader.read()) else { throw DeltaError.newerFormat }
+        self.format = format
         isOpaque = try reader.read(UInt8.self) & 1 != 0
         target = try Digest(from: &reader)
         size = Int64(try reader.readNumber(limit: UInt64(Self.sizeLimit)))
-        bases = try (0..<reader.readCount(limit: Self.baseLimit)).map { _ in try Digest(from: &reader) }
+        bases = try (0..<reader.readCount(limit: format.baseLimit)).map { _ in try Digest(from: &reader) }
         checksums = try stride(from: 0, to: size, by: Self.blockSize).map { _ in try reader.read() }
         try reader.expectEnd()
     }
