@@ -8,36 +8,42 @@ import Support
 extension DeltaService {
     /// Returns the cached layers from which bases for a repository's images are chosen.
     package func possibleBases(in repository: Repository) async -> [Digest] {
-        await context.finder.images(of: repository).flatMap(\.layers).filter(\.isStored).map(\.digest)
+        await images(for: repository).flatMap(\.layers).filter(\.isStored).map(\.digest)
+    }
+
+    private func images(for repository: Repository) async -> [CachedImage] {
+        await context.finder.images(of: repository) + context.finder.images(besides: repository)
     }
 
     /// Computes the delta of a layer against layers that both this node and the destination have.
     /// - Returns: the reason if the layer should be copied whole; nil for a blob that is not a layer.
     package func prepare(
         _ layer: Descriptor, of manifest: Manifest, in repository: Repository, includesPrivate: Bool,
-        destination: Set<Digest>
+        destination: Set<Digest>, format: DeltaFormat = .newest
     ) async -> Result<PreparedDelta, WholeLayerReason>? {
         guard layer.isArchive else { return nil }
         let target = TargetLayer(
             name: LayerName(repository, layer.digest), size: layer.size, siblings: manifest.layers)
         guard target.size >= TargetLayer.smallest else { return .failure(.small) }
-        let images = await context.finder.images(of: repository).filter { includesPrivate || $0.isPublic }
-        let shared = images.map { image in
+        let shared = await images(for: repository).map { image in
             let layers = image.layers.map {
                 CachedImage.Layer(
                     digest: $0.digest, size: $0.size, isStored: $0.isStored && destination.contains($0.digest)
                 )
             }
             return CachedImage(
-                repository: repository, time: image.time, isPublic: image.isPublic, layers: layers)
+                repository: image.repository, time: image.time, isPublic: image.isPublic, layers: layers)
         }
-        let bases = BaseFinder.choose(for: target, among: shared.map { ($0, nil) }, spread: 4).map(\.name)
+        let candidates = BaseFinder.candidates(
+            for: target, among: shared.map { ($0, nil) }, includesPrivate: includesPrivate)
         let settings = context.settings.withLock { $0 }
-        guard !bases.isEmpty || settings.isMetered || target.isUncompressed else { return .failure(.noBase) }
+        var request = DeltaRequest(target: target.name, bases: [], effort: settings.effort, format: format)
+        request.bases = await sender.chooser.choose(for: request, among: candidates)
+        guard !request.bases.isEmpty || settings.isMetered || target.isUncompressed else {
+            return .failure(.noBase)
+        }
         do {
-            return .success(
-                try await compute(
-                    DeltaRequest(target: target.name, bases: bases, effort: settings.effort), target))
+            return .success(try await compute(request, target))
         } catch {
             return .failure(WholeLayerReason(error))
         }

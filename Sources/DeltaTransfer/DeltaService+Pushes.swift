@@ -1,5 +1,6 @@
 import ChunkStore
 import LayerDelta
+import NIOCore
 import OCI
 import OCIClient
 import PullThrough
@@ -30,18 +31,20 @@ extension DeltaService {
         guard let source = source as? RegistryBlobSource else { return .failure(.sourceHasNoDeltas) }
         guard settings.isEnabled else { return .failure(.disabled) }
         var request = DeltaRequest(target: target.name, bases: [], effort: settings.effort)
-        let bases = await context.finder.bases(for: target, includesPrivate: true, searchesWidely: false)
+        var candidates = await context.finder.bases(for: target, includesPrivate: true, searchesWidely: false)
         // The response about the first base also shows whether the registry is a node.
-        for (index, base) in bases.enumerated() where index == 0 || source.isNode {
-            if await isUpstream(base.name.digest) { request.bases.append(base.name) }
+        var present: Set<LayerName> = []
+        if let first = candidates.first?.name {
+            if await isUpstream(first.digest) { present = [first] } else { candidates.removeFirst() }
         }
-        guard !request.bases.isEmpty || settings.isMetered || target.isUncompressed else {
+        let recompresses = settings.isMetered || target.isUncompressed
+        guard !candidates.isEmpty || recompresses else {
             return .failure(.noBase)
         }
         guard source.isNode else { return .failure(.sourceHasNoDeltas) }
         do {
             let channel = RegistryDeltaChannel(source: source)
-            try await channel.send(.padding(0), request) { _ in }
+            request.format = try await Self.format(of: source, for: layer.digest)
             if !settings.isMetered,
                 try await context.isFast(
                     channel, request, mayProbe: target.size >= TargetLayer.smallestProbed)
@@ -51,9 +54,32 @@ extension DeltaService {
         } catch {
             return .failure(.sourceHasNoDeltas)
         }
+        repeat {
+            request.bases = await sender.chooser.choose(for: request, among: candidates)
+            for base in request.bases where !present.contains(base) {
+                if await isUpstream(base.digest) {
+                    present.insert(base)
+                } else {
+                    candidates.removeAll { $0.name == base }
+                }
+            }
+        } while !present.isSuperset(of: request.bases)
+        guard !request.bases.isEmpty || recompresses else { return .failure(.noBase) }
         do { return .success(try await compute(request, target)) } catch {
             return .failure(WholeLayerReason(error))
         }
+    }
+
+    /// Returns the newest format that a registry applies.
+    /// - Throws: if it takes no deltas.
+    private static func format(of source: RegistryBlobSource, for layer: Digest) async throws -> DeltaFormat {
+        let response = try await source.get(
+            "\(DeltaRoute.segment)/\(layer)", query: "padding=0&format=\(DeltaFormat.newest.rawValue)",
+            from: 0, limit: 16)
+        defer { response.body.cancel() }
+        var reply: [UInt8] = []
+        while let part = try await response.body.next() { reply += part.readableBytesView }
+        return DeltaFormat(atMost: Int64(reply.first ?? 1))
     }
 
     func compute(_ request: DeltaRequest, _ target: TargetLayer) async throws -> PreparedDelta {

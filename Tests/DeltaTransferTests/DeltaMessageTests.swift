@@ -68,7 +68,7 @@ struct DeltaMessageTests {
                 #expect(try [CachedImage](parsing: images.encoded, of: repository) == images)
             }
             if let parsed = try? route(String(decoding: bytes, as: UTF8.self)) {
-                #expect(parsed.bases.count <= 4)
+                #expect(parsed.bases.count <= 32)
             }
         }
     }

@@ -176,7 +176,7 @@ package struct Exporter: Sendable {
             try Task.checkCancellation()
             switch await deltas.prepare(
                 layer.descriptor, of: layer.manifest, in: layer.repository,
-                includesPrivate: request.includesPrivate, destination: cached)
+                includesPrivate: request.includesPrivate, destination: cached, format: .v1)
             {
             case .success(let delta)?:
                 prepared[digest] = delta.object

@@ -21,7 +21,10 @@ package struct DeltaRequest: Hashable, Sendable {
     /// The best base comes first. Without any, the delta is the layer in a denser compression.
     package var bases: [LayerName]
     package let effort: DeltaEncoder.Effort
+    /// The newest format that the receiver can apply.
     package var format: DeltaFormat
+    /// Empty once the sender has chosen the bases.
+    package var held = BaseOffer()
 
     package init(
         target: LayerName, bases: [LayerName], effort: DeltaEncoder.Effort, format: DeltaFormat = .v1
@@ -55,15 +58,15 @@ package enum DeltaAction: Hashable, Sendable {
 
 /// The state of a delta at its sender.
 package enum DeltaStatus: Hashable, Sendable {
-    /// The sender is fetching the layer or a base.
+    /// The sender is fetching the layer or a base, or choosing the bases.
     case fetching
-    /// - Parameter bases: those of the requested bases that the delta is computed for.
+    /// - Parameter bases: those of the requested or offered bases that the delta is computed for.
     case available(size: Int64, isComplete: Bool, bases: [Digest])
     case refused(WholeLayerReason)
 
     /// A refusal is encoded as its index in this list.
     private static let refusals: [WholeLayerReason] = [
-        .failed, .baseUnavailable, .noSpace, .busy, .sourceHasNoDeltas,
+        .failed, .baseUnavailable, .noSpace, .busy, .sourceHasNoDeltas, .noBase,
     ]
 
     package var encoded: [UInt8] {
@@ -89,7 +92,7 @@ package enum DeltaStatus: Hashable, Sendable {
                 try reader.read(UInt8.self) == 1, Int64(try reader.readNumber(limit: 1 << 50))
             )
             var bases: [Digest] = []
-            for _ in 0..<(try reader.readCount(limit: DeltaFormat.v1.baseLimit)) {
+            for _ in 0..<(try reader.readCount(limit: DeltaFormat.newest.baseLimit)) {
                 bases.append(try Digest(from: &reader))
             }
             self = .available(size: size, isComplete: isComplete, bases: bases)
@@ -97,4 +100,9 @@ package enum DeltaStatus: Hashable, Sendable {
         default: throw .malformed("unknown delta status")
         }
     }
+}
+
+extension DeltaFormat {
+    /// The newest format that both this node and one with the given version know.
+    init(atMost version: Int64) { self = Self.allCases.last { $0.rawValue <= version } ?? .v1 }
 }

@@ -14,6 +14,13 @@ package struct DeltaRoute: Sendable {
     package private(set) var namespace: String?
     /// Each base, with the name of its repository.
     package private(set) var bases: [(path: String, digest: Digest)] = []
+    /// The layers of a `BaseOffer`.
+    package private(set) var held: [(path: String, prefix: UInt32, isRelated: Bool)] = []
+    package private(set) var acceptsNone = false
+    /// The newest format that both nodes know.
+    package private(set) var format = DeltaFormat.v1
+    /// Whether the client only asks for `format`, before it pushes a delta.
+    package var asksForFormat: Bool { action == .padding(0) && format != .v1 }
     package private(set) var effort = DeltaEncoder.Effort.normal
     package private(set) var action = DeltaAction.status(after: 0)
     /// For a push, the blob that contains the delta.
@@ -59,6 +66,18 @@ package struct DeltaRoute: Sendable {
             switch name {
             case "ns": namespace = namespace ?? (value.isEmpty ? nil : value)
             case "base": bases.append((parts.count == 2 ? String(parts[0]) : path, try digest()))
+            case "related", "other":
+                for text in parts[parts.count - 1].split(separator: ".") {
+                    guard text.utf8.count == 8, let prefix = UInt32(text, radix: 16),
+                        held.count < BaseOffer.limit
+                    else {
+                        throw .malformed(
+                            "\(name) takes up to \(BaseOffer.limit) digest prefixes of 8 hexadecimal digits")
+                    }
+                    held.append((parts.count == 2 ? String(parts[0]) : path, prefix, name == "related"))
+                }
+            case "recompress": acceptsNone = value == "1"
+            case "format": format = DeltaFormat(atMost: try number())
             case "effort": effort = value == "high" ? .high : .normal
             case "after": action = .status(after: try number())
             case "end": action = .bytes(0..<(try number()))
@@ -67,9 +86,10 @@ package struct DeltaRoute: Sendable {
             default: break
             }
         }
-        guard bases.count <= DeltaFormat.v1.baseLimit else {
-            throw .malformed("at most \(DeltaFormat.v1.baseLimit) bases are allowed")
+        guard bases.count <= format.baseLimit else {
+            throw .malformed("at most \(format.baseLimit) bases are allowed")
         }
+        if namespace == nil { held.removeAll { $0.path != path } }
         guard namespace != nil || bases.allSatisfy({ $0.path == path }) else {
             throw .malformed("a base in another repository requires the parameter ns")
         }
@@ -81,6 +101,15 @@ package struct DeltaRoute: Sendable {
         var fields = request.bases.map {
             "base=" + ($0.repository == request.target.repository ? "" : path($0) + "@") + "\($0.digest)"
         }
+        for group in request.held.groups {
+            let name = LayerName(group[0].repository, request.target.digest)
+            let field =
+                (group[0].isRelated ? "related=" : "other=")
+                + (name == request.target ? "" : path(name) + "@")
+            fields.append(field + group.map(\.hex).joined(separator: "."))
+        }
+        if request.held.acceptsNone { fields.append("recompress=1") }
+        if request.format != .v1 { fields.append("format=\(request.format.rawValue)") }
         if request.effort == .high { fields.append("effort=high") }
         switch action {
         case .status(let after): fields.append("after=\(after)")

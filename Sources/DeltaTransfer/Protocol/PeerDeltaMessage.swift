@@ -27,6 +27,8 @@ package enum PeerDeltaMessage: Hashable, Sendable {
     case delta(DeltaRequest, DeltaAction)
     /// Asks for the newest `CachedImage`s of a repository.
     case images(Repository)
+    /// Asks for the newest public `CachedImage`s of the other repositories of its registry.
+    case otherImages(Repository)
 
     /// The most bytes of a delta or a layer in one reply.
     static let readLimit: Int64 = 256 << 10
@@ -36,6 +38,9 @@ package enum PeerDeltaMessage: Hashable, Sendable {
         switch self {
         case .images(let repository):
             writer.write(UInt8(0))
+            writer.writeText(repository.description)
+        case .otherImages(let repository):
+            writer.write(UInt8(16))
             writer.writeText(repository.description)
         case .delta(let request, let action):
             let (type, first, second): (UInt8, Int64, Int) =
@@ -53,6 +58,9 @@ package enum PeerDeltaMessage: Hashable, Sendable {
                 writer.writeText(layer.repository.description)
                 layer.digest.write(to: &writer)
             }
+            // A node that knows only the first format ignores the rest.
+            writer.write(request.format.rawValue)
+            request.held.write(to: &writer)
         }
         return writer.bytes
     }
@@ -60,8 +68,9 @@ package enum PeerDeltaMessage: Hashable, Sendable {
     package init(parsing bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         let type = try reader.read(UInt8.self)
-        if type == 0 {
-            self = .images(try Repository(from: &reader))
+        if type == 0 || type == 16 {
+            let repository = try Repository(from: &reader)
+            self = type == 0 ? .images(repository) : .otherImages(repository)
             return
         }
         guard let effort = DeltaEncoder.Effort(rawValue: try reader.read()) else {
@@ -70,10 +79,15 @@ package enum PeerDeltaMessage: Hashable, Sendable {
         let first = Int64(try reader.readNumber(limit: 1 << 50))
         let second = try reader.readCount(limit: type == 4 ? DeltaAction.paddingLimit : Int(Self.readLimit))
         var layers: [LayerName] = []
-        for _ in 0...(try reader.readCount(limit: DeltaFormat.v1.baseLimit)) {
+        for _ in 0...(try reader.readCount(limit: DeltaFormat.newest.baseLimit)) {
             layers.append(LayerName(try Repository(from: &reader), try Digest(from: &reader)))
         }
-        let request = DeltaRequest(target: layers[0], bases: Array(layers[1...]), effort: effort)
+        var request = DeltaRequest(target: layers[0], bases: Array(layers[1...]), effort: effort)
+        if !reader.isAtEnd {
+            request.format = DeltaFormat(atMost: Int64(try reader.read(UInt8.self)))
+            request.held = try BaseOffer(from: &reader)
+        }
+        guard request.bases.count <= request.format.baseLimit else { throw .malformed("too many bases") }
         switch type {
         case 1: self = .delta(request, .status(after: first))
         case 2: self = .delta(request, .bytes(first..<first + Int64(second)))
@@ -85,9 +99,12 @@ package enum PeerDeltaMessage: Hashable, Sendable {
 }
 
 extension [CachedImage] {
-    package var encoded: [UInt8] {
+    package var encoded: [UInt8] { encoded(withRepositories: false) }
+
+    func encoded(withRepositories: Bool) -> [UInt8] {
         var writer = WireWriter()
         for image in self {
+            if withRepositories { writer.writeText(image.repository.description) }
             writer.writeNumber(UInt64(Swift.max(0, image.time)))
             writer.write(UInt8(image.isPublic ? 1 : 0))
             writer.writeNumber(image.layers.count)
@@ -100,10 +117,12 @@ extension [CachedImage] {
         return writer.bytes
     }
 
-    package init(parsing bytes: [UInt8], of repository: Repository) throws(WireError) {
+    /// - Parameter known: nil if each image begins with its repository.
+    package init(parsing bytes: [UInt8], of known: Repository?) throws(WireError) {
         var reader = WireReader(bytes)
         self = []
         while !reader.isAtEnd, count < CachedImage.limit {
+            let repository = if let known { known } else { try Repository(from: &reader) }
             let (time, isPublic) = (
                 Int64(try reader.readNumber(limit: 1 << 50)), try reader.read(UInt8.self) == 1
             )
@@ -120,7 +139,7 @@ extension [CachedImage] {
 }
 
 extension Repository {
-    fileprivate init(from reader: inout WireReader) throws(WireError) {
+    init(from reader: inout WireReader) throws(WireError) {
         let text = try reader.readText(limit: RepositoryName.maximumByteCount)
         guard let repository = RepositoryKey("\(Repository.prefix)\(text)@")?.value,
             repository.description == text

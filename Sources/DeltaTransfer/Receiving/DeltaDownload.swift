@@ -87,7 +87,7 @@ final class DeltaDownload: Sendable {
             status = try await retrying { [request] in try await self.status(of: request, after: 0) }
         }
         guard case .available(_, _, let used) = status else { throw WholeLayerReason.failed }
-        request.bases.removeAll { !used.contains($0.digest) }
+        try request.accept(used, among: bases)
         let (key, cache) = (request.key, context.cache)
         if let file = await cache.complete(key) {
             do { return try await rebuild(from: file) } catch {
@@ -188,7 +188,8 @@ final class DeltaDownload: Sendable {
         }
         let header = try await frames.header(of: target.name.digest)
         guard header.size == target.size else { throw DeltaError.wrongSubject }
-        try await withBases(bases.filter { header.bases.contains($0.name.digest) }[...], []) { bases in
+        let used = header.bases.compactMap { digest in bases.first { $0.name.digest == digest } }
+        try await withBases(used[...], []) { bases in
             try await context.decoders.withPermit {
                 var decoder = try DeltaDecoder(header, bases: bases, try await context.resources())
                 defer { decoder.cancel() }

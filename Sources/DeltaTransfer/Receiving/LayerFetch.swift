@@ -110,7 +110,8 @@ actor LayerFetch: LayerTransfer {
     {
         let recompresses = settings.isMetered || target.isUncompressed
         guard !bases.isEmpty || recompresses else { throw WholeLayerReason.noBase }
-        let request = DeltaRequest(target: name, bases: bases.map(\.name), effort: settings.effort)
+        var request = DeltaRequest(target: name, bases: [], effort: settings.effort, format: .newest)
+        request.offer(bases, acceptsNone: recompresses)
         if !settings.isMetered,
             try await context.isFast(channel, request, mayProbe: target.size >= TargetLayer.smallestProbed)
         {

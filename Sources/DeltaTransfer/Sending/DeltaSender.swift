@@ -1,5 +1,6 @@
 import ChunkStore
 import LayerDelta
+import OCI
 import PullThrough
 import Support
 import Synchronization
@@ -26,13 +27,14 @@ package final class DeltaSender: Sendable {
         var lastRequest = ContinuousClock.now
     }
 
+    let chooser: BaseChooser
     private let context: DeltaContext
     private let jobs = Mutex<[String: Job]>([:])
     /// Has an entry for each job.
     private let queue = Watched(EncoderQueue())
     private let failures = Mutex(ExpiringCache<String, WholeLayerReason>(limit: 256))
 
-    init(_ context: DeltaContext) { self.context = context }
+    init(_ context: DeltaContext) { (self.context, chooser) = (context, BaseChooser(context)) }
 
     package var isEnabled: Bool { context.settings.withLock { $0.isEnabled } }
 
@@ -52,9 +54,44 @@ package final class DeltaSender: Sendable {
             if availability != .unavailable { resolved.bases.append(base) }
             isFetching = isFetching || availability == .fetching
         }
-        if resolved.bases.isEmpty, !request.bases.isEmpty { return .pending(.refused(.baseUnavailable)) }
+        resolved.held = BaseOffer()
+        if !request.held.layers.isEmpty {
+            if isFetching {
+                if let base = resolved.bases.first { chooser.prepare(base.digest) }
+                return .pending(.fetching)
+            }
+            let chosen = await chooser.choose(
+                for: request, among: candidates(resolved, request.held, lookup),
+                queueLimit: requester == .authenticated ? 64 : 16, within: Self.longPoll)
+            guard let chosen else { return .pending(.fetching) }
+            guard !chosen.isEmpty || request.held.acceptsNone else {
+                return .pending(
+                    .refused(request.bases.allSatisfy { $0 == request.target } ? .noBase : .baseUnavailable))
+            }
+            resolved.bases = chosen
+        } else if resolved.bases.isEmpty, !request.bases.isEmpty {
+            return .pending(.refused(.baseUnavailable))
+        }
         return isFetching
             ? .pending(.fetching) : .ready(ReadableDelta(request: resolved, requester: requester))
+    }
+
+    /// Returns the request's bases, and the offered layers that are stored and that the requester may read.
+    private func candidates(_ request: DeltaRequest, _ offer: BaseOffer, _ lookup: Lookup) async
+        -> [BaseChooser.Candidate]
+    {
+        var candidates = request.bases.map { BaseChooser.Candidate(name: $0, rank: .likely) }
+        var (seen, denied) = (Set(request.bases.map(\.digest) + [request.target.digest]), Set<Repository>())
+        for layer in offer.layers where !denied.contains(layer.repository) {
+            guard let found = await chooser.find(layer), !seen.contains(found.name.digest) else { continue }
+            if await lookup(found.name, false) == .stored {
+                candidates.append(found)
+                seen.insert(found.name.digest)
+            } else if layer.repository != request.target.repository {
+                denied.insert(layer.repository)
+            }
+        }
+        return candidates
     }
 
     package enum Resolution: Sendable {

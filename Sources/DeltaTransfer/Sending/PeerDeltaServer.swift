@@ -1,3 +1,4 @@
+import ChunkStore
 import PeerExchange
 import Support
 
@@ -16,6 +17,8 @@ struct PeerDeltaServer: Sendable {
         case .images(let repository):
             return .ok(
                 await finder.images(of: repository).filter { $0.isPublic || peer.mayHavePrivate }.encoded)
+        case .otherImages(let repository):
+            return .ok(await finder.images(besides: repository).encoded(withRepositories: true))
         case .delta(_, .padding(let count)): return .ok(Array(repeating: 0, count: count))
         case .delta(let request, .layerBytes(let range)):
             guard let body = await find(request.target),
@@ -43,7 +46,7 @@ struct PeerDeltaServer: Sendable {
     private func resolve(_ request: DeltaRequest) async -> DeltaSender.Resolution {
         await sender.resolve(request, for: .authenticated, target: availability(of: request.target)) {
             base, _ in
-            await availability(of: base)
+            await StoreUse.unrecorded { await availability(of: base) }
         }
     }
 

@@ -1,10 +1,10 @@
 import ChunkStore
 import Glibc
+import LayerDelta
 import OCI
 import PullThrough
 import RegistryCore
 import Support
-import Synchronization
 
 /// A layer that this node or a peer in its zone has.
 struct BaseCandidate: Sendable {
@@ -13,6 +13,28 @@ struct BaseCandidate: Sendable {
     let isPublic: Bool
     /// Nil if this node has the layer.
     let holder: PeerName?
+    var rank = BaseCover.Rank.likely
+}
+
+extension DeltaRequest {
+    /// Lets the sender choose among the candidates. A sender of an earlier release sees only the likely ones.
+    mutating func offer(_ candidates: [BaseCandidate], acceptsNone: Bool) {
+        bases = candidates.filter { $0.rank == .likely }.map(\.name)
+        held.layers = candidates.filter { $0.rank != .likely }.map {
+            let prefix = $0.name.digest.bytes.prefix(4).reduce(UInt32(0)) { $0 << 8 | UInt32($1) }
+            return BaseOffer.Layer($0.name.repository, prefix: prefix, isRelated: $0.rank == .related)
+        }
+        held.acceptsNone = acceptsNone && !held.layers.isEmpty
+        // Without any base, an earlier release would recompress the layer. It refuses an unusable base at once.
+        if bases.isEmpty, !acceptsNone { bases = [target] }
+    }
+
+    /// Replaces the offer by the sender's choice.
+    mutating func accept(_ chosen: [Digest], among candidates: [BaseCandidate]) throws(WholeLayerReason) {
+        bases = chosen.compactMap { digest in candidates.first { $0.name.digest == digest }?.name }
+        guard bases.count == chosen.count else { throw .baseUnavailable }
+        held = BaseOffer()
+    }
 }
 
 /// The layer for which bases are wanted.
@@ -33,38 +55,93 @@ struct TargetLayer: Sendable {
     var isUncompressed: Bool { descriptor?.mediaType.hasSuffix(".tar") ?? false }
 }
 
-/// Chooses the layers that probably resemble a new one: those that it replaces in the newest cached images.
+/// Lists the layers of the newest cached images that can serve as bases, ranked by what their manifests suggest.
 final class BaseFinder: Sendable {
+    typealias HeldImage = (image: CachedImage, holder: PeerName?)
+
+    /// Smaller layers, in bytes, are not offered.
+    private static let smallestOffered: Int64 = 16 << 10
     private static let peerLimit = 32
 
     private let store: ChunkStore
     private let peers: (any PeerClient)?
     /// Listing a whole registry is slow, and every layer of a pull needs the same list.
-    private let registries = Mutex(ExpiringCache<String, [CachedImage]>(limit: 16))
+    private let listings = SingleFlight<Repository, [CachedImage]>()
 
     init(store: ChunkStore, peers: (any PeerClient)?) { (self.store, self.peers) = (store, peers) }
 
-    /// Returns the best bases first.
+    /// Returns the most promising candidates first.
     /// - Parameters:
     ///   - includesPrivate: whether private layers of the target's repository may be used.
-    ///   - searchesWidely: whether to consider peers and, failing that, the public images of other repositories.
+    ///   - searchesWidely: whether to consider peers and the public images of other repositories.
     func bases(for target: TargetLayer, includesPrivate: Bool, searchesWidely: Bool) async -> [BaseCandidate]
     {
         let repository = target.name.repository
-        var images = await images(of: repository).map { (image: $0, holder: PeerName?.none) }
-        if searchesWidely { images += await imagesOfPeers(repository) }
-        let found = Self.choose(
-            for: target, among: images.filter { includesPrivate || $0.image.isPublic }, spread: 4)
-        guard found.isEmpty, searchesWidely else { return found }
-        let prefix = "\(Repository.prefix)\(repository.registry)/"
-        var others = registries.withLock { $0.value(for: prefix, now: .now) }
-        if others == nil {
-            others = await self.images(prefix: prefix).filter(\.isPublic)
-            registries.withLock { [others] in $0.set(others ?? [], for: prefix, until: .now + .seconds(2)) }
+        var images: [HeldImage] = await images(of: repository).map { ($0, nil) }
+        if searchesWidely {
+            async let own = imagesOfPeers(.images(repository), of: repository)
+            async let others = imagesOfPeers(.otherImages(repository), of: nil)
+            images += await self.images(besides: repository).map { ($0, nil) }
+            images += await own + others.filter { $0.image.repository.registry == repository.registry }
         }
-        return Self.choose(for: target, among: others?.map { ($0, nil) } ?? [], spread: 0.4)
+        return Self.candidates(for: target, among: images, includesPrivate: includesPrivate)
     }
 
+    static func candidates(for target: TargetLayer, among images: [HeldImage], includesPrivate: Bool)
+        -> [BaseCandidate]
+    {
+        let repository = target.name.repository
+        // The layers of a first pull arrive in any order, and are not bases for each other.
+        let images = images.filter { image, _ in
+            (image.isPublic || includesPrivate && image.repository == repository)
+                && !image.layers.contains { $0.digest == target.name.digest }
+        }
+        let own = images.filter { $0.image.repository == repository }
+        var likely = choose(for: target, among: own, spread: 4)
+        if likely.isEmpty {
+            // A layer that replaces none may update the files of one below it.
+            likely = choose(for: TargetLayer(name: target.name, size: target.size), among: own, spread: 4)
+        }
+        if likely.isEmpty {
+            likely = choose(for: target, among: images.filter { $0.holder == nil }, spread: 0.4)
+        }
+        let kept = Set(target.siblings.map(\.digest))
+        let local = Set(
+            images.filter { $0.holder == nil }.flatMap(\.image.layers).filter(\.isStored).map(\.digest))
+        var rest: [(base: BaseCandidate, age: Int)] = []
+        var ages: [Repository: Int] = [:]
+        for (image, holder) in images.sorted(by: { $0.image.time > $1.image.time }) {
+            let age = ages[image.repository, default: 0]
+            for layer in image.layers
+            where layer.isStored && layer.size >= smallestOffered
+                && (holder == nil || !local.contains(layer.digest))
+            {
+                let isRelated = image.repository == repository || kept.contains(layer.digest)
+                let base = BaseCandidate(
+                    name: LayerName(image.repository, layer.digest), size: layer.size,
+                    isPublic: image.isPublic,
+                    holder: holder, rank: isRelated ? .related : .other)
+                rest.append((base, kept.contains(layer.digest) ? 0 : age))
+                ages[image.repository] = age + 1
+            }
+        }
+        // The newest image of every repository comes before the history of any.
+        rest.sort { ($0.age, $0.base.rank) < ($1.age, $1.base.rank) }
+        var (found, seen) = (likely, Set(likely.map(\.name.digest)))
+        // In a URL, the offer takes at most about a thousandth of the layer's size.
+        var room = Int(min(target.size / 1024, 3000))
+        for (base, _) in rest where found.count < BaseOffer.limit && seen.insert(base.name.digest).inserted {
+            let continues = found.last.map {
+                $0.rank == base.rank && $0.name.repository == base.name.repository
+            }
+            room -= continues == true ? 9 : 18 + base.name.repository.name.text.utf8.count
+            guard room >= 0 else { break }
+            found.append(base)
+        }
+        return found
+    }
+
+    /// Returns up to three likely bases: the layers that the target seems to replace.
     /// - Parameter spread: the most by which the sizes of a base and the target may differ, as a power of two.
     static func choose(
         for target: TargetLayer, among images: [(image: CachedImage, holder: PeerName?)], spread: Double
@@ -110,13 +187,25 @@ final class BaseFinder: Sendable {
         await images(prefix: "\(Repository.prefix)\(repository)@")
     }
 
-    private func images(prefix: String) async -> [CachedImage] {
+    /// Returns the newest public images of the other repositories of a registry, at most four of each.
+    func images(besides repository: Repository) async -> [CachedImage] {
+        let listing = try? await listings.run(repository, within: nil) {
+            await self.images(prefix: "\(Repository.prefix)\(repository.registry)/", besides: repository)
+        }
+        return listing?.0.filter(\.isPublic) ?? []
+    }
+
+    private func images(prefix: String, besides excluded: Repository? = nil) async -> [CachedImage] {
         // Without an index, there are no bases.
         let links = try? await store.newestReferences(
-            prefix: prefix, ofTypeOtherThan: MediaType.octets, limit: 4 * CachedImage.limit)
+            prefix: prefix, ofTypeOtherThan: MediaType.octets,
+            limit: (excluded == nil ? 4 : 16) * CachedImage.limit)
         var (images, seen) = ([CachedImage](), Set<Digest>())
-        for link in links ?? [] where images.count < CachedImage.limit && seen.insert(link.digest).inserted {
-            guard let repository = RepositoryKey(link.name.text)?.value,
+        for link in links ?? [] where images.count < CachedImage.limit {
+            guard let repository = RepositoryKey(link.name.text)?.value, repository != excluded,
+                excluded == nil
+                    || link.access == .public && images.count(where: { $0.repository == repository }) < 4,
+                seen.insert(link.digest).inserted,
                 let parts = try? await store.parsedManifest(link.digest)?.layers.prefix(
                     CachedImage.layerLimit),
                 parts.contains(where: \.isArchive)
@@ -136,13 +225,13 @@ final class BaseFinder: Sendable {
         return images
     }
 
-    private func imagesOfPeers(_ repository: Repository) async -> [(image: CachedImage, holder: PeerName?)] {
+    private func imagesOfPeers(_ message: PeerDeltaMessage, of repository: Repository?) async -> [HeldImage] {
         guard let peers else { return [] }
         let asked = peers.members.filter { $0.isNear && $0.isAlive }.map(\.name).prefix(Self.peerLimit)
         return await withTaskGroup(of: (PeerName, [CachedImage]).self) { tasks in
             for peer in asked {
                 tasks.addTask {
-                    let request = PeerDeltaMessage.images(repository).encoded
+                    let request = message.encoded
                     guard
                         case .ok(let bytes)? = try? await peers.callDelta(
                             request, at: peer, silence: .seconds(1))

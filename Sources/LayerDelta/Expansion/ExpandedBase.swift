@@ -13,7 +13,7 @@ package struct BaseLayer: Sendable {
     }
 
     /// Returns a function that returns the next uncompressed bytes, or nil at the end.
-    fileprivate func reader(isOpaque: Bool) throws -> () throws -> [UInt8]? {
+    func reader(isOpaque: Bool) throws -> () throws -> [UInt8]? {
         let step: Int64 = 1 << 20
         var offset: Int64 = 0
         func reader(_ read: @escaping (Range<Int64>) throws -> [UInt8]) -> () throws -> [UInt8]? {

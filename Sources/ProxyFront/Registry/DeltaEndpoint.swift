@@ -32,22 +32,33 @@ final class DeltaEndpoint: Sendable {
         _ route: DeltaRoute, in repository: Repository, _ request: Request, for requester: DeltaRequester
     ) async -> Response {
         guard sender.isEnabled else { return RegistryError.unknownEndpoint.response }
+        if route.asksForFormat { return Self.response(.array([route.format.rawValue]), .public) }
         if case .padding(let count) = route.action {
             return Self.response(.array(Array(repeating: 0, count: count)), .public)
         }
-        var paths = [LayerName(repository, route.target): route.path]
-        var delta = DeltaRequest(target: LayerName(repository, route.target), bases: [], effort: route.effort)
+        var paths = [repository: route.path]
+        var delta = DeltaRequest(
+            target: LayerName(repository, route.target), bases: [], effort: route.effort, format: route.format
+        )
         for (path, digest) in route.bases {
             guard let found = try? lookup.directory.resolve(path: path, namespace: route.namespace) else {
                 continue
             }
             delta.bases.append(LayerName(found.repository, digest))
-            paths[LayerName(found.repository, digest)] = path
+            paths[found.repository] = path
+        }
+        delta.held.acceptsNone = route.acceptsNone
+        for (path, prefix, isRelated) in route.held {
+            guard let found = try? lookup.directory.resolve(path: path, namespace: route.namespace) else {
+                continue
+            }
+            delta.held.layers.append(.init(found.repository, prefix: prefix, isRelated: isRelated))
+            paths[found.repository] = path
         }
         let open = {
             @Sendable [paths, lookup] (layer: LayerName) async throws(RegistryError) -> OpenedContent in
             let blob = RegistryRequest(
-                .blob(layer.digest), path: paths[layer] ?? route.path, namespace: route.namespace)
+                .blob(layer.digest), path: paths[layer.repository] ?? route.path, namespace: route.namespace)
             return try await lookup.open(blob, as: .client(request))
         }
         let deadline = ContinuousClock.now + DeltaSender.longPoll
