@@ -41,6 +41,20 @@ struct BaseFinderTests {
         #expect(choose(image(at: 0, (4, 1000), (2, 900), (5, 4000), (6, 10))).map(\.number) == [2, 4])
     }
 
+    @Test(arguments: [false, true])
+    func privateLayersAreOfferedOnlyWithinTheirRepository(includesPrivate: Bool) throws {
+        let other = try #require(RepositoryKey("oci/registry.test/other@")?.value)
+        let kinds = [(other, true), (repository, false), (other, false)]
+        let images = kinds.enumerated().map { number, kind -> BaseFinder.HeldImage in
+            let layer = CachedImage.Layer(digest: Digest(of: [UInt8(number)]), size: 1 << 20, isStored: true)
+            return (CachedImage(repository: kind.0, time: 0, isPublic: kind.1, layers: [layer]), nil)
+        }
+        let target = TargetLayer(name: LayerName(repository, Digest(of: [9])), size: 1 << 20)
+        let found = BaseFinder.candidates(for: target, among: images, includesPrivate: includesPrivate)
+        let expected: [UInt8] = includesPrivate ? [1, 0] : [0]
+        #expect(found.map(\.name.digest) == expected.map { Digest(of: [$0]) })
+    }
+
     @Test func aPeerIsAskedOnlyForALayerThatThisNodeLacks() {
         #expect(
             choose(image(at: 0, (1, 1000), (2, 1000)), image(at: 9000, (1, 1000), (3, 1000), on: "b")).map(

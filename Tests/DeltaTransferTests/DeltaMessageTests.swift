@@ -38,6 +38,11 @@ struct DeltaMessageTests {
     }
 
     @Test func parsedMessagesRoundTrip() throws {
+        var request = self.request
+        request.format = .v2
+        request.held.layers = [7, 8, .max].map { (prefix: UInt32) in
+            BaseOffer.Layer(repository, prefix: prefix, isRelated: prefix < 9)
+        }
         let image = CachedImage(
             repository: repository, time: 5, isPublic: true,
             layers: [.init(digest: Digest(of: []), size: 9, isStored: true)])
@@ -47,10 +52,16 @@ struct DeltaMessageTests {
         let statuses: [DeltaStatus] = [
             .fetching, .refused(.busy), .available(size: 9, isComplete: true, bases: [Digest(of: [])]),
         ]
-        let messages = actions.map { PeerDeltaMessage.delta(request, $0) } + [.images(repository)]
+        let messages =
+            actions.map { PeerDeltaMessage.delta(request, $0) } + [
+                .images(repository), .otherImages(repository),
+            ]
         for message in messages { #expect(try PeerDeltaMessage(parsing: message.encoded) == message) }
         let query = DeltaRoute.query(request, .bytes(0..<9)) { $0.repository.name.text } + "&ns=a"
-        let seeds = messages.map(\.encoded) + statuses.map(\.encoded) + [[image].encoded, Array(query.utf8)]
+        let seeds =
+            messages.map(\.encoded) + statuses.map(\.encoded) + [
+                [image].encoded, [image].encoded(withRepositories: true), Array(query.utf8),
+            ]
         var random = SeededRandom(seed: 38)
         for _ in 0..<(ProcessInfo.processInfo.environment["EDGENODE_SOAK"] == "1" ? 2_000_000 : 5000) {
             var bytes = seeds.randomElement(using: &random) ?? []
@@ -66,6 +77,9 @@ struct DeltaMessageTests {
             }
             if let images = try? [CachedImage](parsing: bytes, of: repository) {
                 #expect(try [CachedImage](parsing: images.encoded, of: repository) == images)
+            }
+            if let images = try? [CachedImage](parsing: bytes, of: nil) {
+                #expect(try [CachedImage](parsing: images.encoded(withRepositories: true), of: nil) == images)
             }
             if let parsed = try? route(String(decoding: bytes, as: UTF8.self)) {
                 #expect(parsed.bases.count <= 32)

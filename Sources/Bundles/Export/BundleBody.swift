@@ -112,7 +112,8 @@ package final class InventoryBody: BodyProducer {
         defer { progress.withLock { $0 = state } }
         guard state.isHeadOut else {
             state.isHeadOut = true
-            return .bytes(ByteBuffer(bytes: Inventory.head))
+            state.count = 1
+            return .bytes(ByteBuffer(bytes: Inventory.head + Inventory.lines([Inventory.deltaFormat2])))
         }
         guard !state.isOver else { return nil }
         let page = try await store.blobs(after: state.last)

@@ -139,7 +139,7 @@ package struct Exporter: Sendable {
         guard summary.refused.isEmpty else { return (summary, Contents(manifest: try BundleManifest([]))) }
         var wanted = plan.digests
         for repository in Set(plan.layers.values.map(\.repository)) where request.usesDeltas == true {
-            wanted.formUnion(await deltas.possibleBases(in: repository))
+            wanted.formUnion(await deltas.possibleBases(in: repository) + [Inventory.deltaFormat2])
         }
         var cached: Set<Digest> = []
         if let path = request.inventory {
@@ -176,7 +176,8 @@ package struct Exporter: Sendable {
             try Task.checkCancellation()
             switch await deltas.prepare(
                 layer.descriptor, of: layer.manifest, in: layer.repository,
-                includesPrivate: request.includesPrivate, destination: cached, format: .v1)
+                includesPrivate: request.includesPrivate, destination: cached,
+                format: cached.contains(Inventory.deltaFormat2) ? .v2 : .v1)
             {
             case .success(let delta)?:
                 prepared[digest] = delta.object

@@ -5,6 +5,9 @@ import Support
 public enum Inventory {
     static let firstLine = "edgenode inventory 1"
 
+    /// A node that applies deltas of format 2 lists this digest. Earlier releases take it for an object.
+    static let deltaFormat2 = Digest(of: "edgenode delta format 2".utf8)
+
     /// The beginning of the file.
     public static var head: [UInt8] { Array("\(firstLine)\n".utf8) }
 
