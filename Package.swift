@@ -190,7 +190,8 @@ let package = Package(
         library(
             "DeltaTransfer",
             [
-                "Support", "Deflate", "LayerDelta", "HTTPFront", "Upstream", "ChunkStore", "PeerExchange",
+                "Support", "Bandwidth", "Deflate", "LayerDelta", "HTTPFront", "Upstream", "ChunkStore",
+                "PeerExchange",
                 "PullThrough", "OCI", "OCIClient", "RegistryCore", "Logging", "NIOCore",
             ], compact),
         library(

@@ -43,14 +43,7 @@ extension DeltaService {
         }
         guard source.isNode else { return .failure(.sourceHasNoDeltas) }
         do {
-            let channel = RegistryDeltaChannel(source: source)
             request.format = try await Self.format(of: source, for: layer.digest)
-            if !settings.isMetered,
-                try await context.isFast(
-                    channel, request, mayProbe: target.size >= TargetLayer.smallestProbed)
-            {
-                return .failure(.fastLink)
-            }
         } catch {
             return .failure(.sourceHasNoDeltas)
         }

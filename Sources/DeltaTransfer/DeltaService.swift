@@ -1,3 +1,4 @@
+import Bandwidth
 import ChunkStore
 import LayerDelta
 import Logging
@@ -14,12 +15,12 @@ package final class DeltaService: LayerDeltas {
     /// - Parameter directory: the cache, which is created when it is first needed.
     package init(
         directory: String, settings: DeltaSettings, cores: Int, store: ChunkStore, peers: (any PeerClient)?,
-        metrics: DeltaMetrics, logger: Logger
+        metrics: DeltaMetrics, logger: Logger, bandwidth: BandwidthLimiter? = nil
     ) {
         context = DeltaContext(
             directory: directory, settings: settings, cores: cores, store: store, peers: peers,
             metrics: metrics,
-            logger: logger)
+            logger: logger, bandwidth: bandwidth)
         sender = DeltaSender(context)
     }
 

@@ -19,6 +19,26 @@ protocol DeltaChannel: Sendable {
 }
 
 extension DeltaChannel {
+    /// Measures the link with padding, because the sender may not have the layer yet.
+    func probe(_ request: DeltaRequest) async throws
+        -> (isSlow: Bool, roundTrip: Double)
+    {
+        var (probe, start) = (LinkProbe(), ContinuousClock.now)
+        // A peer's reply arrives in one piece, so all of it is timed.
+        if self is PeerDeltaChannel { probe.record(0, at: 0) }
+        var roundTrip: Double?
+        try await send(.padding(LinkProbe.size), request) { bytes in
+            roundTrip = roundTrip ?? start.secondsAgo
+            probe.record(bytes.count, at: start.secondsAgo)
+        }
+        guard probe.isSlow(roundTrip: 0) else { return (false, roundTrip ?? 0) }
+        // The first reply may have waited for a connection.
+        start = .now
+        try await send(.padding(0), request) { _ in }
+        let shortest = min(roundTrip ?? .infinity, start.secondsAgo)
+        return (probe.isSlow(roundTrip: shortest), shortest)
+    }
+
     /// Returns a short reply.
     func call(_ action: DeltaAction, _ request: DeltaRequest) async throws -> (
         bytes: [UInt8], isPrivate: Bool
@@ -26,20 +46,6 @@ extension DeltaChannel {
         var bytes: [UInt8] = []
         let isPrivate = try await send(action, request) { bytes += $0 }
         return (bytes, isPrivate)
-    }
-
-    /// Returns whether the link carries more than 100 Mbit/s without the delay of a WAN. Then the whole layer arrives
-    /// sooner than a delta can be computed and applied.
-    func isFast(_ request: DeltaRequest) async throws -> Bool {
-        // The second probe is larger than the burst that a rate limiter lets through.
-        for (count, limit) in [
-            (96 << 10, Duration.milliseconds(20)), (DeltaAction.paddingLimit, .milliseconds(80)),
-        ] {
-            let start = ContinuousClock.now
-            try await send(.padding(count), request) { _ in }
-            if .now - start > limit { return false }
-        }
-        return true
     }
 }
 
@@ -84,7 +90,7 @@ struct RegistryDeltaChannel: DeltaChannel {
 /// Reaches a cluster member in another zone.
 struct PeerDeltaChannel: DeltaChannel {
     private static let partSize: Int64 = 64 << 10
-    private static let partsInFlight = 8
+    private static let partsInFlight = 64
 
     let peers: any PeerClient
     let peer: PeerName
@@ -95,18 +101,24 @@ struct PeerDeltaChannel: DeltaChannel {
     func send(_ action: DeltaAction, _ request: DeltaRequest, receive: ([UInt8]) async throws -> Void)
         async throws -> Bool
     {
-        guard case .bytes(let range) = action else {
+        let (range, read): (Range<Int64>, @Sendable (Range<Int64>) -> DeltaAction)
+        switch action {
+        case .bytes(let all): (range, read) = (all, { .bytes($0) })
+        case .layerBytes(let all): (range, read) = (all, { .layerBytes($0) })
+        default:
             try await receive(try await reply(to: action, request))
             return false
         }
         var starts = stride(from: range.lowerBound, to: range.upperBound, by: Int(Self.partSize))
             .makeIterator()
         var (parts, window) = ([(count: Int, reply: Task<[UInt8], any Error>)](), 2)
+        let begin = ContinuousClock.now
+        var received = 0
         defer { for part in parts { part.reply.cancel() } }
         while true {
             while parts.count < window, let start = starts.next() {
                 let part = start..<min(range.upperBound, start + Self.partSize)
-                parts.append((part.count, Task { try await reply(to: .bytes(part), request) }))
+                parts.append((part.count, Task { try await reply(to: read(part), request) }))
             }
             guard let (count, reply) = parts.first else { return false }
             let start = ContinuousClock.now
@@ -115,8 +127,11 @@ struct PeerDeltaChannel: DeltaChannel {
                 throw UpstreamFailure.unusable(upstream: name, reason: "it sent a wrong range")
             }
             parts.removeFirst()
+            received += 1
             // On a very slow link, more requests would only delay other traffic.
-            window = .now - start < .seconds(1) ? min(Self.partsInFlight, window + 1) : 2
+            let perSecond = Double(received) / begin.secondsAgo
+            let limit = max(8, Int(min(Double(Self.partsInFlight), perSecond / 2)))
+            window = .now - start < .seconds(1) ? min(limit, window + 1) : 2
             try Task.checkCancellation()
             try await receive(bytes)
         }

@@ -15,6 +15,9 @@ final class DeltaDownload: Sendable {
         var ready: (offset: Int64, bytes: [UInt8])?
         /// The rebuilt bytes before this offset are not needed.
         var wanted: Int64 = 0
+        var rebuilt: Int64 = 0
+        /// The number of the layer's bytes that were fetched plain meanwhile.
+        var plainBytes: Int64 = 0
         /// The failure that ends the download.
         var failure: (any Error)?
         /// Set while the transfer waits for `resume`.
@@ -53,13 +56,16 @@ final class DeltaDownload: Sendable {
         await running?.value
     }
 
+    /// The number of bytes that the delta has yielded.
+    var rebuilt: Int64 { state.value.rebuilt }
+
     func resume() { state.update { $0.interruption = nil } }
 
     /// Returns the next bytes from `offset`, or nil if none are ready in time.
     /// - Throws: `UpstreamFailure` if the transfer is interrupted until `resume`. Any other error is final.
-    func bytes(from offset: Int64, within timeout: Duration) async throws -> [UInt8]? {
+    func bytes(from offset: Int64, plainBytes: Int64 = 0, within timeout: Duration) async throws -> [UInt8]? {
         state.update { state in
-            state.wanted = offset
+            (state.wanted, state.plainBytes) = (offset, plainBytes)
             if let (start, bytes) = state.ready, start + Int64(bytes.count) <= offset { state.ready = nil }
         }
         let now = try await state.wait(within: timeout) {
@@ -191,13 +197,18 @@ final class DeltaDownload: Sendable {
         let used = header.bases.compactMap { digest in bases.first { $0.name.digest == digest } }
         try await withBases(used[...], []) { bases in
             try await context.decoders.withPermit {
-                var decoder = try DeltaDecoder(header, bases: bases, try await context.resources())
+                var decoder = try DeltaDecoder(
+                    header, bases: bases, try await context.resources(isUrgent: context.isClientWaiting))
                 defer { decoder.cancel() }
                 while let bytes = try await decoder.next(from: { try await frames.next(waits: $0) }) {
                     context.store.postponeIndexing()
                     let end = decoder.position
+                    try Task.checkCancellation()
+                    state.update { $0.rebuilt = end }
                     if end == target.size {
-                        context.count(delta: file.size, of: target, isOpaque: header.isOpaque)
+                        context.count(
+                            delta: file.size, plainBytes: state.value.plainBytes, of: target,
+                            isOpaque: header.isOpaque)
                     }
                     try await state.wait { $0.ready == nil }
                     state.update { if $0.wanted < end { $0.ready = (end - Int64(bytes.count), bytes) } }

@@ -6,15 +6,28 @@ import OCIClient
 import PullThrough
 import RegistryCore
 import Support
+import Synchronization
 import Upstream
 
 /// Decides whether one blob arrives as a delta, and falls back to the blob itself from wherever the delta fails.
 actor LayerFetch: LayerTransfer {
     private enum Mode {
         case undecided
+        /// Plain bytes measure the link before a delta is requested.
+        case measuring(Candidate)
+        /// Plain bytes may arrive while the sender is asked for a delta.
+        case requesting(Task<Void, Never>)
         case delta(DeltaDownload, DeltaRequest, size: Int64, isPrivate: Bool)
         /// The reason is counted once the first bytes arrive; nil after that, and for a blob that is not a layer.
         case whole(WholeLayerReason?)
+    }
+
+    /// A delta that can be requested.
+    private struct Candidate {
+        let target: TargetLayer
+        let bases: [BaseCandidate]
+        let settings: DeltaSettings
+        let channels: [any DeltaChannel]
     }
 
     /// While no rebuilt bytes are ready, a few bytes of the layer itself are fetched at this interval. They keep clients
@@ -27,7 +40,22 @@ actor LayerFetch: LayerTransfer {
     private let name: LayerName
     private let request: FetchRequest
     private let context: DeltaContext
-    private var mode = Mode.undecided
+    private let usesDelta = Atomic(false)
+    private var mode = Mode.undecided {
+        didSet {
+            switch mode {
+            case .undecided, .whole: usesDelta.store(false, ordering: .relaxed)
+            case .measuring, .requesting, .delta: usesDelta.store(true, ordering: .relaxed)
+            }
+        }
+    }
+    private var use: SenderLink.Use?
+    /// Set if the plain layer may be faster than the delta.
+    private var pacing: (channel: any DeltaChannel, request: DeltaRequest, size: Int64)?
+    /// Whether the layer's readers were admitted before the sender replied, and as to a public layer.
+    private var isServedAsPublic = false
+    private var plainBytes: Int64 = 0
+    private var lastDelivery = ContinuousClock.now
 
     init(_ name: LayerName, _ request: FetchRequest, _ context: DeltaContext) {
         (self.name, self.request, self.context) = (name, request, context)
@@ -39,7 +67,14 @@ actor LayerFetch: LayerTransfer {
         }
     }
 
-    func end() async { if case .delta(let download, _, _, _) = mode { await download.end() } }
+    nonisolated var isRebuilding: Bool { usesDelta.load(ordering: .relaxed) }
+
+    func end() async {
+        use = nil
+        let last = exchange(&mode, with: .whole(nil))
+        if case .requesting(let task) = last { task.cancel() }
+        if case .delta(let download, _, _, _) = last { await download.end() }
+    }
 
     // MARK: deciding
 
@@ -54,7 +89,9 @@ actor LayerFetch: LayerTransfer {
                 mode = .whole(nil)
                 return
             }
-            guard !channels.isEmpty else { throw WholeLayerReason.sourceHasNoDeltas }
+            guard let channel = channels.first else { throw WholeLayerReason.sourceHasNoDeltas }
+            let link = context.link(to: channel.name)
+            use = SenderLink.Use(link, size: target.size)
             let settings = context.settings.withLock { $0 }
             guard settings.isEnabled else { throw WholeLayerReason.disabled }
             if context.failures.withLock({ $0.value(for: name.digest, now: .now) != nil }) {
@@ -65,27 +102,72 @@ actor LayerFetch: LayerTransfer {
             }
             let bases = await context.finder.bases(
                 for: target, includesPrivate: !isPublic, searchesWidely: true)
-            for (index, channel) in channels.enumerated() {
-                do {
-                    mode = try await start(target, bases, settings, over: channel)
-                    return
-                } catch {
-                    if index == channels.count - 1 || error as? WholeLayerReason == .fastLink { throw error }
-                }
+            let candidate = Candidate(target: target, bases: bases, settings: settings, channels: channels)
+            let probe = DeltaRequest(target: name, bases: [], effort: settings.effort)
+            // If the probe fails, the request for the delta finds the cause, and tries the other channels.
+            if !bases.isEmpty || target.isUncompressed, !context.prefersFewerBytes,
+                (try? await link.needsPacing(probe: { @Sendable in try await channel.probe(probe) })) == true
+            {
+                (mode, pacing) = (.measuring(candidate), (channel, probe, target.size))
+            } else {
+                mode = try await start(candidate)
             }
-        } catch let failure as UpstreamFailure {
-            guard failure.isInterruption, failure.status == nil else {
-                mode = .whole(.sourceHasNoDeltas)
-                return
-            }
-            if case .unable = failure {
-                mode = .whole(.failed)
-                return
-            }
-            throw failure
         } catch {
-            mode = .whole(WholeLayerReason(error))
+            mode = .whole(try Self.reason(for: error))
         }
+    }
+
+    /// - Throws: the error, if it means that the sender could not be reached.
+    private static func reason(for error: any Error) throws(UpstreamFailure) -> WholeLayerReason {
+        guard let failure = error as? UpstreamFailure else { return WholeLayerReason(error) }
+        guard failure.isInterruption, failure.status == nil else { return .sourceHasNoDeltas }
+        guard case .unable = failure else { throw failure }
+        return .failed
+    }
+
+    private func start(_ candidate: Candidate) async throws -> Mode {
+        var failure: any Error = WholeLayerReason.sourceHasNoDeltas
+        let bases = candidate.bases.filter { $0.isPublic || !isServedAsPublic }
+        for channel in candidate.channels {
+            do { return try await start(candidate.target, bases, candidate.settings, over: channel) } catch {
+                failure = error
+            }
+        }
+        throw failure
+    }
+
+    /// Requests the delta, unless that was done before, without waiting for the reply.
+    func requestDelta() {
+        guard case .measuring(let candidate) = mode else { return }
+        mode = .requesting(
+            Task {
+                let result: Mode
+                do { result = try await start(candidate) } catch {
+                    result = .whole((try? Self.reason(for: error)) ?? .failed)
+                }
+                if case .requesting = mode {
+                    mode = result
+                    if case .delta(_, _, _, isPrivate: true) = result, isServedAsPublic {
+                        abandonDelta(.failed)
+                    }
+                } else if case .delta(let download, _, _, _) = result {
+                    await download.end()
+                }
+            })
+    }
+
+    /// Continues with the plain layer, without waiting for the delta's work to stop.
+    func abandonDelta(_ reason: WholeLayerReason) {
+        switch exchange(&mode, with: .whole(reason)) {
+        case .undecided, .measuring: break
+        case .requesting(let task): task.cancel()
+        case .delta(let download, _, let size, _):
+            // A complete delta has been counted.
+            if download.rebuilt == size { mode = .whole(nil) }
+            Task { await download.end() }
+        case .whole(let earlier): mode = .whole(earlier)
+        }
+        countWhole()
     }
 
     /// Returns nil if the blob is known not to be a layer.
@@ -112,11 +194,6 @@ actor LayerFetch: LayerTransfer {
         guard !bases.isEmpty || recompresses else { throw WholeLayerReason.noBase }
         var request = DeltaRequest(target: name, bases: [], effort: settings.effort, format: .newest)
         request.offer(bases, acceptsNone: recompresses)
-        if !settings.isMetered,
-            try await context.isFast(channel, request, mayProbe: target.size >= TargetLayer.smallestProbed)
-        {
-            throw WholeLayerReason.fastLink
-        }
         let (reply, isPrivate) = try await channel.call(.status(after: 0), request)
         // Until the digest is verified, the sender chooses which bytes of the bases the layer's readers get.
         if !isPrivate, channel is RegistryDeltaChannel, bases.contains(where: { !$0.isPublic }) {
@@ -140,18 +217,40 @@ actor LayerFetch: LayerTransfer {
 
     // MARK: reading
 
+    /// The number of bytes that the delta has yielded; nil if the rest must be fetched whole.
+    var rebuilt: Int64? {
+        if case .delta(let download, _, _, _) = mode { download.rebuilt } else { isRebuilding ? 0 : nil }
+    }
+
+    /// Records bytes that did not wait for the delta.
+    func received(plain range: Range<Int64>) {
+        (plainBytes, lastDelivery) = (plainBytes + Int64(range.count), .now)
+        if range.upperBound == pacing?.size { abandonDelta(.fastLink) }
+    }
+
     /// Returns the next bytes from the delta, or nil if the rest must be fetched whole.
-    fileprivate func bytes(from offset: Int64) async throws(UpstreamFailure) -> [UInt8]? {
-        guard case .delta(let download, let request, let size, _) = mode else { return nil }
-        do {
-            while true {
-                if let bytes = try await download.bytes(from: offset, within: Self.keepAliveInterval) {
-                    return bytes
-                }
-                let range = offset..<offset + Self.keepAliveSize
-                guard range.upperBound < size else { continue }
-                if let bytes = await keepAlive(range, request, download.channel) { return bytes }
+    func bytes(from offset: Int64) async throws(UpstreamFailure) -> ByteBuffer? {
+        while case .delta = mode {
+            if let bytes = try await poll(from: offset, within: Self.keepAliveInterval) {
+                return ByteBuffer(bytes: bytes)
             }
+        }
+        return nil
+    }
+
+    /// Returns the next bytes from the delta, or nil if there are none in time.
+    func poll(from offset: Int64, within timeout: Duration) async throws(UpstreamFailure) -> [UInt8]? {
+        guard case .delta(let download, let request, let size, _) = mode else {
+            do { if timeout > .zero { try await Task.sleep(for: timeout) } } catch { throw .cancelled }
+            return nil
+        }
+        do {
+            let bytes = try await download.bytes(from: offset, plainBytes: plainBytes, within: timeout)
+            guard bytes != nil || .now - lastDelivery >= Self.keepAliveInterval else { return nil }
+            lastDelivery = .now
+            let range = offset..<offset + Self.keepAliveSize
+            guard bytes == nil, range.upperBound < size else { return bytes }
+            return await keepAlive(range, request, download.channel)
         } catch let failure as UpstreamFailure {
             throw failure
         } catch {
@@ -181,12 +280,16 @@ actor LayerFetch: LayerTransfer {
     }
 
     /// Opens the blob at a source, as `BodySource.open` does.
-    fileprivate func open(_ plain: any BodySource, from offset: Int64) async throws(UpstreamFailure)
+    func open(_ plain: any BodySource, from offset: Int64) async throws(UpstreamFailure)
         -> UpstreamResponse
     {
+        let start = ContinuousClock.now
         let channels = Self.channel(to: plain).map { [$0] } ?? []
         try await decide(
             size: request.size, from: offset, isPublic: request.access == .public, over: channels)
+        if let pacing, pacing.channel.name == plain.name, isRebuilding, offset < pacing.size {
+            return try await openPaced(plain, offset..<pacing.size, since: start)
+        }
         if case .delta(let download, _, let size, let isPrivate) = mode, download.channel.name == plain.name {
             download.resume()
             var metadata = UpstreamMetadata()
@@ -196,13 +299,35 @@ actor LayerFetch: LayerTransfer {
                 metadata: metadata, body: RebuiltBody(self, plain, offset..<size, isPrivate: isPrivate))
         }
         let response = try await plain.open(from: offset, to: nil, validator: nil)
-        // Another source answers while the sender of the delta does not.
-        if case .delta(let download, _, _, _) = mode {
-            mode = .whole(.failed)
-            await download.end()
+        // If there is a delta, another source answers while its sender does not.
+        abandonDelta(.failed)
+        guard use != nil, !channels.isEmpty else { return response }
+        return UpstreamResponse(
+            metadata: response.metadata, body: MeasuredBody(response.body, over: context.link(to: plain.name))
+        )
+    }
+
+    private func openPaced(
+        _ plain: any BodySource, _ range: Range<Int64>, since start: ContinuousClock.Instant
+    )
+        async throws(UpstreamFailure) -> UpstreamResponse
+    {
+        let response = try await plain.open(from: range.lowerBound, to: nil, validator: nil)
+        let isPrivate = response.metadata.authenticated
+        isServedAsPublic = !isPrivate
+        if case .delta(let download, _, _, let wasPrivate) = mode {
+            if wasPrivate, !isPrivate { abandonDelta(.failed) } else { download.resume() }
         }
-        countWhole()
-        return response
+        guard response.metadata.offset == range.lowerBound, response.metadata.total == range.upperBound else {
+            abandonDelta(.failed)
+            return response
+        }
+        let reader = PacedReader(
+            self, range: range, over: context.link(to: plain.name), since: start, body: response.body
+        ) { try await plain.resume($0..<range.upperBound, isPrivate: isPrivate).drain(into: $1) }
+        return UpstreamResponse(
+            metadata: response.metadata,
+            body: RebuiltBody(self, plain, range, isPrivate: isPrivate, paced: reader))
     }
 
     private static func channel(to source: any BodySource) -> (any DeltaChannel)? {
@@ -213,84 +338,44 @@ actor LayerFetch: LayerTransfer {
         guard let peers = context.peers else { return }
         // A parent comes first, because it can fetch a base that it lacks.
         let parent = request.sources.first.flatMap { Self.channel(to: $0.member) }.map { [$0] } ?? []
+        let start = ContinuousClock.now
         var offset = ingest.contiguousEnd
         try await decide(
             size: size, from: offset, isPublic: isPublic,
             over: parent + [PeerDeltaChannel(peers: peers, peer: peer)])
         var deadline = ContinuousClock.now + Self.resumeWindow
-        while offset < size, case .delta(let download, _, _, _) = mode {
-            download.resume()
-            let next: [UInt8]?
-            do { next = try await bytes(from: offset) } catch {
+        var paced = pacedReader(from: offset, since: start)
+        while offset < size, isRebuilding {
+            if case .delta(let download, _, _, _) = mode { download.resume() }
+            let next: ByteBuffer?
+            do {
+                next =
+                    if let paced { try await paced.bytes(from: offset) } else {
+                        try await bytes(from: offset)
+                    }
+            } catch {
                 guard .now < deadline else { throw error }
+                // The sender may not have the plain bytes yet, so the delta continues without pacing.
+                (paced, pacing) = (nil, nil)
                 try await Task.sleep(for: .milliseconds(500))
+                requestDelta()
+                if case .requesting(let task) = mode { await task.value }
                 continue
             }
             guard let next else { break }
-            try await ingest.write(next, at: offset)
-            (offset, deadline) = (offset + Int64(next.count), .now + Self.resumeWindow)
+            try await ingest.write(Array(buffer: next), at: offset)
+            (offset, deadline) = (offset + Int64(next.readableBytes), .now + Self.resumeWindow)
         }
         countWhole()
     }
-}
 
-extension DeltaContext {
-    /// - Parameter mayProbe: whether to measure the link unless it was slow recently.
-    func isFast(_ channel: any DeltaChannel, _ request: DeltaRequest, mayProbe: Bool) async throws -> Bool {
-        let known = fastLinks.withLock { $0.value(for: channel.name, now: .now) }
-        // Measuring a fast link again costs nothing, whereas mistaking a slow one for fast costs the whole layer.
-        guard mayProbe, known != false else { return known ?? false }
-        let isFast = try await channel.isFast(request)
-        fastLinks.withLock { $0.set(isFast, for: channel.name, until: .now + .seconds(isFast ? 10 : 600)) }
-        return isFast
-    }
-}
-
-private struct DeltaSource: BodySource {
-    let fetch: LayerFetch
-    let plain: any BodySource
-
-    var name: String { plain.name }
-
-    func open(from offset: Int64, to end: Int64?, validator: String?) async throws(UpstreamFailure)
-        -> UpstreamResponse
-    {
-        guard end == nil else { return try await plain.open(from: offset, to: end, validator: validator) }
-        return try await fetch.open(plain, from: offset)
-    }
-
-    func sentBadData() { plain.sentBadData() }
-}
-
-/// The bytes of a layer from its delta, continued by the layer itself if the delta fails.
-private final class RebuiltBody: UpstreamBody {
-    private let fetch: LayerFetch
-    private let plain: any BodySource
-    private let isPrivate: Bool
-    private let state: Watched<(range: Range<Int64>, rest: (any UpstreamBody)?)>
-
-    init(_ fetch: LayerFetch, _ plain: any BodySource, _ range: Range<Int64>, isPrivate: Bool) {
-        (self.fetch, self.plain, self.isPrivate, state) = (fetch, plain, isPrivate, Watched((range, nil)))
-    }
-
-    func next() async throws(UpstreamFailure) -> ByteBuffer? {
-        let (range, rest) = state.value
-        if let rest { return try await rest.next() }
-        guard !range.isEmpty else { return nil }
-        if let bytes = try await fetch.bytes(from: range.lowerBound) {
-            state.update { $0.range = range.dropFirst(bytes.count) }
-            return ByteBuffer(bytes: bytes)
+    private func pacedReader(from offset: Int64, since start: ContinuousClock.Instant) -> PacedReader? {
+        guard let (channel, request, size) = pacing, offset < size else { return nil }
+        return PacedReader(self, range: offset..<size, over: context.link(to: channel.name), since: start) {
+            offset, receive in
+            try await channel.send(.layerBytes(offset..<size), request) {
+                try await receive(ByteBuffer(bytes: $0))
+            }
         }
-        let response = try await plain.open(from: range.lowerBound, to: nil, validator: nil)
-        guard response.metadata.offset == range.lowerBound, response.metadata.authenticated == isPrivate
-        else {
-            // The download opens the source again, and then handles such a response.
-            response.body.cancel()
-            throw .cutShort(upstream: plain.name, received: range.lowerBound, expected: range.upperBound)
-        }
-        state.update { $0.rest = response.body }
-        return try await response.body.next()
     }
-
-    func cancel() { state.value.rest?.cancel() }
 }

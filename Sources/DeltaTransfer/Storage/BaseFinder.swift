@@ -46,8 +46,6 @@ struct TargetLayer: Sendable {
 
     /// Below this size, in bytes, a delta saves less than its requests take.
     static let smallest: Int64 = 256 << 10
-    /// Smaller layers are rebuilt quickly enough on any link, so the link is not measured for them.
-    static let smallestProbed: Int64 = 12 << 20
 
     func isSaved(byDeltaOf delta: Int64) -> Bool { delta < size - size / 20 }
 

@@ -1,3 +1,4 @@
+import Bandwidth
 import ChunkStore
 import LayerDelta
 import Logging
@@ -31,16 +32,17 @@ final class DeltaContext: Sendable {
     let decoders = AsyncSemaphore(2)
     /// The layers for which a delta failed. They are fetched whole for a while.
     let failures = Mutex(ExpiringCache<Digest, Void>(limit: 1024))
-    /// Whether the link to each sender was measured to be fast.
-    let fastLinks = Mutex(ExpiringCache<String, Bool>(limit: 256))
+    private let links = Mutex(ExpiringCache<String, SenderLink>(limit: 256))
+    private let bandwidth: BandwidthLimiter?
     private let threads: Int
-    /// Created on first use.
-    private let pool = Mutex<BlockingPool?>(nil)
+    /// The threads for urgent and for other work, created on first use.
+    private let pools = Mutex<[Bool: BlockingPool]>([:])
 
     init(
         directory: String, settings: DeltaSettings, cores: Int, store: ChunkStore, peers: (any PeerClient)?,
-        metrics: DeltaMetrics, logger: Logger
+        metrics: DeltaMetrics, logger: Logger, bandwidth: BandwidthLimiter? = nil
     ) {
+        self.bandwidth = bandwidth
         (self.store, self.peers, self.metrics, self.logger) = (store, peers, metrics, logger)
         (cache, finder) = (
             DeltaCache(directory: directory, store: store), BaseFinder(store: store, peers: peers)
@@ -49,11 +51,29 @@ final class DeltaContext: Sendable {
         threads = max(1, min(cores, DeltaResources.threadLimit))
     }
 
-    func resources() async throws -> DeltaResources {
+    /// Whether a client waits for the current task's download.
+    var isClientWaiting: Bool { Flow.current?.priority == .client }
+
+    /// Whether the current task's download uses a delta even if the plain layer is faster.
+    var prefersFewerBytes: Bool {
+        !isClientWaiting || settings.withLock { $0.isMetered } || bandwidth?.rate ?? 0 > 0
+    }
+
+    func link(to sender: String) -> SenderLink {
+        links.withLock { links in
+            let link = links.value(for: sender, now: .now) ?? SenderLink()
+            links.set(link, for: sender, until: .now + .seconds(86400))
+            return link
+        }
+    }
+
+    /// - Parameter isUrgent: whether a client waits for the work. Other work runs at a low priority.
+    func resources(isUrgent: Bool = false) async throws -> DeltaResources {
         await cache.prepare()
-        let pool = try pool.withLock { pool in
-            let running = try pool ?? BlockingPool(name: "deltas", threads: threads, yields: true)
-            pool = running
+        let pool = try pools.withLock { pools in
+            let running =
+                try pools[isUrgent] ?? BlockingPool(name: "deltas", threads: threads, yields: !isUrgent)
+            pools[isUrgent] = running
             return running
         }
         return DeltaResources(pool: pool, threads: threads, space: cache.space)
@@ -78,10 +98,13 @@ final class DeltaContext: Sendable {
     }
 
     /// Counts a delta that has been applied. One that saved next to nothing counts as a whole layer.
-    func count(delta size: Int64, of layer: TargetLayer, isOpaque: Bool) {
+    /// - Parameter plainBytes: the bytes of the layer itself that were fetched meanwhile.
+    func count(delta size: Int64, plainBytes: Int64 = 0, of layer: TargetLayer, isOpaque: Bool) {
         guard layer.isSaved(byDeltaOf: size) else {
             return count(isOpaque ? .unknownEncoder : .unrelated, layer.name)
         }
+        let size = size + plainBytes
+        guard layer.isSaved(byDeltaOf: size) else { return count(.fastLink, layer.name) }
         metrics.received.add()
         metrics.deltaBytes.add(Int(size))
         metrics.layerBytes.add(Int(layer.size))

@@ -102,7 +102,7 @@ final class NodeComponents: Sendable {
         let deltas = DeltaService(
             directory: folder.deltas, settings: configuration.deltaSettings, cores: System.coreCount,
             store: store,
-            peers: peers, metrics: metrics.deltas, logger: output.logger("deltas"))
+            peers: peers, metrics: metrics.deltas, logger: output.logger("deltas"), bandwidth: bandwidth)
         let bucketCache =
             configuration.bucket.cacheFor > .zero ? bucket.map { BucketCache($0.store, store: store) } : nil
         let coordinator = FetchCoordinator(

@@ -13,6 +13,9 @@ package protocol LayerTransfer: Sendable {
     /// The request's sources, which now yield the same bytes from a delta where that is possible.
     var sources: [Fallback<any BodySource>] { get }
 
+    /// Whether a delta supplies the bytes, or is about to.
+    var isRebuilding: Bool { get }
+
     /// Writes as much of the blob as a delta supplies, when a peer in another zone has it.
     /// - Throws: if the transfer was interrupted and should be resumed, instead of fetching the rest whole.
     func fill(_ ingest: Ingest, size: Int64, isPublic: Bool, from peer: PeerName) async throws

@@ -96,7 +96,9 @@ extension Download {
         guard !present.contains(where: { $0.contains(range.lowerBound) }) else { return false }
         // A large part is written to the file before the plan is updated, so a reader that has consumed it is
         // not ahead of the transfer.
-        if range.lowerBound <= ingest.contiguousEnd, !state.withLock({ $0.plan.isLazy }) { return false }
+        let isNext = range.lowerBound <= ingest.contiguousEnd
+        // A separate request would fetch the bytes that a running delta saves.
+        if isNext || layer?.isRebuilding == true, !state.withLock({ $0.plan.isLazy }) { return false }
         let cached = present.map(\.lowerBound).first { $0 > range.lowerBound } ?? .max
         let (plan, range, demand) = state.withLock { state in
             let range = state.plan.free(range.lowerBound..<min(range.upperBound, cached))

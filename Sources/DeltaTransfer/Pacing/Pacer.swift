@@ -1,0 +1,83 @@
+/// Decides when the plain layer is fetched alongside its delta, or instead of it (docs/layer-deltas.md).
+///
+/// The *lag* is how much later the layer would end than without deltas, if its rest were fetched plain from now on.
+/// It grows while the client waits for the delta, and hardly at all while plain bytes arrive. The pacer keeps it within
+/// the *allowance*. Times are seconds since the client's request, and rates are bytes per second.
+struct Pacer: Sendable {
+    enum Step: Sendable {
+        /// Fetch plain bytes until the link's rate is known.
+        case measure
+        case delta
+        /// Use the delta and plain bytes, whichever is ahead.
+        case both
+        /// Abandon the delta.
+        case plain
+    }
+
+    struct Progress: Sendable {
+        var time: Double
+        /// The end of the bytes that the client can read.
+        var offset: Int64
+        /// The end of the bytes that the delta has yielded.
+        var rebuilt: Int64 = 0
+        /// The latest measurement of the link.
+        var linkRate: Double?
+        /// The number of layers that share the link, including this one.
+        var layers = 1
+    }
+
+    /// Below 16 Mbit/s, one busy core rebuilds faster than the link, so plain bytes would be wasted.
+    static let slowRate = 2e6
+    /// Above 240 Mbit/s, a delta would only take CPU time from the transfer.
+    static let fastRate = 30e6
+
+    private let size: Int64
+    private let roundTrip: Double
+    private var step = Step.measure
+    private var offset: Int64
+    /// The bytes that the link would have carried, for all layers, to bring this one to `offset`.
+    private var carried = 0.0
+    /// The highest rate so far. Later measurements are lower if the delta competes for the link or the CPU.
+    private var peakRate = 0.0
+    private var firstRebuilt: Progress?
+
+    init(range: Range<Int64>, roundTrip: Double) {
+        (offset, size, self.roundTrip) = (range.lowerBound, range.upperBound, roundTrip)
+    }
+
+    mutating func next(_ now: Progress) -> Step {
+        carried += Double(now.offset - offset) * Double(now.layers)
+        offset = now.offset
+        if firstRebuilt == nil, now.rebuilt > 0 { firstRebuilt = now }
+        guard step != .plain, let rate = now.linkRate else { return step }
+        peakRate = max(peakRate, rate)
+        // A short measurement of a slow link can be too high.
+        step = rate < Self.slowRate && peakRate < 1.1 * Self.slowRate ? .delta : choose(now)
+        return step
+    }
+
+    private func choose(_ now: Progress) -> Step {
+        let plainRest = Double(size - offset) * Double(now.layers) / peakRate
+        let allowance = 0.5 + 0.1 * (carried / peakRate + plainRest)
+        // The plain layer also needs a round trip to begin.
+        let lag = now.time - roundTrip - carried / peakRate
+        if step == .measure, peakRate > Self.fastRate || plainRest < 0.5 { return .plain }
+        if let deltaRest = deltaRest(now) {
+            // The margins differ so that plain requests are not opened and closed in quick succession.
+            let margin = step == .delta ? 1.1 : 1.3
+            if deltaRest * margin < plainRest + max(0, allowance / 2 - lag) { return .delta }
+            if step == .both, deltaRest > 2 * plainRest + allowance { return .plain }
+        }
+        if step == .both, lag > 0.8 * allowance { return .plain }
+        // A new request needs a connection and TCP's slow start.
+        let spare = 0.4 * allowance - lag - 5 * roundTrip
+        return spare > (step == .delta ? 0 : 0.2) ? .delta : .both
+    }
+
+    /// The time that the delta still needs; nil until its rate is known.
+    private func deltaRest(_ now: Progress) -> Double? {
+        guard let first = firstRebuilt, now.time - first.time >= 0.25, now.rebuilt > first.rebuilt
+        else { return nil }
+        return Double(size - now.rebuilt) * (now.time - first.time) / Double(now.rebuilt - first.rebuilt)
+    }
+}

@@ -1,0 +1,122 @@
+import NIOCore
+import Support
+import Synchronization
+import Upstream
+
+/// The measurements of the link to one sender, shared by all layers that cross it.
+final class SenderLink: Sendable {
+    private struct State {
+        var layers = 0
+        var layerBytes: Int64 = 0
+        var streams = 0
+        var meter = RateMeter()
+        var rate: (value: Double, at: ContinuousClock.Instant)?
+        var roundTrip = 0.0
+        var verdict: (isSlow: Bool, until: ContinuousClock.Instant)?
+
+        /// Probing a fast link again costs little, so only a slow one is remembered for long.
+        mutating func remember(isSlow: Bool) { verdict = (isSlow, .now + .seconds(isSlow ? 600 : 1)) }
+    }
+
+    /// Counts a layer as in transfer until it is released.
+    final class Use: Sendable {
+        let link: SenderLink
+        private let size: Int64
+
+        init(_ link: SenderLink, size: Int64) {
+            (self.link, self.size) = (link, size)
+            link.count(layers: 1, of: size)
+        }
+
+        deinit { link.count(layers: -1, of: size) }
+    }
+
+    /// Measures one response. It must be released when the response ends.
+    final class Stream: Sendable {
+        private let link: SenderLink
+
+        init(_ link: SenderLink) {
+            self.link = link
+            link.state.withLock { state in
+                if state.streams == 0 { state.meter = RateMeter() }
+                state.streams += 1
+            }
+        }
+
+        deinit { link.state.withLock { $0.streams -= 1 } }
+
+        func record(_ count: Int) {
+            link.state.withLock { state in
+                let time = link.created.secondsAgo
+                guard let rate = state.meter.record(count, at: time, roundTrip: state.roundTrip) else {
+                    return
+                }
+                state.rate = (rate, .now)
+                state.remember(isSlow: rate < Pacer.slowRate)
+            }
+        }
+    }
+
+    /// Fewer bytes than this are rebuilt in about half a second, so they are not worth a probe.
+    private static let smallestPaced: Int64 = 3 << 20
+
+    private let created = ContinuousClock.now
+    private let state = Mutex(State())
+    private let probing = AsyncSemaphore(1)
+
+    var layers: Int { state.withLock { max(1, $0.layers) } }
+    /// In seconds.
+    var roundTrip: Double { state.withLock { $0.roundTrip } }
+
+    /// Returns the latest rate in bytes per second, unless it is older than `start`.
+    func rate(since start: ContinuousClock.Instant) -> Double? {
+        state.withLock { $0.rate.flatMap { $0.at >= start ? $0.value : nil } }
+    }
+
+    /// Returns whether the layers in transfer may arrive noticeably sooner without deltas.
+    func needsPacing(probe: () async throws -> (isSlow: Bool, roundTrip: Double)) async throws -> Bool {
+        guard state.withLock({ $0.layerBytes >= Self.smallestPaced }) else { return false }
+        return try await probing.withPermit {
+            if let known = state.withLock({ $0.verdict }), .now < known.until { return !known.isSlow }
+            let (isSlow, roundTrip) = try await probe()
+            state.withLock { state in
+                state.roundTrip = roundTrip
+                state.remember(isSlow: isSlow)
+            }
+            return !isSlow
+        }
+    }
+
+    private func count(layers: Int, of size: Int64) {
+        state.withLock { state in
+            state.layers += layers
+            state.layerBytes += Int64(layers) * size
+        }
+    }
+}
+
+/// A plain layer whose arrival measures the link.
+final class MeasuredBody: UpstreamBody {
+    private let body: any UpstreamBody
+    private let stream: Mutex<SenderLink.Stream?>
+
+    init(_ body: any UpstreamBody, over link: SenderLink) {
+        self.body = body
+        stream = Mutex(SenderLink.Stream(link))
+    }
+
+    func next() async throws(UpstreamFailure) -> ByteBuffer? {
+        let bytes = try await body.next()
+        stream.withLock { if let bytes { $0?.record(bytes.readableBytes) } else { $0 = nil } }
+        return bytes
+    }
+
+    func cancel() {
+        stream.withLock { $0 = nil }
+        body.cancel()
+    }
+}
+
+extension ContinuousClock.Instant {
+    var secondsAgo: Double { (.now - self) / .seconds(1) }
+}
