@@ -192,7 +192,7 @@ let package = Package(
             [
                 "Support", "Bandwidth", "Deflate", "LayerDelta", "HTTPFront", "Upstream", "ChunkStore",
                 "PeerExchange",
-                "PullThrough", "OCI", "OCIClient", "RegistryCore", "Logging", "NIOCore",
+                "PullThrough", "OCI", "GoModule", "OCIClient", "RegistryCore", "Logging", "NIOCore",
             ], compact),
         library(
             "Prefetch",

@@ -1,5 +1,6 @@
 import Bandwidth
 import ChunkStore
+import GoModule
 import LayerDelta
 import Logging
 import OCI
@@ -35,6 +36,10 @@ package final class DeltaService: LayerDeltas {
     package func clear() async { await context.cache.trim(all: true) }
 
     package func transfer(for request: FetchRequest) -> (any LayerTransfer)? {
+        // A replica is fetched under a temporary name.
+        if let zip = ModuleFile(zip: request.peers?.ask.under ?? request.name) {
+            return sender.isEnabled ? ZipFetch(zip, request, context) : nil
+        }
         guard let digest = request.expected, let repository = RepositoryKey(request.name.text)?.value else {
             return nil
         }

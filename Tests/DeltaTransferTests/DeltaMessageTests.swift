@@ -10,7 +10,7 @@ import Testing
 @Suite("Messages about deltas")
 struct DeltaMessageTests {
     private let request: DeltaRequest
-    private var repository: Repository { request.target.repository }
+    private var repository: Repository { request.target.repository! }
 
     init() throws {
         let layers = try ["app", "app", "team/other"].enumerated().map {
@@ -27,7 +27,7 @@ struct DeltaMessageTests {
 
     @Test(arguments: [DeltaAction.status(after: 7), .bytes(0..<9)])
     func aQueryIsReadBack(action: DeltaAction) throws {
-        let query = DeltaRoute.query(request, action) { $0.repository.name.text }
+        let query = DeltaRoute.query(request, action) { $0.repository?.name.text ?? "" }
         let parsed = try route(query + "&ns=registry.test")
         #expect(
             parsed.action == action && parsed.effort == .high
@@ -57,7 +57,7 @@ struct DeltaMessageTests {
                 .images(repository), .otherImages(repository),
             ]
         for message in messages { #expect(try PeerDeltaMessage(parsing: message.encoded) == message) }
-        let query = DeltaRoute.query(request, .bytes(0..<9)) { $0.repository.name.text } + "&ns=a"
+        let query = DeltaRoute.query(request, .bytes(0..<9)) { $0.repository?.name.text ?? "" } + "&ns=a"
         let seeds =
             messages.map(\.encoded) + statuses.map(\.encoded) + [
                 [image].encoded, [image].encoded(withRepositories: true), Array(query.utf8),

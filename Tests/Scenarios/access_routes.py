@@ -52,6 +52,7 @@ def module_rows(path):
         Row("info", f"/{path}/@v/v1.0.0.info", reading("pull"), {200}),
         Row("mod", f"/{path}/@v/v1.0.0.mod", reading("pull"), {200}),
         Row("zip", f"/{path}/@v/v1.0.0.zip", reading("pull"), {200}),
+        Row("zip", f"/{path}/@v/v1.0.0.zip?delta=describe", reading("pull"), {200}),
         Row("zip", f"/{path}/@v/v1.0.0.zip", {"PUT": "push"}, {200}, module_zip(path)),
         Row("FetchRoute.path", f"/api/v1/fetch/{path}/@v/v1.0.0.zip", {"GET": "pull"}, {200}),
         Row("sumDB", f"/sumdb/sum.test/lookup/{path}@v1.0.0", reading("nothing"), {404}),

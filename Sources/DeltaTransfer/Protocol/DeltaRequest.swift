@@ -1,18 +1,26 @@
+import GoModule
 import LayerDelta
 import OCI
 import PullThrough
 import Support
 
-/// A layer, and a repository through which the requester may read it.
-package struct LayerName: Hashable, Sendable {
-    package let repository: Repository
+/// A layer or a module zip, and a name under which the requester may read it.
+package struct LayerName: Hashable, Sendable, CustomStringConvertible {
+    /// Nil for a module zip.
+    package let repository: Repository?
     package let digest: Digest
+    let reference: ReferenceName
 
     package init(_ repository: Repository, _ digest: Digest) {
-        (self.repository, self.digest) = (repository, digest)
+        (self.repository, self.digest, reference) = (repository, digest, repository.referenceName(of: digest))
     }
 
-    var reference: ReferenceName { repository.referenceName(of: digest) }
+    package init(_ zip: ModuleFile, _ digest: Digest) {
+        (repository, self.digest, reference) = (nil, digest, zip.name)
+    }
+
+    package var zip: ModuleFile? { ModuleFile(zip: reference) }
+    package var description: String { repository.map { "\($0)@\(digest)" } ?? reference.text }
 }
 
 /// Identifies a delta.

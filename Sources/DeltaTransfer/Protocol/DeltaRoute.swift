@@ -48,7 +48,7 @@ package struct DeltaRoute: Sendable {
 
     /// - Parameter fields: the decoded query parameters.
     /// - Throws: `WireError.malformed` for an invalid parameter.
-    private init(path: String, target: Digest, fields: [(String, String)]) throws(WireError) {
+    init(path: String, target: Digest, fields: [(String, String)]) throws(WireError) {
         (self.path, self.target) = (path, target)
         for (name, value) in fields {
             func number(upTo limit: Int64 = 1 << 50) throws(WireError) -> Int64 {

@@ -1,3 +1,4 @@
+import GoModule
 import LayerDelta
 import OCI
 import Support
@@ -55,7 +56,7 @@ package enum PeerDeltaMessage: Hashable, Sendable {
             writer.writeNumber(second)
             writer.writeNumber(request.bases.count)
             for layer in [request.target] + request.bases {
-                writer.writeText(layer.repository.description)
+                writer.writeText(layer.repository?.description ?? layer.reference.text)
                 layer.digest.write(to: &writer)
             }
             // A node that knows only the first format ignores the rest.
@@ -80,7 +81,7 @@ package enum PeerDeltaMessage: Hashable, Sendable {
         let second = try reader.readCount(limit: type == 4 ? DeltaAction.paddingLimit : Int(Self.readLimit))
         var layers: [LayerName] = []
         for _ in 0...(try reader.readCount(limit: DeltaFormat.newest.baseLimit)) {
-            layers.append(LayerName(try Repository(from: &reader), try Digest(from: &reader)))
+            layers.append(try LayerName(from: &reader))
         }
         var request = DeltaRequest(target: layers[0], bases: Array(layers[1...]), effort: effort)
         if !reader.isAtEnd {
@@ -138,9 +139,23 @@ extension [CachedImage] {
     }
 }
 
+extension LayerName {
+    fileprivate init(from reader: inout WireReader) throws(WireError) {
+        let text = try reader.readText(limit: 1024)
+        if let zip = (try? ReferenceName(text)).flatMap(ModuleFile.init(zip:)) {
+            self.init(zip, try Digest(from: &reader))
+        } else {
+            self.init(try Repository(canonical: text), try Digest(from: &reader))
+        }
+    }
+}
+
 extension Repository {
     init(from reader: inout WireReader) throws(WireError) {
-        let text = try reader.readText(limit: RepositoryName.maximumByteCount)
+        try self.init(canonical: try reader.readText(limit: RepositoryName.maximumByteCount))
+    }
+
+    fileprivate init(canonical text: String) throws(WireError) {
         guard let repository = RepositoryKey("\(Repository.prefix)\(text)@")?.value,
             repository.description == text
         else { throw .malformed("invalid repository name") }

@@ -49,9 +49,25 @@ extension DeltaChannel {
     }
 }
 
+/// A layer or a module zip at a node that serves deltas over HTTP.
+protocol HTTPDeltaSource: BodySource {
+    func get(_ action: DeltaAction, _ request: DeltaRequest, from offset: Int64, limit: Int64)
+        async throws(UpstreamFailure) -> UpstreamResponse
+}
+
+extension RegistryBlobSource: HTTPDeltaSource {
+    func get(_ action: DeltaAction, _ request: DeltaRequest, from offset: Int64, limit: Int64)
+        async throws(UpstreamFailure) -> UpstreamResponse
+    {
+        let query = DeltaRoute.query(request, action) { $0.repository.map { path(of: $0.name) } ?? "" }
+        return try await get(
+            "\(DeltaRoute.segment)/\(request.target.digest)", query: query, from: offset, limit: limit)
+    }
+}
+
 /// Reaches a parent, or an upstream registry that is a node.
 struct RegistryDeltaChannel: DeltaChannel {
-    let source: RegistryBlobSource
+    let source: any HTTPDeltaSource
 
     var name: String { source.name }
 
@@ -60,8 +76,6 @@ struct RegistryDeltaChannel: DeltaChannel {
         async throws -> Bool
     {
         let response: UpstreamResponse
-        let query = DeltaRoute.query(request, action) { source.path(of: $0.repository.name) }
-        let resource = "\(DeltaRoute.segment)/\(request.target.digest)"
         var (start, limit) = (Int64(0), Int64(DeltaAction.paddingLimit))
         switch action {
         case .layerBytes(let range):
@@ -69,8 +83,8 @@ struct RegistryDeltaChannel: DeltaChannel {
             response = try await source.open(from: start, to: range.upperBound, validator: nil)
         case .bytes(let range):
             (start, limit) = (range.lowerBound, Int64(range.count))
-            response = try await source.get(resource, query: query, from: start, limit: range.upperBound)
-        case .status, .padding: response = try await source.get(resource, query: query, from: 0, limit: limit)
+            response = try await source.get(action, request, from: start, limit: range.upperBound)
+        case .status, .padding: response = try await source.get(action, request, from: 0, limit: limit)
         }
         defer { response.body.cancel() }
         guard response.metadata.offset == start else {

@@ -40,6 +40,8 @@ actor LayerFetch: LayerTransfer {
     private let name: LayerName
     private let request: FetchRequest
     private let context: DeltaContext
+    /// The bases of a module zip; nil for a layer.
+    private let zipBases: [BaseCandidate]?
     private let usesDelta = Atomic(false)
     private var mode = Mode.undecided {
         didSet {
@@ -57,8 +59,8 @@ actor LayerFetch: LayerTransfer {
     private var plainBytes: Int64 = 0
     private var lastDelivery = ContinuousClock.now
 
-    init(_ name: LayerName, _ request: FetchRequest, _ context: DeltaContext) {
-        (self.name, self.request, self.context) = (name, request, context)
+    init(_ name: LayerName, _ request: FetchRequest, _ context: DeltaContext, bases: [BaseCandidate]? = nil) {
+        (self.name, self.request, self.context, zipBases) = (name, request, context, bases)
     }
 
     nonisolated var sources: [Fallback<any BodySource>] {
@@ -100,8 +102,11 @@ actor LayerFetch: LayerTransfer {
             if offset > target.size / 2, await !context.cache.hasPartial(of: name.digest) {
                 throw WholeLayerReason.resumed
             }
-            let bases = await context.finder.bases(
-                for: target, includesPrivate: !isPublic, searchesWidely: true)
+            let bases =
+                if let zipBases { zipBases } else {
+                    await context.finder.bases(
+                        for: target, includesPrivate: !isPublic, searchesWidely: true)
+                }
             let candidate = Candidate(target: target, bases: bases, settings: settings, channels: channels)
             let probe = DeltaRequest(target: name, bases: [], effort: settings.effort)
             // If the probe fails, the request for the delta finds the cause, and tries the other channels.
@@ -172,8 +177,9 @@ actor LayerFetch: LayerTransfer {
 
     /// Returns nil if the blob is known not to be a layer.
     private func target(size: Int64?) async throws(WholeLayerReason) -> TargetLayer? {
+        guard let repository = name.repository else { return size.map { TargetLayer(name: name, size: $0) } }
         var manifest: Manifest?
-        if let lister = try? await context.store.peekReference(name.repository.partName(of: name.digest)) {
+        if let lister = try? await context.store.peekReference(repository.partName(of: name.digest)) {
             manifest = try? await context.store.parsedManifest(lister.digest)
         }
         guard let size else { throw .noBase }
@@ -331,10 +337,13 @@ actor LayerFetch: LayerTransfer {
     }
 
     private static func channel(to source: any BodySource) -> (any DeltaChannel)? {
-        (source as? RegistryBlobSource).flatMap { $0.isNode ? RegistryDeltaChannel(source: $0) : nil }
+        if let zip = source as? ZipSource { return RegistryDeltaChannel(source: zip) }
+        return (source as? RegistryBlobSource).flatMap { $0.isNode ? RegistryDeltaChannel(source: $0) : nil }
     }
 
-    func fill(_ ingest: Ingest, size: Int64, isPublic: Bool, from peer: PeerName) async throws {
+    func fill(_ ingest: Ingest, digest: Digest?, size: Int64, isPublic: Bool, from peer: PeerName)
+        async throws
+    {
         guard let peers = context.peers else { return }
         // A parent comes first, because it can fetch a base that it lacks.
         let parent = request.sources.first.flatMap { Self.channel(to: $0.member) }.map { [$0] } ?? []

@@ -20,9 +20,10 @@ extension DeltaRequest {
     /// Lets the sender choose among the candidates. A sender of an earlier release sees only the likely ones.
     mutating func offer(_ candidates: [BaseCandidate], acceptsNone: Bool) {
         bases = candidates.filter { $0.rank == .likely }.map(\.name)
-        held.layers = candidates.filter { $0.rank != .likely }.map {
+        held.layers = candidates.filter { $0.rank != .likely }.compactMap {
+            guard let repository = $0.name.repository else { return nil }
             let prefix = $0.name.digest.bytes.prefix(4).reduce(UInt32(0)) { $0 << 8 | UInt32($1) }
-            return BaseOffer.Layer($0.name.repository, prefix: prefix, isRelated: $0.rank == .related)
+            return BaseOffer.Layer(repository, prefix: prefix, isRelated: $0.rank == .related)
         }
         held.acceptsNone = acceptsNone && !held.layers.isEmpty
         // Without any base, an earlier release would recompress the layer. It refuses an unusable base at once.
@@ -74,7 +75,7 @@ final class BaseFinder: Sendable {
     ///   - searchesWidely: whether to consider peers and the public images of other repositories.
     func bases(for target: TargetLayer, includesPrivate: Bool, searchesWidely: Bool) async -> [BaseCandidate]
     {
-        let repository = target.name.repository
+        guard let repository = target.name.repository else { return [] }
         var images: [HeldImage] = await images(of: repository).map { ($0, nil) }
         if searchesWidely {
             async let own = imagesOfPeers(.images(repository), of: repository)
@@ -132,7 +133,7 @@ final class BaseFinder: Sendable {
             let continues = found.last.map {
                 $0.rank == base.rank && $0.name.repository == base.name.repository
             }
-            room -= continues == true ? 9 : 18 + base.name.repository.name.text.utf8.count
+            room -= continues == true ? 9 : 18 + (base.name.repository?.name.text.utf8.count ?? 0)
             guard room >= 0 else { break }
             found.append(base)
         }

@@ -93,7 +93,7 @@ final class DeltaContext: Sendable {
         let isNotable = [.failed, .noSpace, .busy, .baseUnavailable, .unknownEncoder].contains(reason)
         logger.log(
             level: isNotable ? .notice : .debug,
-            "\(layer.repository)@\(layer.digest) is transferred without a delta",
+            "\(layer) is transferred without a delta",
             metadata: ["reason": "\(reason.label)"])
     }
 
@@ -109,7 +109,7 @@ final class DeltaContext: Sendable {
         metrics.deltaBytes.add(Int(size))
         metrics.layerBytes.add(Int(layer.size))
         logger.debug(
-            "\(layer.name.repository)@\(layer.name.digest): a delta of \(size) bytes stood for \(layer.size)")
+            "\(layer.name): a delta of \(size) bytes stood for \(layer.size)")
     }
 }
 

@@ -98,7 +98,7 @@ final class NodeComponents: Sendable {
         }
         let metrics = Metrics(bandwidth: bandwidth)
         let audit: any AuditLog = auditFile ?? NoAuditLog()
-        let peers = cluster.map { NetworkPeerClient($0.network, store: store, names: .all) }
+        let peers = cluster.map { NetworkPeerClient($0.network, store: store) }
         let deltas = DeltaService(
             directory: folder.deltas, settings: configuration.deltaSettings, cores: System.coreCount,
             store: store,

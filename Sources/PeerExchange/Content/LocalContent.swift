@@ -10,15 +10,6 @@ package protocol LocalContent: Sendable {
     /// from peers.
     func statement(for name: ReferenceName, for peer: PeerIdentity) async -> Reference?
 
-    /// Returns the recipe of a cached blob, with chunks identified by their hashes. Returns nil if the blob
-    /// is not deduplicated or the peer may not access it.
-    func recipe(of digest: Digest, ask: ContentRequest, for peer: PeerIdentity) async -> Recipe?
-
-    /// Returns chunks of a cached blob, with nil for each chunk that is not part of it.
-    func chunks(
-        _ ids: [ChunkID], of digest: Digest, ask: ContentRequest, for peer: PeerIdentity
-    ) async -> [[UInt8]?]
-
     /// Returns the response of this node's HTTP server to a peer's tunneled request, or nil if this node is
     /// not a parent.
     func tunnel(_ request: TunneledRequest, for peer: PeerIdentity) async -> TunneledResponse?

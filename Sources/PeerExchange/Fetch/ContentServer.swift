@@ -43,10 +43,8 @@ package final class ContentServer: Sendable {
                     timeout: .milliseconds(Int64(min(timeout, 1000))), wantsBytes: wantsBytes)
             case .bytes(let contentRequest, let transfer, let range):
                 return try await streaming { try await bytes(contentRequest, transfer, range, for: peer) }
-            case .recipe(let contentRequest, let digest, let version):
-                return try await streaming { await recipe(contentRequest, digest, upTo: version, for: peer) }
-            case .chunks(let contentRequest, let digest, let ids):
-                return try await streaming { await chunks(contentRequest, digest, ids, for: peer) }
+            // Earlier releases ask for the chunks of a module zip, and fetch all of it after this reply.
+            case .recipe, .chunks: return .notCached
             case .tunnel(let request):
                 return await desk.reply(to: request, for: peer.id) { [content, pace] in
                     guard let reply = await content.tunnel(request, for: peer) else { return .unsupported }
@@ -113,28 +111,6 @@ package final class ContentServer: Sendable {
         guard isTaken else { return .busy(200) }
         defer { running.withLock { $0 -= 1 } }
         return try await work()
-    }
-
-    /// - Parameter version: the newest recipe version that the peer reads. Without a readable recipe, it
-    ///   fetches the blob as it is.
-    private func recipe(
-        _ request: ContentRequest, _ digest: Digest, upTo version: UInt8, for peer: PeerIdentity
-    ) async -> PeerReply {
-        guard let recipe = await content.recipe(of: digest, ask: request, for: peer),
-            recipe.version <= version
-        else { return .notCached }
-        let encoded = recipe.encoded()
-        guard encoded.count < PeerReply.byteLimit else { return .notCached }
-        await pace.waitToSend(encoded.count)
-        return .ok(encoded)
-    }
-
-    private func chunks(
-        _ request: ContentRequest, _ digest: Digest, _ ids: [ChunkID], for peer: PeerIdentity
-    ) async -> PeerReply {
-        let encoded = ChunkList.encode(await content.chunks(ids, of: digest, ask: request, for: peer))
-        await pace.waitToSend(encoded.count)
-        return .ok(encoded)
     }
 
     private func bytes(

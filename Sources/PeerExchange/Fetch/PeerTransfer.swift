@@ -101,15 +101,6 @@ package final class PeerTransfer: Sendable {
         list = Mutex((first, 0))
     }
 
-    /// Returns the digests of all pieces if the body was complete when it was found and one part covers it
-    /// (up to 32 MiB). The signature is verified.
-    package func wholeList() -> [[UInt8]]? {
-        guard begun.isComplete, let part = begun.pieces else { return nil }
-        var list = PieceList(transfer: transfer, size: size, signer: signer)
-        guard list.extend(with: part, in: cluster), list.digests.count == list.pieceCount else { return nil }
-        return list.digests
-    }
-
     /// Writes the missing bytes into `ingest`, and returns when the body is complete.
     /// - Parameter reading: the lowest offset at which a reader is waiting.
     /// - Throws: `PeerTransferFailure`, or any error from the ingest.

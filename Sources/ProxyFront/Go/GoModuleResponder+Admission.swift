@@ -82,6 +82,7 @@ extension GoModuleResponder {
         if !admission.includesPrivate, sources.check.isPrivate(target.resource.module) {
             return .now(refusedPrivate(target.resource, request, admission))
         }
+        if request.query != nil, let answer = delta(of: target.resource, request, admission) { return answer }
         if exceptions == .none { return answer(target, request, admission) }
         return later(request) {
             let found = await self.permittedVersions(target.resource, request, admission)

@@ -37,7 +37,8 @@ extension GoModuleResponder {
         throw GoProxyError(refusedPrivate(module, module.text, context, admission))
     }
 
-    private func open(_ resource: GoResource, _ context: Request, _ admission: Admission)
+    /// - Parameter isAudited: whether a cache hit is recorded in the audit log.
+    func open(_ resource: GoResource, _ context: Request, _ admission: Admission, isAudited: Bool = true)
         async throws(GoProxyError) -> OpenedContent
     {
         let (decision, exceptions) = decision(on: resource, admission)
@@ -55,7 +56,7 @@ extension GoModuleResponder {
             guard admission.includes(content.reference.access) else {
                 throw GoProxyError(refusedPrivate(resource, context, admission))
             }
-            allowed(resource, context, origin: "store", digest: content.reference.h1)
+            if isAudited { allowed(resource, context, origin: "store", digest: content.reference.h1) }
             return OpenedContent(content, stale: stale)
         case .download(let head, let subscription, let joined):
             var opened = OpenedContent(.streaming(head, subscription, joined: joined), as: resource.name)

@@ -1,5 +1,7 @@
 import Access
 import ChunkStore
+import ContentAPI
+import DeltaTransfer
 import GoModule
 import GoProxyCore
 import HTTPFront
@@ -30,6 +32,24 @@ extension GoModuleResponder {
             allowed(resource, request, origin: head.source.text, digest: nil)
             return .download(head, subscription, joined: joined)
         case .failure(let failure): return .failure(failed(failure, resource, admission))
+        }
+    }
+
+    /// Returns nil unless the request is about the delta of a zip.
+    func delta(of resource: GoResource, _ request: Request, _ admission: Admission) -> Answer? {
+        guard let deltas, let zip = ModuleFile(zip: resource.name) else { return nil }
+        do throws(WireError) {
+            guard let route = try ZipDeltaRoute(zip, query: request.query ?? "") else { return nil }
+            let context = Caller.client(request).context(revalidates: false)
+            let requester: DeltaRequester =
+                admission.user == nil ? .anonymous(address: request.client) : .authenticated
+            return later(request) {
+                await deltas.answer(route, about: zip, for: requester) { file throws(GoProxyError) in
+                    try await self.open(file.resource, context, admission, isAudited: route == .describe)
+                }
+            }
+        } catch {
+            return .now(.text(.badRequest, "invalid request for a delta: \(error)"))
         }
     }
 

@@ -29,6 +29,7 @@ public final class GoModuleResponder: Responder {
     private let review: VisibilityReview
     private let names: NamePuller
     let zips: ModuleZips
+    let deltas: ZipDeltaEndpoint?
     let sumDatabases: SumDBs?
     /// Accepts published modules. Nil if this node hosts none.
     let publisher: ModulePublisher?
@@ -59,6 +60,7 @@ public final class GoModuleResponder: Responder {
         self.audit = audit
         self.logger = logger
         self.sumDatabases = sumDatabases
+        deltas = hosting?.deltas.map { ZipDeltaEndpoint(sender: $0.sender, store: coordinator.store) }
         openFiles = PublicFileCache(configuration, access, policy)
         let check = SumCheck(
             authority: sumAuthority, pins: PinnedSums(store: coordinator.store, clock: coordinator.clock),
@@ -71,8 +73,7 @@ public final class GoModuleResponder: Responder {
         review = VisibilityReview(
             upstreams: upstreams, check: check, coordinator: coordinator, pool: pool, logger: logger)
         sources = ModuleSources(
-            upstreams: upstreams, pool: pool, parents: ParentMembers(pool: pool), check: check,
-            coordinator: coordinator,
+            upstreams: upstreams, pool: pool, check: check, coordinator: coordinator,
             unverified: UnverifiedContent(
                 store: coordinator.store, check: check, clock: coordinator.clock, logger: logger),
             freshFor: configuration.freshFor,

@@ -7,9 +7,6 @@ import Support
 /// Describes how the reference names of modules are shared with other nodes. Names are scanned as bytes,
 /// because a node reads all of its names at startup.
 struct ModuleNames: NameSharing {
-    /// How many older and newer versions are searched for reusable chunks.
-    private static let (before, after) = (2, 1)
-
     let prefix = "go/"
 
     /// The files of a version are immutable; queries, lists and `@latest` are mutable.
@@ -22,24 +19,6 @@ struct ModuleNames: NameSharing {
         let kind = file[file.utf8.index(after: dot)...]
         guard kind == "info" || kind == "mod" || kind == "zip" else { return .own }
         return (try? ModuleVersion(file[..<dot])) == nil ? .mutable : .immutable
-    }
-
-    /// Returns the zips of the versions closest to the requested one.
-    func relatives(of name: ReferenceName) -> RelatedBlobs? {
-        guard let wanted = ModuleFile(name), wanted.kind == .zip else { return nil }
-        return { store in
-            var cached: [(ModuleVersion, Digest)] = []
-            let prefix = "go/\(wanted.module.path.text)@"
-            for reference in try await store.references(prefix: prefix, after: "", limit: 2000) {
-                guard let file = ModuleFile(reference.name), file.kind == .zip, file != wanted else {
-                    continue
-                }
-                cached.append((file.module.version, reference.digest))
-            }
-            cached.sort { $0.0 < $1.0 }
-            let lower = cached.prefix { $0.0 < wanted.module.version }
-            return (lower.suffix(Self.before) + cached.dropFirst(lower.count).prefix(Self.after)).map(\.1)
-        }
     }
 
     /// Synthesizes a version list from the cached, verified zips.

@@ -10,7 +10,6 @@ import Upstream
 package struct ModuleSources: Sendable {
     package let upstreams: ModuleUpstreams
     package let pool: UpstreamPool
-    package let parents: ParentMembers
     package let check: SumCheck
     package let coordinator: FetchCoordinator
     /// Content that has not been verified against its checksum database yet.

@@ -29,9 +29,6 @@ struct ModuleZips: Sendable {
                 request.peers = PeerFetchRequest(
                     ask: ContentRequest(.reference(resource.name)), admitsPrivate: true,
                     loginOrigins: sources.upstreams.loginOrigins)
-                request.peers?.fromParent = ParentMembers.File(
-                    resource.path, of: sources.upstreams.asked(for: resource.module).list.upstreams,
-                    sources.parents)
             }
             let opened = await coordinator.open(request, firstByte: firstByte)
             guard case .failure(let failure) = opened else { return opened }

@@ -58,7 +58,8 @@ final class DeltaEndpoint: Sendable {
         let open = {
             @Sendable [paths, lookup] (layer: LayerName) async throws(RegistryError) -> OpenedContent in
             let blob = RegistryRequest(
-                .blob(layer.digest), path: paths[layer.repository] ?? route.path, namespace: route.namespace)
+                .blob(layer.digest), path: layer.repository.flatMap { paths[$0] } ?? route.path,
+                namespace: route.namespace)
             return try await lookup.open(blob, as: .client(request))
         }
         let deadline = ContinuousClock.now + DeltaSender.longPoll

@@ -20,11 +20,6 @@ package protocol PeerClient: Sendable {
     func choose(_ ask: ContentRequest, having present: [Range<Int64>], localZoneFailed: Bool) async
         -> PeerChoice
 
-    /// Has a parent that is a cluster member fetch a new version of something, and returns a body that
-    /// transfers only the delta against the cached versions. Returns nil if the whole file must be requested
-    /// as usual.
-    func fetchThroughParent(_ ask: ContentRequest, _ file: ParentMembers.File) async -> (any PeerBody)?
-
     /// Resolves a mutable name from the signed statements of peers, if the statement rules accept them.
     /// Called only while this node's upstream is unreachable.
     func resolveName(_ name: ReferenceName) async -> PeerNameResult
@@ -93,12 +88,6 @@ extension PeerClient {
 
     package func whole(_ request: ContentRequest, limit: Int) async -> PeerFile? {
         await whole(request, limit: limit, waits: true)
-    }
-
-    package func fetchThroughParent(_ request: ContentRequest, _ file: ParentMembers.File) async -> (
-        any PeerBody
-    )? {
-        nil
     }
 }
 

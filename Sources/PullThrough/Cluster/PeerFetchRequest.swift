@@ -4,15 +4,12 @@ import Support
 
 /// The parameters for requesting a body from peers.
 package struct PeerFetchRequest: Sendable {
-    let ask: ContentRequest
+    package let ask: ContentRequest
     /// Whether the clients of this fetch may read private content under the requested name.
     let admitsPrivate: Bool
     /// The upstreams for which this node has credentials. Content from them is private, whatever peers
     /// report.
     var loginOrigins: Set<String>
-    /// Set if a parent may be asked to fetch the body first, so that it can send a delta instead of the whole
-    /// body.
-    package var fromParent: ParentMembers.File?
     /// Peers that are known to have the body. They are asked first.
     package var holders: [PeerName] = []
 

@@ -20,22 +20,17 @@ package protocol NameSharing: Sendable {
     /// The common prefix of the protocol's names.
     var prefix: String { get }
     func kind(of name: ReferenceName) -> SharedName
-    /// Returns a function that finds the cached blobs of other versions, which probably share chunks with
-    /// this one. Returns nil if the name has no versions.
-    func relatives(of name: ReferenceName) -> RelatedBlobs?
     /// Returns a function that synthesizes the name's content, such as a version list, from cached content.
     /// Returns nil if the content cannot be synthesized.
     func synthesizer(of name: ReferenceName) -> Synthesis?
 }
 
-package typealias RelatedBlobs = @Sendable (ChunkStore) async throws -> [Digest]
 /// Synthesizes a name's content. Returns nil if the cache has nothing to build it from.
 package typealias Synthesis =
     @Sendable (ChunkStore, _ includesPrivate: Bool) async throws -> (reference: Reference, bytes: [UInt8])?
 
 extension NameSharing {
     package func synthesizer(of name: ReferenceName) -> Synthesis? { nil }
-    package func relatives(of name: ReferenceName) -> RelatedBlobs? { nil }
 }
 
 /// The sharing rules of all protocols that the node serves.
@@ -51,6 +46,5 @@ package struct SharedNames: Sendable {
     }
 
     package func kind(of name: ReferenceName) -> SharedName { sharing(name)?.kind(of: name) ?? .own }
-    func relatives(of name: ReferenceName) -> RelatedBlobs? { sharing(name)?.relatives(of: name) }
     func synthesizer(of name: ReferenceName) -> Synthesis? { sharing(name)?.synthesizer(of: name) }
 }

@@ -70,6 +70,8 @@ package struct UpstreamSource: BodySource {
     /// Whether this is the last source, which is retried after a transient error and waited for during
     /// backoff.
     let isLast: Bool
+    /// The percent-encoded query.
+    package var query: String?
 
     package init(
         upstream: Upstream, resource: String, limit: Int64, pool: UpstreamPool,
@@ -81,11 +83,14 @@ package struct UpstreamSource: BodySource {
     }
 
     package var name: String { upstream.name }
+    package var isParent: Bool { upstream.isParent }
 
     package func open(
         from offset: Int64, to end: Int64?, validator: String?
     ) async throws(UpstreamFailure) -> UpstreamResponse {
-        var request = UpstreamRequest(upstream.base.appending(resource), limit: limit)
+        let url = upstream.base.appending(resource)
+        var request = UpstreamRequest(
+            UpstreamURL(origin: url.origin, path: url.path, query: query), limit: limit)
         request.keptFrom = keptFrom
         if offset > 0 || end != nil {
             request.span = .init(start: offset, end: end)

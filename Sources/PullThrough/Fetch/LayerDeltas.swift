@@ -2,9 +2,9 @@ import ChunkStore
 import Support
 import Upstream
 
-/// Fetches container layers as deltas (docs/layer-deltas.md).
+/// Fetches container layers and module zips as deltas (docs/layer-deltas.md).
 package protocol LayerDeltas: Sendable {
-    /// Returns nil if the request is not for a blob of a repository.
+    /// Returns nil if the request is for neither a blob of a repository nor a module zip.
     func transfer(for request: FetchRequest) -> (any LayerTransfer)?
 }
 
@@ -18,7 +18,8 @@ package protocol LayerTransfer: Sendable {
 
     /// Writes as much of the blob as a delta supplies, when a peer in another zone has it.
     /// - Throws: if the transfer was interrupted and should be resumed, instead of fetching the rest whole.
-    func fill(_ ingest: Ingest, size: Int64, isPublic: Bool, from peer: PeerName) async throws
+    func fill(_ ingest: Ingest, digest: Digest?, size: Int64, isPublic: Bool, from peer: PeerName)
+        async throws
 
     /// Stops all work.
     func end() async

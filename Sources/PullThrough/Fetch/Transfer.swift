@@ -102,13 +102,8 @@ struct Transfer {
         guard let peers = coordinator.peers, let wanted = request.peers else {
             return .notOffered(isLeased: false)
         }
-        var choice = await peers.choose(
+        let choice = await peers.choose(
             for: wanted, having: ingest?.present ?? [], localZoneFailed: localZoneFailed)
-        if case .upstream(let lease, _) = choice, !localZoneFailed, let file = wanted.fromParent,
-            let body = await peers.fetchThroughParent(wanted.ask, file)
-        {
-            choice = .peers(body, lease: lease)
-        }
         switch choice {
         case .peers(let body, let lease) where request.admits(body.metadata):
             (nodes, trafficSource, self.lease) = (body, body.peer.origin, lease)
@@ -131,7 +126,8 @@ struct Transfer {
             if let holder = nodes.remoteHolder, let size = nodes.metadata.size {
                 try ingest.setSize(size)
                 try await download.layer?.fill(
-                    ingest, size: size, isPublic: !download.isPrivate, from: holder)
+                    ingest, digest: nodes.metadata.digest, size: size, isPublic: !download.isPrivate,
+                    from: holder)
                 if ingest.presentCount == size { return }
             }
             try await ArrivingBytes.$current.withValue(download.arriving) {

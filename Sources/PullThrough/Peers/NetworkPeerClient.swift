@@ -8,11 +8,10 @@ import Synchronization
 package final class NetworkPeerClient: PeerClient {
     private let network: PeerNetwork
     private let store: ChunkStore
-    private let names: SharedNames
     private let remoteStatements = Mutex(RemoteStatementCache())
 
-    package init(_ network: PeerNetwork, store: ChunkStore, names: SharedNames) {
-        (self.network, self.store, self.names) = (network, store, names)
+    package init(_ network: PeerNetwork, store: ChunkStore) {
+        (self.network, self.store) = (network, store)
     }
 
     package func whole(_ request: ContentRequest, limit: Int, waits: Bool) async -> PeerFile? {
@@ -29,41 +28,13 @@ package final class NetworkPeerClient: PeerClient {
     ) async -> PeerChoice {
         switch await network.decide(request, having: present, localZoneFailed: localZoneFailed) {
         case .peers(let transfer, let node, let lease):
-            .peers(
-                body(request, transfer, at: node), lease: lease)
+            .peers(body(transfer, at: node), lease: lease)
         case .upstream(let lease, let isBusy): .upstream(lease: lease, isBusy: isBusy)
         }
     }
 
-    package func fetchThroughParent(_ request: ContentRequest, _ file: ParentMembers.File) async -> (
-        any PeerBody
-    )? {
-        guard case .reference(let name) = request.subject, let relatives = names.relatives(of: name),
-            let cached = try? await relatives(store), !cached.isEmpty
-        else { return nil }
-        func member(_ key: String) -> NodeID? {
-            network.gossip.members.first { $0.state == .alive && PeerName($0.node).text.hasPrefix(key) }?.node
-        }
-        guard let key = await file.bring(isMember: { member($0) != nil }), let node = member(key) else {
-            return nil
-        }
-        let deadline = ContinuousClock.now + ParentMembers.timeout
-        while !Task.isCancelled, .now < deadline {
-            // The blob's chunks are unknown until the parent has cached it.
-            switch await network.offer(request, by: node) {
-            case .cached(let transfer):
-                return body(request, transfer, at: node)
-            case .denied: return nil
-            case .notYet: try? await Task.sleep(for: .milliseconds(100))
-            }
-        }
-        return nil
-    }
-
-    private func body(_ request: ContentRequest, _ transfer: PeerTransfer, at node: NodeID) -> NetworkBody {
-        NetworkBody(
-            transfer: transfer, delta: VersionDelta(request, transfer, at: node, network, store, names),
-            remoteHolder: network.isInOtherZone(node) ? PeerName(node) : nil)
+    private func body(_ transfer: PeerTransfer, at node: NodeID) -> NetworkBody {
+        NetworkBody(transfer: transfer, remoteHolder: network.isInOtherZone(node) ? PeerName(node) : nil)
     }
 
     package func resolveName(_ name: ReferenceName) async -> PeerNameResult {
@@ -116,7 +87,7 @@ package final class NetworkPeerClient: PeerClient {
         guard let node = peer.node, case .cached(let transfer) = await network.offer(request, by: node) else {
             return nil
         }
-        return body(request, transfer, at: node)
+        return body(transfer, at: node)
     }
 
     package var members: [PeerMember] {
@@ -158,21 +129,12 @@ extension PeerName {
 /// A body that is fetched from peers.
 private struct NetworkBody: PeerBody {
     let transfer: PeerTransfer
-    let delta: VersionDelta?
     let remoteHolder: PeerName?
 
     var metadata: ContentMetadata { transfer.metadata }
     var peer: PeerName { PeerName(transfer.signer) }
 
     func run(into ingest: Ingest, reading: @escaping @Sendable () -> Int64) async throws {
-        if let delta, ingest.presentCount == 0 {
-            try ingest.setSize(transfer.size)
-            // After any failure, the bytes that the delta did not supply are fetched as pieces.
-            do { try await delta.fill(ingest) } catch {
-                if Task.isCancelled { throw CancellationError() }
-            }
-            if ingest.presentCount == transfer.size { return }
-        }
         try await transfer.run(into: ingest, reading: reading)
     }
 }

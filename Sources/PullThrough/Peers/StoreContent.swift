@@ -18,9 +18,6 @@ package final class StoreContent: LocalContent {
     private static let privacy =
         "the content is private, and the requesting node's certificate lacks the private role"
 
-    /// Larger blobs are not chunked for peers, because chunking would exceed their timeout.
-    private static let largestCut: Int64 = 512 << 20
-
     private let store: ChunkStore
     private let coordinator: FetchCoordinator
     private let names: SharedNames
@@ -32,15 +29,6 @@ package final class StoreContent: LocalContent {
     /// The IDs of downloads without a digest that were served to peers. The peers' transfers continue under
     /// the same key once the bytes are cached.
     private let given = Mutex(ExpiringCache<ReferenceName, [UInt8]>(limit: 256))
-    /// The recipes that peers requested recently. They are cached because chunking a blob reads all of it.
-    private let recipes = IdleExpiringCache<SharedRecipe>(limit: 32)
-    /// The recipes being computed. Many peers request the same new version at once.
-    private let cuts = SingleFlight<Digest, SharedRecipe?>()
-
-    private struct SharedRecipe: Sendable {
-        let recipe: Recipe
-        let locations: [ChunkID: Range<Int64>]
-    }
 
     /// - Parameter tunnelServer: serves the peers that use this node as their parent; nil if it is not a parent.
     package init(
@@ -191,65 +179,7 @@ package final class StoreContent: LocalContent {
 
     // MARK: delta
 
-    package func recipe(of digest: Digest, ask: ContentRequest, for peer: PeerIdentity) async -> Recipe? {
-        await shared(digest, ask, peer)?.recipe
-    }
-
-    package func chunks(
-        _ ids: [ChunkID], of digest: Digest, ask: ContentRequest, for peer: PeerIdentity
-    ) async -> [[UInt8]?] {
-        guard let shared = await shared(digest, ask, peer),
-            case .cached(let body) = await find(ask, for: peer)
-        else { return ids.map { _ in nil } }
-        var locations: [Range<Int64>?] = []
-        var left = Int64(ChunkList.byteLimit)
-        for id in ids {
-            let location = shared.locations[id].flatMap { Int64($0.count) <= left ? $0 : nil }
-            left -= Int64(location?.count ?? 0)
-            locations.append(location)
-        }
-        var chunks: [[UInt8]?] = []
-        for location in locations {
-            if let location { chunks.append(try? await body.read(location)) } else { chunks.append(nil) }
-        }
-        return chunks
-    }
-
     package func layerDelta(_ request: [UInt8], for peer: PeerIdentity) async -> PeerReply {
         await deltaHandler?(request, peer, self) ?? .unsupported
-    }
-
-    /// Returns the recipe of a blob, if `request` gives the peer access to it.
-    private func shared(_ digest: Digest, _ request: ContentRequest, _ peer: PeerIdentity) async
-        -> SharedRecipe?
-    {
-        // Only content with versions is transferred in chunks. Earlier releases ask for the recipes of layers too.
-        let name = if case .reference(let name) = request.subject { name } else { request.under }
-        guard name.flatMap(names.relatives) != nil else { return nil }
-        do {
-            guard case .cached(let body) = try await cached(request, for: peer),
-                body.metadata.digest == digest,
-                body.metadata.size ?? .max <= Self.largestCut
-            else { return nil }
-            if let known = recipes[digest] { return known }
-            return try await cuts.run(digest) { await self.cut(digest) }.0
-        } catch is CancellationError {
-            return nil
-        } catch {
-            logger.error("failed to prepare \(digest) for a delta transfer to a peer: \(error)")
-            return nil
-        }
-    }
-
-    private func cut(_ digest: Digest) async -> SharedRecipe? {
-        do {
-            guard let recipe = try await store.portableRecipe(of: digest) else { return nil }
-            let shared = SharedRecipe(recipe: recipe, locations: try recipe.locations())
-            recipes.keep(shared, for: digest)
-            return shared
-        } catch {
-            logger.error("failed to prepare \(digest) for a delta transfer to a peer: \(error)")
-            return nil
-        }
     }
 }

@@ -58,7 +58,7 @@ import Upstream
             oldestList: oldestList, limits: limits)
         let settings = try RegistryNode.Settings.with {
             $0.access = ScriptedAccess(insiders: ["insider"])
-            $0.peers = { NetworkPeerClient(member.network, store: $0, names: .all) }
+            $0.peers = { NetworkPeerClient(member.network, store: $0) }
         }
         try await RegistryNode.running(site.registry, settings) { node in
             // Statements are held against the machine's clock.
@@ -286,10 +286,4 @@ private struct LyingContent: LocalContent {
     func statement(for name: ReferenceName, for peer: PeerIdentity) async -> Reference? {
         await content.statement(for: name, for: peer)
     }
-
-    func recipe(of digest: Digest, ask: ContentRequest, for peer: PeerIdentity) async -> Recipe? { nil }
-
-    func chunks(
-        _ ids: [ChunkID], of digest: Digest, ask: ContentRequest, for peer: PeerIdentity
-    ) async -> [[UInt8]?] { ids.map { _ in nil } }
 }

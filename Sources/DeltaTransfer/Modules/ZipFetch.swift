@@ -1,0 +1,160 @@
+import ChunkStore
+import GoModule
+import NIOCore
+import PullThrough
+import Support
+import Synchronization
+import Upstream
+
+/// Learns the digest of a module zip from a parent or a peer, and then fetches the zip like a layer. The download
+/// verifies the rebuilt bytes as it does those of any source.
+final class ZipFetch: LayerTransfer {
+    private enum Reply {
+        case stored(Digest, size: Int64, isPrivate: Bool)
+        /// A parent of an earlier release sends the zip instead of describing it.
+        case zip(UpstreamResponse)
+        case unavailable
+    }
+
+    /// How long a parent may take to fetch the zip before it is streamed whole.
+    private static let (fetchTimeout, meteredFetchTimeout) = (Duration.seconds(20), Duration.seconds(300))
+
+    private let zip: ModuleFile
+    private let request: FetchRequest
+    private let context: DeltaContext
+    private let current = Mutex<(digest: Digest, isPrivate: Bool, fetch: LayerFetch)?>(nil)
+
+    init(_ zip: ModuleFile, _ request: FetchRequest, _ context: DeltaContext) {
+        (self.zip, self.request, self.context) = (zip, request, context)
+    }
+
+    var sources: [Fallback<any BodySource>] {
+        request.sources.map { source in
+            guard let parent = Self.parent(source.member) else { return source }
+            return Fallback(ParentSource(fetch: self, plain: parent), onAnyFailure: source.onAnyFailure)
+        }
+    }
+
+    var isRebuilding: Bool { current.withLock { $0?.fetch.isRebuilding ?? false } }
+
+    func end() async { await current.withLock { $0.take() }?.fetch.end() }
+
+    func fill(_ ingest: Ingest, digest: Digest?, size: Int64, isPublic: Bool, from peer: PeerName)
+        async throws
+    {
+        guard size >= ZipBases.smallest else { return }
+        let bases = await ZipBases.find(for: zip, in: context.store)
+        guard !bases.isEmpty else { return }
+        let parent = request.sources.first.flatMap { Self.parent($0.member) }
+        var digest = digest
+        // The peer is still downloading the zip.
+        if digest == nil, ingest.presentCount == 0, let parent {
+            switch try? await describe(at: parent) {
+            case .stored(let found, size, _): digest = found
+            case .zip(let response): response.body.cancel()
+            default: break
+            }
+        }
+        guard let digest else { return }
+        let source = parent.map {
+            ZipSource(parent: $0, digest: digest, isPrivate: request.access == .private)
+        }
+        try await fetch(digest, size: size, isPrivate: !isPublic, bases, from: source)
+            .fill(ingest, digest: digest, size: size, isPublic: isPublic, from: peer)
+    }
+
+    fileprivate func open(_ parent: UpstreamSource, from offset: Int64, validator: String?)
+        async throws(UpstreamFailure)
+        -> UpstreamResponse
+    {
+        let bases = await ZipBases.find(for: zip, in: context.store)
+        switch bases.isEmpty ? .unavailable : try await describe(at: parent) {
+        case .stored(let digest, let size, let isPrivate)
+        where size >= ZipBases.smallest && size <= request.limit && offset < size:
+            let source = ZipSource(parent: parent, digest: digest, isPrivate: request.access == .private)
+            if offset > 0, let validator, validator != source.entityTag {
+                // Only the parent can tell whether its zip begins with the bytes that have arrived.
+                let probe = try await parent.open(from: offset, to: offset + 1, validator: validator)
+                probe.body.cancel()
+                guard probe.metadata.offset == offset else { break }
+            }
+            let response = try await fetch(
+                digest, size: size, isPrivate: isPrivate || source.isPrivate, bases, from: source
+            )
+            .open(source, from: offset)
+            var metadata = response.metadata
+            if isRebuilding { metadata.validator = source.entityTag }
+            if metadata.offset > 0, let validator { metadata.validator = validator }
+            return UpstreamResponse(metadata: metadata, body: response.body)
+        case .zip(let response):
+            if offset == 0 { return response }
+            response.body.cancel()
+        case .stored, .unavailable: break
+        }
+        await end()
+        return try await parent.open(from: offset, to: nil, validator: validator)
+    }
+
+    /// Returns the running transfer if it is for the same bytes, or else a new one.
+    private func fetch(
+        _ digest: Digest, size: Int64, isPrivate: Bool, _ bases: [BaseCandidate], from source: ZipSource?
+    ) async
+        -> LayerFetch
+    {
+        if let running = current.withLock({ $0 }), running.digest == digest, running.isPrivate == isPrivate {
+            return running.fetch
+        }
+        await end()
+        var request = request
+        (request.size, request.sources) = (
+            size, source.map { [Fallback<any BodySource>($0, onAnyFailure: false)] } ?? []
+        )
+        let fetch = LayerFetch(
+            LayerName(zip, digest), request, context, bases: bases.filter { $0.isPublic || isPrivate })
+        current.withLock { $0 = (digest, isPrivate, fetch) }
+        return fetch
+    }
+
+    /// Makes the parent fetch the zip, and waits until it is stored there.
+    /// - Throws: the failure that a request for the zip itself would have.
+    private func describe(at parent: UpstreamSource) async throws(UpstreamFailure) -> Reply {
+        var source = parent
+        source.query = ZipDeltaRoute.describe.query
+        let deadline =
+            ContinuousClock.now + (context.prefersFewerBytes ? Self.meteredFetchTimeout : Self.fetchTimeout)
+        while .now < deadline {
+            let response = try await source.open(from: 0, to: nil, validator: nil)
+            guard response.metadata.contentType == ZipDeltaRoute.contentType else { return .zip(response) }
+            defer { response.body.cancel() }
+            var bytes: [UInt8] = []
+            while bytes.count < 1024, let part = try await response.body.next() {
+                bytes += part.readableBytesView
+            }
+            switch try? ZipDescription(parsing: bytes) {
+            case .stored(let digest, let size):
+                return .stored(digest, size: size, isPrivate: response.metadata.authenticated)
+            case .unavailable, nil: return .unavailable
+            case .fetching: do { try await Task.sleep(for: .milliseconds(20)) } catch { throw .cancelled }
+            }
+        }
+        return .unavailable
+    }
+
+    private static func parent(_ source: any BodySource) -> UpstreamSource? {
+        (source as? UpstreamSource).flatMap { $0.isParent ? $0 : nil }
+    }
+}
+
+private struct ParentSource: BodySource {
+    let fetch: ZipFetch
+    let plain: UpstreamSource
+
+    var name: String { plain.name }
+
+    func open(from offset: Int64, to end: Int64?, validator: String?) async throws(UpstreamFailure)
+        -> UpstreamResponse
+    {
+        guard end == nil else { return try await plain.open(from: offset, to: end, validator: validator) }
+        return try await fetch.open(plain, from: offset, validator: validator)
+    }
+}

@@ -1,0 +1,102 @@
+import ChunkStore
+import DeltaTransfer
+import GoModule
+import GoProxyCore
+import HTTPFront
+import PullThrough
+import Support
+import Synchronization
+
+/// Serves the deltas of module zips to other nodes (docs/delta-format.md).
+final class ZipDeltaEndpoint: Sendable {
+    /// Finds a zip with the client's own rights, or starts its download.
+    typealias Lookup = @Sendable (ModuleFile) async throws(GoProxyError) -> OpenedContent
+
+    /// How long a delta waits for the download of its base.
+    private static let baseTimeout = Duration.seconds(30)
+
+    private let sender: DeltaSender
+    private let store: ChunkStore
+    /// Keep downloads running between two requests. Each yields whether its zip was stored.
+    private let downloads = SingleFlight<ReferenceName, Bool>()
+    private let baseDeadlines = Mutex(ExpiringCache<ReferenceName, ContinuousClock.Instant>(limit: 256))
+
+    init(sender: DeltaSender, store: ChunkStore) { (self.sender, self.store) = (sender, store) }
+
+    func answer(
+        _ route: ZipDeltaRoute, about zip: ModuleFile, for requester: DeltaRequester, _ open: @escaping Lookup
+    ) async -> Response {
+        let target: OpenedContent
+        do { target = try await open(zip) } catch { return error.response }
+        func response(_ body: Response.Body) -> Response {
+            var headers: Headers = ["Content-Type": ZipDeltaRoute.contentType, "Cache-Control": "no-store"]
+            headers.tell(target.access)
+            return Response(status: .ok, headers: headers, body: body)
+        }
+        guard case .delta(let request, let action) = route else {
+            return response(.array(await describe(zip, target).encoded))
+        }
+        if case .padding(let count) = action { return response(.array(Array(repeating: 0, count: count))) }
+        let resolution = await sender.resolve(
+            request, for: requester, target: target.availability(of: request.target)
+        ) {
+            base, fetches in await StoreUse.unrecorded { await find(base, fetches: fetches, open) }
+        }
+        switch (resolution, action) {
+        case (.pending(let status), .status): return response(.array(status.encoded))
+        case (.ready(let delta), .status(let after)):
+            return response(.array(await sender.status(of: delta, after: after).encoded))
+        case (.ready(let delta), .bytes(let range)):
+            guard let file = try? await sender.file(of: delta), range.upperBound <= file.size else {
+                fallthrough
+            }
+            return response(.file(FileSlice(file: file.file, range: range)))
+        default:
+            return .text(.serviceUnavailable, "this part of the delta is not available; request its status")
+        }
+    }
+
+    /// Waits briefly for a zip that is being fetched. The client learns the digest when it asks again.
+    private func describe(_ zip: ModuleFile, _ content: OpenedContent) async -> ZipDescription {
+        guard sender.isEnabled else { return .unavailable }
+        if case .complete(let object) = content.body { return .stored(object.digest, size: object.size) }
+        guard await store.couldHold(content.pendingSize ?? 0) else { return .unavailable }
+        return await follow(zip, { content }) == false ? .unavailable : .fetching
+    }
+
+    private func find(_ base: LayerName, fetches: Bool, _ open: @escaping Lookup) async
+        -> DeltaSender.Availability
+    {
+        guard let zip = base.zip else { return .unavailable }
+        if (try? await store.peekReference(zip.name)) == nil {
+            guard fetches, mayWait(for: zip) else { return .unavailable }
+            guard let isStored = await follow(zip, { try? await open(zip) }) else { return .fetching }
+            guard isStored else { return .unavailable }
+        }
+        return (try? await open(zip))?.availability(of: base) ?? .unavailable
+    }
+
+    private func mayWait(for base: ModuleFile) -> Bool {
+        baseDeadlines.withLock { deadlines in
+            if let deadline = deadlines.value(for: base.name, now: .now) { return .now < deadline }
+            deadlines.set(.now + Self.baseTimeout, for: base.name, until: .now + Self.baseTimeout * 3)
+            return true
+        }
+    }
+
+    /// Returns whether the zip was stored, or nil if its download continues.
+    private func follow(_ zip: ModuleFile, _ open: @escaping @Sendable () async -> OpenedContent?) async
+        -> Bool?
+    {
+        try? await downloads.run(zip.name, within: DeltaSender.longPoll) {
+            (try? await open()?.complete())?.isStored == true
+        }.0
+    }
+}
+
+extension OpenedContent {
+    /// Two zips of one version can have the same files and different bytes.
+    fileprivate func availability(of zip: LayerName) -> DeltaSender.Availability {
+        if case .complete(let object) = body, object.digest == zip.digest { .stored } else { .unavailable }
+    }
+}

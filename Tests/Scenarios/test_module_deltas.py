@@ -1,0 +1,156 @@
+"""New versions of a module cross the WAN as deltas (docs/layer-deltas.md)."""
+
+import functools
+import io
+import random
+import zipfile
+from concurrent.futures import ThreadPoolExecutor
+from urllib.parse import unquote
+
+from harness import token, token_table, wait_until
+from layer_updates import UpdateScenario, below, layers, metric
+from upstreams import Server, digest_of
+
+LIB = "corp.example/lib"
+HOSTED = '[[go.hosted]]\nmodules = ["corp.example/*"]\npush = ["anyone"]\n'
+
+
+def grant(who):
+    return f'[[access.rule]]\ncontent = "go/*"\nwho = "{who}"\ngrant = "private"\n'
+
+
+@functools.cache
+def release(version, module=LIB, seed=1, level=6, added=0):
+    """A zip of 300 files, one of which depends on the version."""
+    output, source = io.BytesIO(), random.Random(seed)
+    with zipfile.ZipFile(output, "w") as archive:
+        for number in range(300):
+            text = source.randbytes(2000).hex(" ", 4).encode()
+            if number == 150:
+                text += version.encode() + random.Random(version).randbytes(added)
+            archive.writestr(zipfile.ZipInfo(f"{module}@{version}/f{number}.go"), text, zipfile.ZIP_DEFLATED, level)
+    return output.getvalue()
+
+
+def path(version, module=LIB):
+    return f"/{module}/@v/{version}.zip"
+
+
+class ZipProxy(Server):
+    """Ignores queries, as a node without module deltas does."""
+
+    def __init__(self):
+        self.zips = {}
+        super().__init__()
+
+    def answer(self, request):
+        body = self.zips.get(unquote(request.path.split("?")[0]))
+        return (200, {"Content-Type": "application/zip"}, body) if body else (404, {}, b"not found")
+
+
+class ModuleDeltas(UpdateScenario):
+    def setUp(self):
+        super().setUp()
+        self.source = self.serve(ZipProxy())
+        self.rules = grant("anyone") + '[go]\nprivate = ["corp.example/*", "golang.org/toolchain"]\n'
+        self.tables = f'{self.rules}upstreams = "{self.source.url}"\n'
+
+    def start(self, more=""):
+        self.office = self.node(self.tables + more)
+        self.shop, self.link = self.site(self.office, self.rules)
+        self.get(self.shop, "v1.0.0")
+
+    def get(self, node, version, module=LIB, **options):
+        expected = self.source.zips[path(version, module)] = release(version, module, **options)
+        self.assertTrue(self.expect(node.ask("GET", path(version, module)), 200).body == expected)
+        wait_until(lambda: metric(node, "ingests_in_flight") == 0, "the zip is stored")
+        return len(expected)
+
+    def share(self, version, module=LIB, **options):
+        before = self.link.count
+        size = self.get(self.shop, version, module, **options)
+        return (self.link.count - before) / size
+
+    def test_a_parent_by_url(self):
+        self.start()
+        for version in "v1.0.1", "v1.10.0", "v0.9.0", "v2.0.0+incompatible", "v2.0.1+incompatible":
+            self.assertLess(self.share(version), 0.03, version)
+        self.expect(self.shop.ask("GET", path("v1.7.0")), 404)
+        self.assertEqual([target for _, target, _ in self.source.requests if "?" in target], [])
+
+    def test_a_toolchain_is_based_on_its_own_platform(self):
+        self.start()
+        toolchain = "golang.org/toolchain"
+        self.get(self.shop, "v0.0.1-go1.26.0.linux-arm64", toolchain, seed=2)
+        self.get(self.shop, "v0.0.1-go1.26.1.linux-amd64", toolchain, seed=3)
+        self.assertLess(self.share("v0.0.1-go1.26.1.linux-arm64", toolchain, seed=2), 0.03)
+
+    def test_the_parent_fetches_the_base_and_uses_it_only_with_the_same_bytes(self):
+        self.start()
+        for version, level, limit in ("v1.0.1", 6, 0.03), ("v0.9.0", 1, 1.03):
+            self.source.zips[path("v1.0.0")] = release("v1.0.0", level=level)
+            self.link.node.stop()
+            self.link.node = self.node(self.tables)
+            self.assertLess(self.share(version), limit)
+        self.assertEqual(layers(self.shop)["whole"], {"base_unavailable": 1})
+
+    def test_a_parent_without_deltas_sends_the_zip_once(self):
+        self.start("[bandwidth]\ndeltas = false\n")
+        self.assertAlmostEqual(self.share("v1.0.1"), 1, delta=0.02)
+        shop = self.node(below(self.source.url) + self.rules)
+        for version in "v1.0.0", "v1.0.2":
+            self.get(shop, version)
+        self.assertEqual(sum("v1.0.2.zip" in target for _, target, _ in self.source.requests), 1)
+
+    def test_a_cut_link_resumes_the_delta(self):
+        self.start()
+        before, pool = self.link.count, self.enterContext(ThreadPoolExecutor(1))
+        self.link.budget, self.link.delay = before + 200_000, 0.01
+        pulling = pool.submit(self.get, self.shop, "v1.0.1", added=400_000)
+        wait_until(lambda: "failed to fetch" in self.shop.log, "the link is down")
+        self.link.budget = None
+        pulling.result()
+        self.assertLess(self.link.count - before, 500_000)
+
+    def test_a_corrupt_delta_falls_back_to_the_zip(self):
+        self.start()
+        self.get(self.shop, "v1.0.1")
+        wait_until(lambda: list(self.office.folder.rglob("*.delta")), "the delta is cached")
+        (delta,) = self.office.folder.rglob("*.delta")
+        data = delta.read_bytes()
+        delta.write_bytes(data[:200] + bytes(len(data) - 200))
+        other, _ = self.site(self.office, self.rules)
+        for version in "v1.0.0", "v1.0.1":
+            self.get(other, version)
+        self.assertEqual(layers(other)["whole"], {"failed": 1})
+
+    def test_a_parent_in_the_cluster(self):
+        _, shop = self.zones(("office", "parent = true", self.tables), ("shop", "", below("cluster") + self.rules))
+        for version in "v1.0.0", "v1.0.1":
+            self.get(shop, version)
+        self.assert_delta(shop)
+
+    def test_replicas_between_zones(self):
+        tables = HOSTED + "replicas = 2\n" + grant("anyone")
+        office, shop = self.zones(("office", "", tables), ("shop", "", tables))
+        for version in "v1.0.0", "v1.0.1":
+            self.expect(office.ask("PUT", path(version), body=release(version)), 201)
+        self.assert_delta(shop)
+        office.stop()
+        self.get(shop, "v1.0.1")
+
+    def test_a_hosted_module_needs_a_login(self):
+        office, self.shop = self.node(HOSTED + token_table("shop") + grant("token:shop")), self.node()
+        for version in "v1.0.0", "v1.0.1":
+            self.expect(office.ask("PUT", path(version), body=release(version)), 201)
+        login = self.shop.write("token", "edgenode_shop")
+        parent = f'[upstream]\nparent = "http://127.0.0.1:{office.port}"\nparent_token_file = "{login}"\n'
+        self.shop.configure(parent + self.rules)
+        self.shop.start()
+        for version in "v1.0.0", "v1.0.1":
+            self.get(self.shop, version)
+        self.assert_delta(self.shop)
+        delta = f"delta={digest_of(release('v1.0.1'))}&base=v1.0.0@{digest_of(release('v1.0.0'))}&format=2"
+        for query, status in ("delta=describe", 200), (f"{delta}&end=10", 200), ("delta=1", 400), (f"{delta}&base=@", 400):
+            self.expect(office.ask("GET", f"{path('v1.0.1')}?{query}"), 401)
+            self.expect(office.ask("GET", f"{path('v1.0.1')}?{query}", token("shop")), status)
