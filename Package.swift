@@ -91,7 +91,8 @@ let package = Package(
         library("Support", ["CSHA", "CSodium", "DequeModule", "Logging"], optimized),
         library("Bandwidth", ["Support"], optimized),
         library("Deflate", ["Support", "CDeflate"], optimized),
-        library("LayerDelta", ["Support", "Deflate", "CZstd"], optimized),
+        library("ZstdRebuild", ["Support", "CZstd"], optimized),
+        library("LayerDelta", ["Support", "Deflate", "ZstdRebuild", "CZstd"], optimized),
         library("Certificates", ["Support", "CCipher"], compact),
         library("HTTPFront", ["Support", "CLinux", "DequeModule", "NIOCore", "NIOPosix", "NIOSSL"]),
         library(
@@ -405,7 +406,9 @@ let package = Package(
         tests("SupportTests", ["Support", "ServerTesting"]),
         tests("BandwidthTests", ["Support", "Bandwidth"]),
         tests("DeflateTests", ["Support", "Deflate", "StoreTestSupport"], optimized),
-        tests("LayerDeltaTests", ["Support", "Deflate", "LayerDelta", "StoreTestSupport"], optimized),
+        tests(
+            "LayerDeltaTests", ["Support", "Deflate", "ZstdRebuild", "LayerDelta", "StoreTestSupport"],
+            optimized),
         tests(
             "HTTPFrontTests",
             [

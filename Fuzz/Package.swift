@@ -95,9 +95,13 @@ let package = Package(
             swiftSettings: settings),
         // Layer deltas, and the layers from which they are computed.
         .systemLibrary(name: "CZstd", pkgConfig: "libzstd", providers: [.apt(["libzstd-dev"])]),
-        .target(name: "LayerDelta", dependencies: ["Support", "Deflate", "CZstd"], swiftSettings: settings),
+        .target(name: "ZstdRebuild", dependencies: ["Support", "CZstd"], swiftSettings: settings),
+        .target(
+            name: "LayerDelta", dependencies: ["Support", "Deflate", "ZstdRebuild", "CZstd"],
+            swiftSettings: settings),
         .executableTarget(
-            name: "FuzzDelta", dependencies: ["Support", "Deflate", "LayerDelta"], swiftSettings: settings),
+            name: "FuzzDelta", dependencies: ["Support", "Deflate", "ZstdRebuild", "LayerDelta"],
+            swiftSettings: settings),
         // The reports of sites, and the signed lists of rollouts.
         .target(
             name: "OCI", dependencies: ["Support"], sources: ["Names", "Manifests"], swiftSettings: settings),
