@@ -86,8 +86,8 @@ struct BadDeltaTests {
         let zeros = [UInt8](repeating: 0, count: Diff.lengthLimit)
         var (data, pack) = (WireWriter(), WireWriter())
         try [Piece.copy(zeros.count)].write(to: &data)
-        let index = try BaseIndex([]) { false }
-        try zeros.withUnsafeBufferPointer { try Diff(of: $0, against: index) }.write(level: 1, to: &data)
+        data.writeNumber(zeros.count)
+        for section in [[], [], [], zeros] { try Zstd.write(section, level: 1, to: &data) }
         try [Piece.skip(zeros.count)].write(to: &pack)
         let header = DeltaHeader(
             format: .v1, target: Digest(of: [1]), size: 1, bases: [], isOpaque: false, checksums: [0])

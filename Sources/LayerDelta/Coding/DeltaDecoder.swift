@@ -1,6 +1,5 @@
 import Deflate
 import Support
-import Synchronization
 
 /// Rebuilds a layer from its delta and the bases. The delta is not trusted: memory is bounded, work is bounded by the
 /// layer's size, and the last bytes are returned only if the layer has its digest.
@@ -17,7 +16,9 @@ package struct DeltaDecoder {
     private static let backlogLimit = 48 << 20
 
     private let header: DeltaHeader
-    private let bases: LazyBases
+    private let resources: DeltaResources
+    private let diffs: DiffReader
+    private var reading = SerialStage()
     private var frames: OrderedJobs<Completed>
     private var packs: OrderedJobs<[UInt8]>
     private let zstd = SerialCompressor()
@@ -37,13 +38,13 @@ package struct DeltaDecoder {
         let named = header.bases.compactMap { digest in bases.first { $0.digest == digest } }
         guard named.count == header.bases.count else { throw .wrongSubject }
         (self.header, hasher) = (header, DigestHasher(header.target.algorithm))
-        self.bases = LazyBases(named, isOpaque: header.isOpaque, space: resources.space)
+        (diffs, self.resources) = (DiffReader(header, bases: named, resources), resources)
         (frames, packs) = (OrderedJobs(resources), OrderedJobs(resources))
         budget = 2 * GzipSource.mostGrown(header.size) + Int64(DeltaFrame.sizeLimit)
     }
 
     /// Stops the expansion of bases, which may take minutes.
-    package func cancel() { bases.cancel() }
+    package func cancel() { diffs.cancel() }
 
     /// Returns the next bytes of the layer, or nil at its end. If `source` throws, the call may be repeated.
     package mutating func next(from source: FrameSource) async throws -> [UInt8]? {
@@ -51,7 +52,7 @@ package struct DeltaDecoder {
             try Task.checkCancellation()
             if !hasEndFrame, !frames.isFull, let frame = try await source(frames.isEmpty && packs.isEmpty) {
                 try start(frame)
-            } else if !packs.isFull, !lastPackIsSerial || packs.isEmpty,
+            } else if !packs.isFull, !lastPackIsSerial || packs.isEmpty, frames.hasResult || !packs.hasResult,
                 let completed = try await frames.next()
             {
                 try process(completed)
@@ -78,14 +79,12 @@ package struct DeltaDecoder {
             let length = pieces.length
             try spend(on: pieces)
             frames.start(weight: 1 + max(length, frame.payload.count, pieces.reduce(0) { $0 + $1.size })) {
-                [reader, bases] in
-                var (reader, bytes) = (reader, [UInt8]())
-                bytes.reserveCapacity(length)
-                while !reader.isAtEnd {
-                    try Diff.apply(from: &reader, to: &bytes, limit: length - bytes.count, area: bases.area)
+                [reader, diffs, resources, ticket = reading.ticket()] in
+                let bytes = try await ticket.run {
+                    try await resources.pool.run { try diffs.read(reader, limit: length) }
                 }
                 if pieces.count == 1, case .copy = pieces[0] { return .uncompressed(bytes) }
-                return .uncompressed(try pieces.apply(to: bytes, from: 0))
+                return .uncompressed(try await resources.pool.run { try pieces.apply(to: bytes, from: 0) })
             }
         }
     }
@@ -111,8 +110,10 @@ package struct DeltaDecoder {
             let bytes = Array(buffer[start..<min(buffer.count, end + DeflateRun.lookaheadLimit)])
             lastPackIsSerial = pieces.contains { if case .zstd = $0 { true } else { false } }
             packs.start(weight: pieces.reduce(1 + bytes.count) { $0 + $1.size }) {
-                [history = consumed - start, zstd] in
-                try pieces.apply(to: bytes, from: history, zstd: zstd.compress)
+                [history = consumed - start, zstd, resources] in
+                try await resources.pool.run {
+                    try pieces.apply(to: bytes, from: history, zstd: zstd.compress)
+                }
             }
             consumed = end
         }
@@ -140,36 +141,6 @@ package struct DeltaDecoder {
         guard count < rest || hasher.finalize() == header.target else { throw .mismatch(at: 0) }
         position += Int64(count)
         return checked
-    }
-}
-
-/// Expands each base when a diff first refers to it.
-private final class LazyBases: Sendable {
-    private let layers: [BaseLayer]
-    private let isOpaque: Bool
-    private let space: ScratchSpace
-    private let expanded = Mutex<[Int: Result<ExpandedBase, any Error>]>([:])
-    private let isCancelled = Atomic(false)
-
-    init(_ layers: [BaseLayer], isOpaque: Bool, space: ScratchSpace) {
-        (self.layers, self.isOpaque, self.space) = (layers, isOpaque, space)
-    }
-
-    func cancel() { isCancelled.store(true, ordering: .relaxed) }
-
-    /// Blocks.
-    func area(_ number: Int) throws -> ScratchFile {
-        guard number / 2 < layers.count else { throw WireError.malformed("a copy refers to an unknown base") }
-        return try expanded.withLock { expanded in
-            if let known = expanded[number / 2] { return known }
-            let base = Result {
-                try ExpandedBase(layers[number / 2], isOpaque: isOpaque, in: space) {
-                    isCancelled.load(ordering: .relaxed)
-                }
-            }
-            expanded[number / 2] = base
-            return base
-        }.get().areas[number % 2]
     }
 }
 

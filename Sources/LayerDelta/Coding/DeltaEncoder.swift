@@ -10,9 +10,12 @@ package struct DeltaEncoder: Sendable {
         /// Prefers fewer bytes to time.
         case high = 1
 
-        fileprivate var level: Int32 { self == .high ? 17 : 11 }
-        fileprivate var windowSize: Int { self == .high ? Diff.lengthLimit : 4 << 20 }
+        var level: Int32 { self == .high ? 17 : 11 }
+        var windowSize: Int { self == .high ? Diff.lengthLimit : 4 << 20 }
     }
+
+    /// Frames on their way to the writer, which reports that it has taken them.
+    private typealias Batch = (frames: [DeltaFrame], written: OneShot<Void>)
 
     private let digest: Digest
     private let target: any BlobSource
@@ -30,49 +33,82 @@ package struct DeltaEncoder: Sendable {
     }
 
     /// Passes the frames to `write` in order, each as soon as it is ready.
-    package func run(write: (DeltaFrame) async throws -> Void) async throws {
+    /// - Parameter recipe: the result of an earlier run for this target and format. It spares compressing the target
+    ///   again, and has no effect on the delta. An invalid one is ignored.
+    /// - Returns: a new recipe of at most 4 MiB, if there is one.
+    @discardableResult
+    package func run(recipe: [UInt8]? = nil, write: (DeltaFrame) async throws -> Void) async throws
+        -> [UInt8]?
+    {
         guard target.size <= DeltaHeader.sizeLimit, bases.count <= format.baseLimit else {
             throw DeltaError.tooLarge
         }
-        let reader = try await resources.run {
-            try TargetReader(target, format: format, windowSize: effort.windowSize, isCancelled: $0)
-        }
-        let isOpaque = reader.isOpaque
         async let checksums = resources.run { try blockChecksums(isCancelled: $0) }
-        let expanded = try await expandBases(isOpaque: isOpaque)
-        let index = try await resources.run { try BaseIndex(expanded.flatMap(\.base.areas), isCancelled: $0) }
-        let known = expanded.reduce(into: Set<UInt64>()) { $0.formUnion($1.base.streams) }
+        let firstWindow = format >= .v2 && effort == .normal ? 1 << 20 : effort.windowSize
+        let reader = try await resources.run {
+            TargetReader(
+                try RecipeUnpacker(digest, target, format: format, recipe: recipe, isCancelled: $0),
+                blobSize: target.size, windowSizes: firstWindow...effort.windowSize)
+        }
+        // The target is read while the bases are expanded and indexed.
+        let (encoder, batches) = (OneShot<WindowEncoder?>(), AsyncStream<Batch>.makeStream())
+        async let encoded: Void = encode(reader, with: encoder, to: batches.continuation)
+        defer { encoder.fulfil(nil) }
+
+        let expanded = try await expandBases(isOpaque: reader.isOpaque)
         let header = DeltaHeader(
             format: format, target: digest, size: target.size, bases: expanded.map(\.digest),
-            isOpaque: isOpaque,
-            checksums: try await checksums)
+            isOpaque: reader.isOpaque, checksums: try await checksums)
         try await write(header.frame)
+        encoder.fulfil(
+            try await resources.run {
+                let repeats =
+                    format == .v1
+                    ? nil : RepeatFinder(try SectionHistory(in: resources.space), blobSize: target.size)
+                return try WindowEncoder(expanded.map(\.base), repeats, effort: effort, isCancelled: $0)
+            })
+        for await batch in batches.stream {
+            for frame in batch.frames { try await write(frame) }
+            batch.written.fulfil(())
+        }
+        try await encoded
+        try await write(DeltaFrame(.end, []))
+        return reader.recipe
+    }
 
-        var jobs = OrderedJobs<(frames: [DeltaFrame], covered: Int64)>(resources)
+    private func encode(
+        _ reader: TargetReader, with encoder: OneShot<WindowEncoder?>,
+        to output: AsyncStream<Batch>.Continuation
+    ) async throws {
+        defer { output.finish() }
+        var jobs = OrderedJobs<(batch: Batch, covered: Int64)>(resources)
+        var (packing, writing) = (SerialStage(), SerialStage())
         var (written, isLosing, isAtEnd) = (Int64(0), false, false)
         while !isAtEnd || !jobs.isEmpty {
             try Task.checkCancellation()
             if !isAtEnd, !jobs.isFull {
-                guard
-                    let step = try await resources.pool.run({ [isLosing] in
-                        try reader.next(decompresses: !isLosing)
-                    })
-                else {
-                    isAtEnd = true
-                    continue
+                let step = try await resources.run { [isLosing] in
+                    try reader.next(decompresses: !isLosing, isCancelled: $0)
                 }
-                let weight = step.window.streams.reduce(step.window.bytes.count) { $0 + $1.bytes.count }
-                jobs.start(weight: max(1, weight)) { (try frames(for: step, index, known), step.covered) }
-            } else if let (frames, covered) = try await jobs.next() {
-                for frame in frames {
-                    try await write(frame)
-                    written += Int64(frame.payload.count)
+                isAtEnd = step == nil
+                guard let step else { continue }
+                jobs.start(weight: max(1, step.window.size)) {
+                    [packing = packing.ticket(), writing = writing.ticket()] in
+                    guard let encoder = try await encoder.value() else { throw CancellationError() }
+                    let frames = Task { try await encoder.frames(for: step, packing, resources) }
+                    return try await writing.run {
+                        let batch = (try await frames.value, OneShot<Void>())
+                        output.yield(batch)
+                        return (batch, step.covered)
+                    }
                 }
+            } else if let (batch, covered) = try await jobs.next() {
+                try await batch.written.value()
+                written += batch.frames.reduce(0) { $0 + Int64($1.payload.count) }
                 // The original compression is the better one here.
                 if written > covered + covered / 100 + 32 << 10 { isLosing = true }
             }
         }
-        try await write(DeltaFrame(.end, []))
     }
 
     /// Leaves out the bases that cannot be read or decompressed.
@@ -81,7 +117,8 @@ package struct DeltaEncoder: Sendable {
         for layer in bases {
             do {
                 let base = try await resources.run {
-                    try ExpandedBase(layer, isOpaque: isOpaque, in: resources.space, isCancelled: $0)
+                    try layer.expansion(format, isOpaque: isOpaque, in: resources.space).expand(
+                        isCancelled: $0)
                 }
                 expanded.append((layer.digest, base))
             } catch {
@@ -99,59 +136,5 @@ package struct DeltaEncoder: Sendable {
             let block = try target.read(start..<min(target.size, start + Int64(DeltaHeader.blockSize)))
             return DeltaHeader.checksum(of: block[...])
         }
-    }
-
-    private func frames(for step: TargetReader.Step, _ index: BaseIndex, _ known: Set<UInt64>) throws
-        -> [DeltaFrame]
-    {
-        var frames: [DeltaFrame] = []
-        if !step.window.bytes.isEmpty {
-            let (bytes, pieces) = Self.expand(step.window, keeping: known)
-            var writer = WireWriter()
-            try pieces.write(to: &writer)
-            let count = max(
-                1, (bytes.count + effort.windowSize * 9 / 10) / effort.windowSize,
-                (bytes.count - 1) / Diff.lengthLimit + 1)
-            try bytes.withUnsafeBufferPointer { bytes in
-                for number in 0..<count {
-                    let part = bytes[bytes.count * number / count..<bytes.count * (number + 1) / count]
-                    try Diff(of: UnsafeBufferPointer(rebasing: part), against: index).write(
-                        level: effort.level, to: &writer)
-                }
-            }
-            frames.append(DeltaFrame(.data, writer.bytes))
-        }
-        for pieces in step.packs {
-            var writer = WireWriter()
-            try pieces.write(to: &writer)
-            frames.append(DeltaFrame(.pack, writer.bytes))
-        }
-        return frames
-    }
-
-    /// Replaces inner streams by their contents, except those that a base has or that cannot be reproduced.
-    private static func expand(_ window: InnerStreamScanner.Window, keeping known: Set<UInt64>) -> (
-        [UInt8], [Piece]
-    ) {
-        var (bytes, pieces, finder) = ([UInt8](), [Piece](), RunFinder())
-        var (position, failures) = (0, 0)
-        for stream in window.streams
-        where !known.contains(stream.fingerprint) && pieces.count < Piece.countLimit - 100 {
-            // An archive from an unknown encoder is only sampled.
-            let runs =
-                failures >= 4 && failures % 16 != 0
-                ? nil
-                : window.bytes[stream.packed].withUnsafeBufferPointer { packed in
-                    stream.bytes.withUnsafeBufferPointer { finder.runs(of: packed, $0) }
-                }
-            failures = runs == nil ? failures + 1 : 0
-            guard let runs else { continue }
-            bytes += window.bytes[position..<stream.packed.lowerBound]
-            bytes += stream.bytes
-            pieces += [.copy(stream.packed.lowerBound - position)] + runs.map(Piece.deflate)
-            position = stream.packed.upperBound
-        }
-        let rest = Piece.copy(window.bytes.count - position)
-        return pieces.isEmpty ? (window.bytes, [rest]) : (bytes + window.bytes[position...], pieces + [rest])
     }
 }

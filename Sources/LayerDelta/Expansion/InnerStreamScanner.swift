@@ -17,6 +17,9 @@ struct InnerStreamScanner: ~Copyable {
     struct Window: Sendable {
         var bytes: [UInt8] = []
         var streams: [Stream] = []
+
+        /// The number of bytes, including the contents of the streams.
+        var size: Int { streams.reduce(bytes.count) { $0 + $1.bytes.count } }
     }
 
     private static let packedLimit = 16 << 20
@@ -25,7 +28,7 @@ struct InnerStreamScanner: ~Copyable {
     /// The bytes after a signature that may belong to a header.
     private static let headerLimit = 4096
 
-    private let windowSize: Int
+    var windowSize: Int
     /// The bytes that may still be decompressed. It also bounds the work on data that only looks like streams.
     private var budget: Int64
     private var buffer: [UInt8] = []
@@ -57,7 +60,7 @@ struct InnerStreamScanner: ~Copyable {
         }
         guard position > 0 else { return nil }
         window.bytes = Array(buffer[..<position])
-        buffer = Array(buffer[position...])
+        buffer.removeFirst(position)
         return window
     }
 
@@ -78,16 +81,15 @@ struct InnerStreamScanner: ~Copyable {
             func isZlibHeader(_ offset: Int) -> Bool {
                 bytes[offset] == 0x78 && [0x01, 0x5e, 0x9c, 0xda].contains(bytes[offset + 1])
             }
-            var at = range.lowerBound
+            var (at, candidatesEnd) = (range.lowerBound, 0)
             let end = min(range.upperBound, bytes.count - Self.shortestStream)
             while at < end {
-                // Skips eight positions if none has the byte that the headers have at offset 0 or 24.
-                let (first, later) = (number(at, UInt64.self), number(at + 24, UInt64.self))
-                if !(Self.has(first, 0x50) || Self.has(first, 0x5a) || Self.has(first, 0x1f)
-                    || Self.has(later, 0x78))
-                {
-                    at += 8
-                    continue
+                if at &+ 128 <= bytes.count, at >= candidatesEnd {
+                    candidatesEnd = at &+ 64
+                    guard Self.mayHaveHeader(bytes, in64BytesAt: at) else {
+                        at = candidatesEnd
+                        continue
+                    }
                 }
                 let word = number(at, UInt32.self)
                 if word == 0x0403_4b50, number(at + 8, UInt16.self) == 8 {
@@ -110,11 +112,20 @@ struct InnerStreamScanner: ~Copyable {
         }
     }
 
-    /// Whether one of the eight bytes of `word` is `byte`.
+    /// Compares a few bytes of each kind of header with vector instructions. It reads 24 bytes further.
     @inline(__always)
-    private static func has(_ word: Int, _ byte: UInt) -> Bool {
-        let difference = UInt(bitPattern: word) ^ byte &* 0x0101_0101_0101_0101
-        return (difference &- 0x0101_0101_0101_0101) & ~difference & 0x8080_8080_8080_8080 != 0
+    private static func mayHaveHeader(_ bytes: UnsafeRawBufferPointer, in64BytesAt start: Int) -> Bool {
+        var found: UInt8 = 0
+        for offset in 0..<64 {
+            let at = start &+ offset
+            let (first, second) = (bytes[at], bytes[at &+ 1])
+            let zip: UInt8 = (first ^ 0x50) | (second ^ 0x4b)
+            let elf: UInt8 = (first ^ 1) | second | (bytes[at &+ 24] ^ 0x78)
+            let zlib: UInt8 = (first ^ 0x5a) | (second ^ 0x4c)
+            let gzip: UInt8 = (first ^ 0x1f) | (second ^ 0x8b)
+            found = max(found, ~min(min(zip, elf), min(zlib, gzip)))
+        }
+        return found == .max
     }
 
     private mutating func inflate(at start: Int, _ read: () throws -> [UInt8]?) throws -> Stream? {

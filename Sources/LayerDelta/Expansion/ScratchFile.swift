@@ -63,8 +63,10 @@ struct ScratchFile: Sendable {
         (file, self.space) = (OpenFile(owning: descriptor), space)
     }
 
-    mutating func append(_ bytes: [UInt8]) throws {
-        try bytes.withUnsafeBytes { try space.write($0, to: file, at: size) }
-        size += Int64(bytes.count)
+    mutating func append(_ bytes: [UInt8]) throws { try write(bytes[...], at: size) }
+
+    mutating func write(_ bytes: ArraySlice<UInt8>, at offset: Int64) throws {
+        try bytes.withUnsafeBytes { try space.write($0, to: file, at: offset) }
+        size = max(size, offset + Int64(bytes.count))
     }
 }

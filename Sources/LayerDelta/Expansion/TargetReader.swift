@@ -18,25 +18,30 @@ final class TargetReader: @unchecked Sendable {
         let packedEnd: Int64
     }
 
-    private var unpacker: LayerUnpacker
+    let isOpaque: Bool
+    private let windowLimit: Int
+    private var unpacker: RecipeUnpacker
     private var scanner: InnerStreamScanner
     private var waiting: [Waiting] = []
     /// The uncompressed bytes that the pieces and the windows so far cover.
     private var (described, emitted) = (Int64(0), Int64(0))
 
-    /// Blocks.
-    init(_ blob: any BlobSource, format: DeltaFormat, windowSize: Int, isCancelled: () -> Bool) throws {
-        unpacker = try LayerUnpacker(blob, format: format, isCancelled: isCancelled)
-        scanner = InnerStreamScanner(windowSize: windowSize, blobSize: blob.size)
+    /// - Parameter windowSizes: the windows double in size from the lower bound, so that the first frame is early.
+    init(_ unpacker: consuming RecipeUnpacker, blobSize: Int64, windowSizes: ClosedRange<Int>) {
+        (isOpaque, windowLimit) = (unpacker.isOpaque, windowSizes.upperBound)
+        self.unpacker = unpacker
+        scanner = InnerStreamScanner(windowSize: windowSizes.lowerBound, blobSize: blobSize)
     }
 
-    var isOpaque: Bool { unpacker.isOpaque }
+    /// The new recipe, once `next` has returned nil.
+    var recipe: [UInt8]? { unpacker.recipe }
 
     /// Returns nil at the end. Blocks.
     /// - Parameter decompresses: false to pass on the rest of the blob as it is.
-    func next(decompresses: Bool) throws -> Step? {
-        if !decompresses { unpacker.stopDecompressing() }
-        let window = try scanner.next(read) ?? InnerStreamScanner.Window()
+    func next(decompresses: Bool, isCancelled: () -> Bool) throws -> Step? {
+        if !decompresses { try unpacker.stopDecompressing(isCancelled: isCancelled) }
+        let window = try scanner.next { try read(isCancelled) } ?? InnerStreamScanner.Window()
+        scanner.windowSize = min(windowLimit, 2 * scanner.windowSize)
         emitted += Int64(window.bytes.count)
         let ready = waiting.prefix { $0.end + Int64($0.piece.lookahead) <= emitted }
         guard !window.bytes.isEmpty || !ready.isEmpty else { return nil }
@@ -54,8 +59,8 @@ final class TargetReader: @unchecked Sendable {
         return Step(window: window, packs: packs, covered: covered)
     }
 
-    private func read() throws -> [UInt8]? {
-        guard let output = try unpacker.next() else { return nil }
+    private func read(_ isCancelled: () -> Bool) throws -> [UInt8]? {
+        guard let output = try unpacker.next(isCancelled: isCancelled) else { return nil }
         for piece in output.pieces {
             described += Int64(piece.length)
             waiting.append(Waiting(piece: piece, end: described, packedEnd: unpacker.offset))

@@ -15,7 +15,10 @@ enum Zstd {
     }
 
     /// Writes the length of `bytes`, and unless that is 0, a length-prefixed zstd frame.
-    static func write(_ bytes: [UInt8], level: Int32, to writer: inout WireWriter) throws {
+    /// - Parameter prefix: earlier bytes that the frame may refer to.
+    static func write(_ bytes: [UInt8], level: Int32, prefix: [UInt8] = [], to writer: inout WireWriter)
+        throws
+    {
         writer.writeNumber(bytes.count)
         guard !bytes.isEmpty else { return }
         guard let context = ZSTD_createCCtx() else { throw DeltaError.failed("zstd: out of memory") }
@@ -27,19 +30,29 @@ enum Zstd {
         ] { try checked(ZSTD_CCtx_setParameter(context, parameter, value)) }
         let packed = try [UInt8](unsafeUninitializedCapacity: ZSTD_compressBound(bytes.count)) {
             output, count in
-            count = try checked(ZSTD_compress2(context, output.baseAddress, output.count, bytes, bytes.count))
+            count = try prefix.withUnsafeBytes {
+                try checked(ZSTD_CCtx_refPrefix(context, $0.baseAddress, $0.count))
+                return try checked(
+                    ZSTD_compress2(context, output.baseAddress, output.count, bytes, bytes.count))
+            }
         }
         writer.writeBlock(packed)
     }
 
     /// Reads what `write` wrote.
-    static func read(from reader: inout WireReader, limit: Int) throws -> [UInt8] {
+    static func read(from reader: inout WireReader, limit: Int, prefix: [UInt8] = []) throws -> [UInt8] {
         let length = try reader.readCount(limit: limit)
         guard length > 0 else { return [] }
         let packed = try reader.readBlock(limit: ZSTD_compressBound(length))
+        guard let context = ZSTD_createDCtx() else { throw DeltaError.failed("zstd: out of memory") }
+        defer { ZSTD_freeDCtx(context) }
         let bytes = try [UInt8](unsafeUninitializedCapacity: length) { output, count in
-            count = try packed.withUnsafeBytes {
-                try checked(ZSTD_decompress(output.baseAddress, length, $0.baseAddress, $0.count))
+            count = try prefix.withUnsafeBytes {
+                try checked(ZSTD_DCtx_refPrefix(context, $0.baseAddress, $0.count))
+                return try packed.withUnsafeBytes {
+                    try checked(
+                        ZSTD_decompressDCtx(context, output.baseAddress, length, $0.baseAddress, $0.count))
+                }
             }
         }
         guard bytes.count == length else { throw WireError.truncated }

@@ -5,17 +5,10 @@ struct BaseIndex: Sendable {
     private static let slotLimit = 1 << 22
     /// A slot has a page number in these bits, and more bits of the hash in the others.
     private static let pageMask: UInt64 = 1 << 40 - 1
-    private static let gear: [UInt64] = (1...256).map { (number: UInt64) in
-        var value = number &* 0x9e37_79b9_7f4a_7c15
-        value = (value ^ value >> 30) &* 0xbf58_476d_1ce4_e5b9
-        value = (value ^ value >> 27) &* 0x94d0_49bb_1331_11eb
-        return value ^ value >> 31
-    }
 
     private let areas: [ScratchFile]
     private var slots: [UInt64]
-    /// A position is sampled if the hash of the 32 bytes before it is below this.
-    private let threshold: UInt64
+    private let sampler: ContentSampler
 
     /// Blocks.
     init(_ areas: [ScratchFile], isCancelled: () -> Bool) throws {
@@ -23,17 +16,18 @@ struct BaseIndex: Sendable {
         let spacing = max(16, size / (Self.slotLimit / 2))
         var count = 1024
         while count < min(Self.slotLimit, 2 * size / spacing) { count *= 2 }
-        (self.areas, slots, threshold) = (areas, Array(repeating: 0, count: count), .max / UInt64(spacing))
-        var buffer = [UInt8](repeating: 0, count: 1 << 20)
+        (self.areas, slots, sampler) = (
+            areas, Array(repeating: 0, count: count), ContentSampler(spacing: spacing)
+        )
+        let buffer = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: 256 << 10)
+        defer { buffer.deallocate() }
         for (number, area) in areas.enumerated() {
             for start in stride(from: 0, to: Int(area.size), by: buffer.count) {
                 if isCancelled() { throw CancellationError() }
-                let length = min(buffer.count, Int(area.size) - start)
-                try buffer[..<length].withUnsafeMutableBytes {
-                    try area.file.read(into: $0, at: Int64(start))
-                }
+                let bytes = UnsafeMutableBufferPointer(rebasing: buffer.prefix(Int(area.size) - start))
+                try area.file.read(into: UnsafeMutableRawBufferPointer(bytes), at: Int64(start))
                 let address = number << ExpandedBase.areaShift + start
-                for (offset, key) in buffer[..<length].withUnsafeBufferPointer(samples) {
+                sampler.forEach(in: UnsafeBufferPointer(bytes)) { offset, key in
                     let page = UInt64((address + offset) >> Self.pageShift)
                     if let slot = slot(of: key), slots[slot] == 0 { slots[slot] = Self.tag(key) | page }
                 }
@@ -49,29 +43,21 @@ struct BaseIndex: Sendable {
         return (first..<first + 4).first { slots[$0] == 0 || slots[$0] & ~Self.pageMask == Self.tag(key) }
     }
 
-    private func samples(_ bytes: UnsafeBufferPointer<UInt8>) -> [(offset: Int, key: UInt64)] {
-        Self.gear.withUnsafeBufferPointer { gear in
-            var (samples, hash, last) = ([(offset: Int, key: UInt64)](), UInt64(0), UInt64(0))
-            for offset in bytes.indices {
-                hash = hash &<< 2 &+ gear[Int(bytes[offset])]
-                guard hash < threshold, hash != last else { continue }
-                last = hash
-                let key = hash &* 0x9e37_79b9_7f4a_7c15
-                samples.append((offset, key ^ key >> 29))
-            }
-            return samples
-        }
-    }
-
     /// Reads the pages that share the most samples with `bytes`, and the pages around them. Blocks.
     /// - Parameter limit: the most bytes to read.
     func excerpt(resembling bytes: UnsafeBufferPointer<UInt8>, limit: Int) throws -> BaseExcerpt {
         var votes: [Int: Int] = [:]
-        for (_, key) in samples(bytes) {
-            if let slot = slot(of: key), slots[slot] != 0 {
-                votes[Int(slots[slot] & Self.pageMask), default: 0] += 1
+        // Consecutive samples mostly have the same page.
+        var run = (page: 0, count: 0)
+        sampler.forEach(in: bytes) { _, key in
+            guard let slot = slot(of: key), slots[slot] != 0 else { return }
+            if case let page = Int(slots[slot] & Self.pageMask), page != run.page {
+                votes[run.page, default: 0] += run.count
+                run = (page, 0)
             }
+            run.count += 1
         }
+        votes[run.page, default: 0] += run.count
         // Changed data has few samples in common, but lies next to data that has many.
         var scores: [Int: Int] = [:]
         for (page, count) in votes {
@@ -82,21 +68,26 @@ struct BaseIndex: Sendable {
         let pages = scores.filter { $0.value > 8 }.sorted { ($1.value, $0.key) < ($0.value, $1.key) }
             .prefix(limit >> Self.pageShift).map(\.key).sorted()
         var excerpt = BaseExcerpt()
-        excerpt.bytes.reserveCapacity(pages.count << Self.pageShift)
+        var size = 0
         for page in pages where page >= 0 {
             let address = page << Self.pageShift
             let (number, offset) = address.quotientAndRemainder(dividingBy: 1 << ExpandedBase.areaShift)
             guard number < areas.count, offset < areas[number].size else { continue }
-            let (start, length) = (
-                excerpt.bytes.count, min(1 << Self.pageShift, Int(areas[number].size) - offset)
-            )
-            if excerpt.parts.last.map({ $0.address + start - $0.start }) != address {
-                excerpt.parts.append((start, address))
+            if excerpt.parts.last.map({ $0.address + size - $0.start }) != address {
+                excerpt.parts.append((size, address))
             }
-            excerpt.bytes += repeatElement(0, count: length)
-            try excerpt.bytes[start...].withUnsafeMutableBytes {
-                try areas[number].file.read(into: $0, at: Int64(offset))
+            size += min(1 << Self.pageShift, Int(areas[number].size) - offset)
+        }
+        excerpt.bytes = try [UInt8](unsafeUninitializedCapacity: size) {
+            [parts = excerpt.parts] bytes, count in
+            for (part, end) in zip(parts, parts.dropFirst().map(\.start) + [size]) {
+                let (number, offset) = part.address.quotientAndRemainder(
+                    dividingBy: 1 << ExpandedBase.areaShift)
+                try areas[number].file.read(
+                    into: .init(rebasing: UnsafeMutableRawBufferPointer(bytes)[part.start..<end]),
+                    at: Int64(offset))
             }
+            count = size
         }
         return excerpt
     }

@@ -6,7 +6,8 @@ import Support
 ///
 /// A correction is a signed digit that is added with carry, so that the same change to a number always gives the same
 /// digits, whatever the number was.
-struct Diff {
+struct Diff: Sendable {
+    static let sectionCount = 4
     static let lengthLimit = 8 << 20
     private static let excerptLimit = 8 << 20
 
@@ -14,14 +15,15 @@ struct Diff {
     /// For each copy: the number of literals before it, its length and its address.
     private var copies = WireWriter()
     /// For each group of corrections: the number of unchanged copied bytes before it, and its length.
-    private var groups = WireWriter()
+    private var groups: [UInt8] = []
     private var digits: [UInt8] = []
     private var literals: [UInt8] = []
 
     /// Blocks.
     init(of new: UnsafeBufferPointer<UInt8>, against index: BaseIndex) throws {
         length = new.count
-        let excerpt = try index.excerpt(resembling: new, limit: Self.excerptLimit)
+        let excerpt = try index.excerpt(
+            resembling: new, limit: min(Self.excerptLimit, 2 * new.count + 2 << 20))
         var (position, address) = (0, 0)
         var (unchanged, groupStart) = (0, 0)
         excerpt.bytes.withUnsafeBufferPointer { old in
@@ -33,7 +35,7 @@ struct Diff {
                         run.length, next < excerpt.parts.count ? excerpt.parts[next].start - run.old : .max)
                     let source = excerpt.parts[next - 1].address + run.old - excerpt.parts[next - 1].start
                     let jump = source - (address + run.new - position)
-                    literals += new[position..<run.new]
+                    literals += UnsafeBufferPointer(rebasing: new[position..<run.new])
                     copies.writeNumber(run.new - position)
                     copies.writeNumber(count)
                     copies.writeNumber(jump << 1 ^ jump >> 63)
@@ -43,7 +45,7 @@ struct Diff {
                 }
             }
         }
-        literals += new[position...]
+        literals += UnsafeBufferPointer(rebasing: new[position...])
     }
 
     private mutating func subtract(
@@ -52,8 +54,8 @@ struct Diff {
     ) {
         func endGroup() {
             guard digits.count > groupStart else { return }
-            groups.writeNumber(unchanged)
-            groups.writeNumber(digits.count - groupStart)
+            Varint.append(UInt64(unchanged), to: &groups)
+            Varint.append(UInt64(digits.count - groupStart), to: &groups)
             (unchanged, groupStart) = (0, digits.count)
         }
         var (position, carry) = (0, 0)
@@ -70,69 +72,76 @@ struct Diff {
         endGroup()
     }
 
-    func write(level: Int32, to writer: inout WireWriter) throws {
-        writer.writeNumber(length)
-        for section in [copies.bytes, groups.bytes, digits, literals] {
-            try Zstd.write(section, level: level, to: &writer)
-        }
-    }
+    var sections: [[UInt8]] { [copies.bytes, groups, digits, literals] }
 
-    /// Reads a diff and appends the bytes that it stands for. Blocks.
-    /// - Parameter area: returns an area of the bases by its number.
+    /// Reads a diff, writes the bytes that it stands for to the start of `output`, and returns their number. Blocks.
+    /// - Parameters:
+    ///   - history: nil in version 1.
+    ///   - area: returns an area of the bases that reaches at least to `end`.
     static func apply(
-        from reader: inout WireReader, to output: inout [UInt8], limit: Int, area: (Int) throws -> ScratchFile
-    ) throws {
-        let length = try reader.readCount(limit: min(limit, lengthLimit))
-        var copies = WireReader(try Zstd.read(from: &reader, limit: length + 64))
-        var corrections = Corrections(
-            groups: WireReader(try Zstd.read(from: &reader, limit: 2 * length)),
-            digits: WireReader(try Zstd.read(from: &reader, limit: length)))
-        var literals = WireReader(try Zstd.read(from: &reader, limit: length))
-        let end = output.count + length
-        var address = 0
-        while !copies.isAtEnd {
-            let skipped = try copies.readCount(limit: end - output.count)
-            output += try literals.readBytes(skipped)
-            let (count, jump) = (
-                try copies.readCount(limit: end - output.count), try copies.readCount(limit: 1 << 56)
-            )
-            address += skipped + (jump >> 1 ^ -(jump & 1))
-            let (number, offset) = address.quotientAndRemainder(dividingBy: 1 << ExpandedBase.areaShift)
-            guard address >= 0, case let source = try area(number), offset + count <= source.size else {
-                throw WireError.malformed("a copy lies outside of the base")
-            }
-            let start = output.count
-            output += repeatElement(0, count: count)
-            try output.withUnsafeMutableBufferPointer { output in
-                let bytes = UnsafeMutableBufferPointer(rebasing: output[start...])
-                try source.file.read(into: UnsafeMutableRawBufferPointer(bytes), at: Int64(offset))
-                try corrections.add(to: bytes)
-            }
-            address += count
+        from reader: inout WireReader, to output: UnsafeMutableBufferPointer<UInt8>,
+        _ history: inout SectionHistory?, area: (_ number: Int, _ end: Int) throws -> OpenFile
+    ) throws -> Int {
+        let length = try reader.readCount(limit: min(output.count, lengthLimit))
+        let sections = try [length + 64, 2 * length, length, length].enumerated().map { kind, limit in
+            try history?.readSection(from: &reader, kind: kind, limit: limit)
+                ?? Zstd.read(from: &reader, limit: limit)
         }
-        output += try literals.readBytes(end - output.count)
+        var (copies, literals) = (WireReader(sections[0]), WireReader(sections[3]))
+        var corrections = Corrections(groups: sections[1][...], digits: sections[2])
+        var (position, address) = (0, 0)
+        func next(_ count: Int) -> UnsafeMutableBufferPointer<UInt8> {
+            position += count
+            return UnsafeMutableBufferPointer(rebasing: output[position - count..<position])
+        }
+        while true {
+            let skipped = copies.isAtEnd ? nil : try copies.readCount(limit: length - position)
+            try literals.readBytes(skipped ?? length - position).withUnsafeBufferPointer {
+                _ = next($0.count).initialize(fromContentsOf: $0)
+            }
+            guard let skipped else { return length }
+            let bytes = next(try copies.readCount(limit: length - position))
+            let jump = try copies.readCount(limit: 1 << 56)
+            address += skipped + (jump >> 1 ^ -(jump & 1))
+            guard address >= 0 else { throw WireError.malformed("a copy lies outside of the base") }
+            let (number, offset) = address.quotientAndRemainder(dividingBy: 1 << ExpandedBase.areaShift)
+            try area(number, offset + bytes.count).read(
+                into: UnsafeMutableRawBufferPointer(bytes), at: Int64(offset))
+            try corrections.add(to: bytes)
+            address += bytes.count
+        }
     }
 
+    /// Does without `WireReader`, whose calls are not inlined: a program has millions of corrections.
     private struct Corrections {
-        var groups: WireReader
-        var digits: WireReader
+        let groups: ArraySlice<UInt8>
+        let digits: [UInt8]
+        var groupOffset = 0
+        var digitOffset = 0
         /// What is left of the current group.
         var unchanged = 0
         var changed = 0
+
+        @inline(__always)
+        private mutating func readCount() throws(WireError) -> Int {
+            do { return Int(try Varint.read(from: groups, at: &groupOffset, bits: 24)) } catch {
+                throw .malformed("invalid group of corrections")
+            }
+        }
 
         mutating func add(to bytes: UnsafeMutableBufferPointer<UInt8>) throws(WireError) {
             var (position, carry) = (0, 0)
             while position < bytes.count {
                 if unchanged == 0, changed == 0 {
                     (unchanged, changed) =
-                        groups.isAtEnd
-                        ? (.max, 0)
-                        : (try groups.readCount(limit: lengthLimit), try groups.readCount(limit: lengthLimit))
+                        groupOffset == groups.count ? (.max, 0) : (try readCount(), try readCount())
                     continue
                 }
                 var digit = 0
                 if unchanged == 0 {
-                    (digit, changed) = (Int(try digits.read(Int8.self)), changed - 1)
+                    guard digitOffset < digits.count else { throw .truncated }
+                    digit = Int(Int8(bitPattern: digits[digitOffset]))
+                    (digitOffset, changed) = (digitOffset + 1, changed - 1)
                 } else if carry == 0 {
                     let step = min(unchanged, bytes.count - position)
                     (position, unchanged) = (position + step, unchanged - step)

@@ -1,15 +1,35 @@
 import Deflate
 import Support
+import Synchronization
 
-/// A layer that both sides have.
+/// A layer that both sides have. Copies of this value share its expansion, whose temporary files last as long as
+/// they do.
 package struct BaseLayer: Sendable {
+    private final class Shared: Sendable {
+        let expansion = Mutex<BaseExpansion?>(nil)
+    }
+
     package let digest: Digest
     let blob: any BlobSource
     let uncompressed: (any BlobSource)?
+    private let shared = Shared()
 
     /// - Parameter uncompressed: the result of decompressing a gzip layer, if reading that is faster.
     package init(_ digest: Digest, blob: any BlobSource, uncompressed: (any BlobSource)? = nil) {
         (self.digest, self.blob, self.uncompressed) = (digest, blob, uncompressed)
+    }
+
+    func expansion(_ format: DeltaFormat, isOpaque: Bool, in space: ScratchSpace) -> BaseExpansion {
+        shared.expansion.withLock { known in
+            if let known, known.format == format, known.isOpaque == isOpaque, !known.hasFailed {
+                return known
+            }
+            // A copy of `self` would be a reference cycle.
+            let layer = BaseLayer(digest, blob: blob, uncompressed: uncompressed)
+            let expansion = BaseExpansion(layer, format, isOpaque: isOpaque, in: space)
+            known = expansion
+            return expansion
+        }
     }
 
     /// Returns a function that returns the next uncompressed bytes, or nil at the end.
@@ -37,31 +57,5 @@ package struct BaseLayer: Sendable {
             }
         }
         return reader { try blob.read($0.clamped(to: 0..<blob.size)) }
-    }
-}
-
-/// A base in the form that deltas refer to. It has two areas: its uncompressed bytes, and the contents of all their
-/// inner streams.
-struct ExpandedBase: Sendable {
-    /// An address is the number of an area, shifted by this many bits, plus an offset in it. Base `n` has the areas
-    /// `2n` and `2n + 1`.
-    static let areaShift = 48
-
-    private(set) var areas: [ScratchFile]
-    /// The fingerprints of the inner streams.
-    private(set) var streams: Set<UInt64> = []
-
-    /// Blocks.
-    /// - Parameter isOpaque: whether the base is used as it is, without decompressing it.
-    init(_ base: BaseLayer, isOpaque: Bool, in space: ScratchSpace, isCancelled: () -> Bool) throws {
-        areas = [try ScratchFile(in: space), try ScratchFile(in: space)]
-        let read = try base.reader(isOpaque: isOpaque)
-        var scanner = InnerStreamScanner(windowSize: 1 << 20, blobSize: base.blob.size)
-        while let window = try scanner.next(read) {
-            if isCancelled() { throw CancellationError() }
-            try areas[0].append(window.bytes)
-            try areas[1].append(window.streams.flatMap(\.bytes))
-            if streams.count < 1 << 20 { streams.formUnion(window.streams.map(\.fingerprint)) }
-        }
     }
 }
