@@ -5,6 +5,7 @@ import Testing
 
 @testable import LayerDelta
 @testable import StoreTestSupport
+@testable import ZstdRebuild
 
 @Suite("Bad deltas are rejected")
 struct BadDeltaTests {
@@ -42,6 +43,17 @@ struct BadDeltaTests {
                 try #require(runs?.last).write(to: &writer)
                 seeds.append([DeltaCheck.Kind.run.rawValue] + writer.bytes)
             }
+        }
+        let frame = try Samples.filter(text, "zstd -q -1")
+        for stream in [frame + [0], try Samples.filter(text, "zstd -q -13")] {
+            let reader = try Zstd.reader(of: MemoryBlobSource(stream))
+            var (coder, writer, content, count) = (RunCoder(.goDefault), WireWriter(), [UInt8](), 0)
+            while let element = try reader.next(), try coder.encode(element) {
+                (content, count) = (content + element.content, count + 1)
+            }
+            coder.finishRun(length: content.count, elementCount: count).write(to: &writer)
+            seeds.append([DeltaCheck.Kind.zstdRun.rawValue] + writer.bytes + content)
+            seeds.append([DeltaCheck.Kind.layer.rawValue] + stream)
         }
         if ProcessInfo.processInfo.environment["EDGENODE_WRITE_CORPUS"] == "1" {
             for (number, seed) in seeds.enumerated() {

@@ -2,11 +2,12 @@ import Deflate
 import Dispatch
 import LayerDelta
 import Support
+import ZstdRebuild
 
 /// The properties that hold for any bytes in a layer or in a delta. `Fuzz/Sources/FuzzDelta` links to this file.
 enum DeltaCheck {
     /// The first byte of an input selects what the rest is.
-    enum Kind: UInt8, CaseIterable { case delta, run, layer }
+    enum Kind: UInt8, CaseIterable { case delta, run, layer, zstdRun }
 
     struct Violation: Error {
         let description: String
@@ -70,6 +71,10 @@ enum DeltaCheck {
             else { return }
             let data = Array(repeatElement(base, count: count / base.count + 1).joined().prefix(count))
             data.withUnsafeBufferPointer { _ = try? rebuilder.rebuild(run, from: $0) }
+        case .zstdRun:
+            var (reader, rebuilder) = (WireReader(bytes), ZstdRebuilder())
+            guard let run = try? ZstdRun(from: &reader) else { return }
+            reader.rest.withUnsafeBytes { _ = try? rebuilder.rebuild(run, content: $0) }
         case .layer:
             // The layer is also a base, so that both ways of expanding it run.
             let bases = [base, bytes + [0]]

@@ -108,11 +108,11 @@ package struct DeltaDecoder {
             let (start, end) = (max(0, consumed - DeflateRun.historyLimit), consumed + pieces.length)
             guard end <= buffer.count else { throw WireError.truncated }
             let bytes = Array(buffer[start..<min(buffer.count, end + DeflateRun.lookaheadLimit)])
-            lastPackIsSerial = pieces.contains { if case .zstd = $0 { true } else { false } }
+            lastPackIsSerial = pieces.contains(where: \.isSerial)
             packs.start(weight: pieces.reduce(1 + bytes.count) { $0 + $1.size }) {
                 [history = consumed - start, zstd, resources] in
                 try await resources.pool.run {
-                    try pieces.apply(to: bytes, from: history, zstd: zstd.compress)
+                    try pieces.apply(to: bytes, from: history, zstd: zstd)
                 }
             }
             consumed = end
@@ -141,19 +141,5 @@ package struct DeltaDecoder {
         guard count < rest || hasher.finalize() == header.target else { throw .mismatch(at: 0) }
         position += Int64(count)
         return checked
-    }
-}
-
-/// The compressor of a zstd layer.
-// Unchecked: the decoder starts a job with zstd pieces only when no other such job is in progress.
-private final class SerialCompressor: @unchecked Sendable {
-    private var compressor: ZstdCompressor?
-
-    func compress(_ bytes: UnsafeBufferPointer<UInt8>, _ settings: ZstdSettings, isLast: Bool) throws
-        -> [UInt8]
-    {
-        let compressor = try compressor ?? ZstdCompressor(settings)
-        self.compressor = compressor
-        return try compressor.compress(bytes, isLast: isLast)
     }
 }

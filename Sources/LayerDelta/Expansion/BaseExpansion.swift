@@ -62,7 +62,7 @@ final class BaseExpansion: Sendable {
     private func advance(_ state: inout State) throws {
         guard let read = state.read else {
             state.base.areas = [try ScratchFile(in: space), try ScratchFile(in: space)]
-            state.read = try layer.reader(isOpaque: isOpaque)
+            state.read = try layer.reader(format, isOpaque: isOpaque)
             state.scanner = InnerStreamScanner(windowSize: 1 << 20, blobSize: layer.blob.size)
             return
         }

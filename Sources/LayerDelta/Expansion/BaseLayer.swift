@@ -33,7 +33,7 @@ package struct BaseLayer: Sendable {
     }
 
     /// Returns a function that returns the next uncompressed bytes, or nil at the end.
-    func reader(isOpaque: Bool) throws -> () throws -> [UInt8]? {
+    func reader(_ format: DeltaFormat, isOpaque: Bool) throws -> () throws -> [UInt8]? {
         let step: Int64 = 1 << 20
         var offset: Int64 = 0
         func reader(_ read: @escaping (Range<Int64>) throws -> [UInt8]) -> () throws -> [UInt8]? {
@@ -52,8 +52,8 @@ package struct BaseLayer: Sendable {
                 return reader(GzipSource(blob, header: Array(start[..<header.count])).readUp)
             }
             if start.starts(with: Zstd.magic) {
-                let frames = try ZstdDecompressor(blob)
-                return reader { try frames.next($0.count) }
+                let content = try Zstd.content(of: blob, format: format)
+                return reader { try content($0.count) }
             }
         }
         return reader { try blob.read($0.clamped(to: 0..<blob.size)) }

@@ -1,6 +1,7 @@
 import CZstd
 import Deflate
 import Support
+import ZstdRebuild
 
 /// Decompresses the target of a delta, and finds the pieces that compress it again. Whatever cannot be reproduced is
 /// passed on as it is.
@@ -15,6 +16,7 @@ struct LayerUnpacker: ~Copyable {
         case memberHeader
         case deflate
         case zstd(ZstdDecompressor, ZstdSettings, upcoming: [UInt8])
+        case zstdRuns(ZstdRunFinder)
         case copy
     }
 
@@ -38,7 +40,7 @@ struct LayerUnpacker: ~Copyable {
     /// The number of the member's uncompressed bytes that are in the output.
     private var emitted: Int64 = 0
 
-    /// Identifies the encoder, which compresses the beginning of a gzip layer and all of a zstd layer. Blocks.
+    /// Identifies the encoder, which compresses the beginning of the layer, or all of it if libzstd wrote it. Blocks.
     init(_ blob: any BlobSource, format: DeltaFormat, isCancelled: () -> Bool) throws {
         self.blob = blob
         let start = try blob.read(0..<min(blob.size, 18))
@@ -48,7 +50,11 @@ struct LayerUnpacker: ~Copyable {
             isOpaque = !queued.contains { if case .deflate? = $0.pieces.first { true } else { false } }
         } else if start.starts(with: Zstd.magic) {
             guard let settings = try Self.zstdSettings(of: blob, header: start, isCancelled) else {
-                isOpaque = true
+                if format >= .v2, let runs = try ZstdRunFinder(Zstd.reader(of: blob)) {
+                    phase = .zstdRuns(runs)
+                } else {
+                    isOpaque = true
+                }
                 return
             }
             let frames = try ZstdDecompressor(blob)
@@ -59,11 +65,11 @@ struct LayerUnpacker: ~Copyable {
     /// Returns nil at the end of the blob.
     mutating func next() throws -> Output? { queued.isEmpty ? try produce() : queued.removeFirst() }
 
-    /// Passes the rest of a gzip layer on without decompressing it.
+    /// Passes the rest of the layer on without decompressing it, unless libzstd reproduces it.
     mutating func stopDecompressing() {
         switch phase {
         case .deflate: queued.append(abandonStream())
-        case .memberHeader: phase = .copy
+        case .memberHeader, .zstdRuns: phase = .copy
         case .zstd, .copy: break
         }
     }
@@ -91,6 +97,13 @@ struct LayerUnpacker: ~Copyable {
             (phase, offset) =
                 upcoming.isEmpty ? (.copy, blob.size) : (.zstd(frames, settings, upcoming: upcoming), offset)
             return Output(bytes: bytes, pieces: [.zstd(bytes.count, settings, isLast: upcoming.isEmpty)])
+        case .zstdRuns(let runs):
+            guard let (run, bytes) = try runs.next() else {
+                phase = .copy
+                return try produce()
+            }
+            offset = runs.offset
+            return Output(bytes: bytes, pieces: [.zstdRun(run)])
         }
     }
 
@@ -152,7 +165,8 @@ struct LayerUnpacker: ~Copyable {
         throws
         -> ZstdSettings?
     {
-        guard header.count > 4 else { return nil }
+        // The supported levels declare a window of at most 4 MiB, or none.
+        guard header.count > 5, header[4] & 32 != 0 || header[5] >> 3 <= 12 else { return nil }
         let size = ZSTD_getFrameContentSize(header, header.count)
         for level in [3] + ZstdSettings.levels.filter({ $0 != 3 }) {
             var settings = ZstdSettings(

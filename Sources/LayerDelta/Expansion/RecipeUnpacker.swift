@@ -93,7 +93,7 @@ private final class RecipePlayer {
     private let blob: any BlobSource
     private let format: DeltaFormat
     private var entries: WireReader
-    private var zstd: ZstdDecompressor?
+    private var zstd: Zstd.Content?
     private var inflater = Inflater()
     private var inflated: [UInt8] = []
     /// The offsets in the blob at which the last entry ends, and at which the inflater continues.
@@ -120,8 +120,8 @@ private final class RecipePlayer {
         case .skip?: break
         case .deflate?: (bytes, offset) = (try inflate(count), end)
         default:
-            let frames = try zstd ?? ZstdDecompressor(blob)
-            (zstd, bytes, offset) = (frames, try frames.next(count), end)
+            let content = try zstd ?? Zstd.content(of: blob, format: format)
+            (zstd, bytes, offset) = (content, try content(count), end)
         }
         guard try entries.read() == DeltaHeader.checksum(of: bytes[...]) else {
             throw DeltaError.mismatch(at: end)

@@ -1,5 +1,6 @@
 import Deflate
 import Support
+import ZstdRebuild
 
 /// Turns the next bytes of an uncompressed stream into the bytes that they were decompressed from.
 enum Piece: Sendable {
@@ -8,6 +9,8 @@ enum Piece: Sendable {
     case skip(Int)
     case deflate(DeflateRun)
     case zstd(Int, ZstdSettings, isLast: Bool)
+    /// Since format 2.
+    case zstdRun(ZstdRun)
 
     /// The most bytes that the pieces of one frame take before they are compressed.
     static let listLimit = 8 << 20
@@ -17,11 +20,27 @@ enum Piece: Sendable {
         switch self {
         case .copy(let length), .skip(let length), .zstd(let length, _, _): length
         case .deflate(let run): run.length
+        case .zstdRun(let run): run.length
         }
     }
 
     /// The approximate memory that the piece takes, in bytes.
-    var size: Int { if case .deflate(let run) = self { 512 + run.correctionCount } else { 128 } }
+    var size: Int {
+        switch self {
+        case .deflate(let run): 512 + run.correctionCount
+        case .zstdRun(let run): 256 + run.size
+        case .copy, .skip, .zstd: 128
+        }
+    }
+
+    /// Whether the piece depends on its predecessors.
+    var isSerial: Bool {
+        switch self {
+        case .zstd, .zstdRun: true
+        case .copy, .skip, .deflate: false
+        }
+    }
+
     var lookahead: Int { if case .deflate(let run) = self { run.lookahead } else { 0 } }
 }
 
@@ -42,6 +61,9 @@ extension [Piece] {
                 list.writeNumber(length << 2 | 3)
                 settings.write(to: &list)
                 list.write(UInt8(isLast ? 1 : 0))
+            case .zstdRun(let run):
+                list.writeNumber(1 << 2 | 2)
+                run.write(to: &list)
             }
         }
         guard list.count <= Piece.listLimit, count <= Piece.countLimit else { throw DeltaError.tooLarge }
@@ -57,6 +79,7 @@ extension [Piece] {
             switch number & 3 {
             case 0: append(.copy(number >> 2))
             case 1: append(.skip(number >> 2))
+            case 2 where number >> 2 == 1: append(.zstdRun(try ZstdRun(from: &list)))
             case 2: append(.deflate(try DeflateRun(from: &list)))
             default:
                 append(
@@ -67,12 +90,11 @@ extension [Piece] {
 
     /// Applies the pieces to `bytes`, beginning at `start`.
     /// - Parameter zstd: compresses zstd pieces, which depend on their predecessors.
-    func apply(
-        to bytes: [UInt8], from start: Int,
-        zstd: (UnsafeBufferPointer<UInt8>, ZstdSettings, _ isLast: Bool) throws -> [UInt8] = { _, _, _ in
-            throw WireError.malformed("unexpected zstd piece")
+    func apply(to bytes: [UInt8], from start: Int, zstd: SerialCompressor? = nil) throws -> [UInt8] {
+        func compressor() throws -> SerialCompressor {
+            guard let zstd else { throw WireError.malformed("unexpected zstd piece") }
+            return zstd
         }
-    ) throws -> [UInt8] {
         var (output, position, rebuilder) = ([UInt8](), start, RunRebuilder())
         try bytes.withUnsafeBufferPointer { bytes in
             func part(before: Int = 0, _ count: Int) throws -> UnsafeBufferPointer<UInt8> {
@@ -87,7 +109,8 @@ extension [Piece] {
                     output += try rebuilder.rebuild(
                         run, from: part(before: run.history, run.length + run.lookahead))
                 case .zstd(let length, let settings, let isLast):
-                    output += try zstd(part(length), settings, isLast)
+                    output += try compressor().compress(part(length), settings, isLast: isLast)
+                case .zstdRun(let run): output += try compressor().compress(part(run.length), run)
                 }
                 position += piece.length
                 guard output.count <= DeltaFrame.sizeLimit else { throw DeltaError.tooLarge }

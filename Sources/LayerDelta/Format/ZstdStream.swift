@@ -1,6 +1,7 @@
 import CZstd
 import Deflate
 import Support
+import ZstdRebuild
 
 /// The settings with which libzstd compressed a layer.
 struct ZstdSettings: Equatable, Sendable {
@@ -68,7 +69,39 @@ final class ZstdCompressor {
     }
 }
 
-/// Decompresses all zstd frames of a blob incrementally.
+/// The compressor of a zstd layer.
+// Unchecked: the decoder starts a job with zstd pieces only when no other such job is in progress.
+final class SerialCompressor: @unchecked Sendable {
+    private var compressor: ZstdCompressor?
+    private var rebuilder = ZstdRebuilder()
+
+    func compress(_ bytes: UnsafeBufferPointer<UInt8>, _ settings: ZstdSettings, isLast: Bool) throws
+        -> [UInt8]
+    {
+        let compressor = try compressor ?? ZstdCompressor(settings)
+        self.compressor = compressor
+        return try compressor.compress(bytes, isLast: isLast)
+    }
+
+    func compress(_ bytes: UnsafeBufferPointer<UInt8>, _ run: ZstdRun) throws -> [UInt8] {
+        try rebuilder.rebuild(run, content: UnsafeRawBufferPointer(bytes))
+    }
+}
+
+extension Zstd {
+    /// Returns the next `count` uncompressed bytes, or fewer at the end.
+    typealias Content = (_ count: Int) throws -> [UInt8]
+
+    static func content(of blob: any BlobSource, format: DeltaFormat) throws -> Content {
+        try format == .v1 ? ZstdDecompressor(blob).next : reader(of: blob).content
+    }
+
+    static func reader(of blob: any BlobSource) throws -> ZstdReader {
+        try ZstdReader(size: blob.size, contentLimit: GzipSource.mostGrown(blob.size), source: blob.read)
+    }
+}
+
+/// Decompresses all zstd frames of a blob incrementally, and drops skippable frames.
 final class ZstdDecompressor {
     private let blob: any BlobSource
     private let context: OpaquePointer

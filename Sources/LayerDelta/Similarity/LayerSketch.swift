@@ -12,7 +12,7 @@ package struct LayerSketch: Sendable {
     /// Reads a whole layer, including its inner streams.
     package static func of(_ layer: BaseLayer, _ resources: DeltaResources) async throws -> LayerSketch {
         try await resources.run { isCancelled in
-            let read = try layer.reader(isOpaque: false)
+            let read = try layer.reader(.newest, isOpaque: false)
             var scanner = InnerStreamScanner(windowSize: 1 << 20, blobSize: layer.blob.size)
             var sampler = Sampler()
             while let window = try scanner.next(read) {
