@@ -40,8 +40,8 @@ final class BaseChooser: Sendable {
     }
 
     /// Starts to sketch a layer that a choice is going to need.
-    func prepare(_ digest: Digest) {
-        if sketching.count < 8 { sketching.start(digest) { await self.read(digest) } }
+    func prepare(_ digest: Digest, isUrgent: Bool = true) {
+        if sketching.count < 8 { sketching.start(digest) { await self.read(digest, isUrgent: isUrgent) } }
     }
 
     /// Returns the best bases first.
@@ -65,7 +65,8 @@ final class BaseChooser: Sendable {
         if let known = choices.withLock({ $0.value(for: key, now: .now) }) { return known }
         guard choosing.count < queueLimit else { return likely }
         let result = try? await choosing.run(key, within: timeout) { [self] in
-            let found = await compare(key)
+            // Only a receiver waits with a timeout.
+            let found = await compare(key, isUrgent: timeout != nil)
             // A diff also uses matches that are too short for a sketch.
             let bases = found.isEmpty ? Array(likely.prefix(1)) : found
             choices.withLock { $0.set(bases, for: key, until: .now + .seconds(3600)) }
@@ -74,9 +75,13 @@ final class BaseChooser: Sendable {
         return result?.0
     }
 
-    private func compare(_ key: Key) async -> [LayerName] {
-        if let first = key.candidates.first, first.rank == .likely { prepare(first.name.digest) }
-        guard let targetSize = await size(of: key.target), let target = await sketch(of: key.target) else {
+    private func compare(_ key: Key, isUrgent: Bool) async -> [LayerName] {
+        if let first = key.candidates.first, first.rank == .likely {
+            prepare(first.name.digest, isUrgent: isUrgent)
+        }
+        guard let targetSize = await size(of: key.target),
+            let target = await sketch(of: key.target, isUrgent: isUrgent)
+        else {
             return []
         }
         var cover = BaseCover(of: target, size: targetSize, effort: key.effort)
@@ -85,7 +90,7 @@ final class BaseChooser: Sendable {
             let isCached = sketches.withLock { $0.use(digest) != nil }
             guard let size = await size(of: digest),
                 isCached || cover.isWorthReading(size: size, rank: candidate.rank),
-                let sketch = await sketch(of: digest)
+                let sketch = await sketch(of: digest, isUrgent: isUrgent)
             else { continue }
             cover.add(number, sketch, size: size, rank: candidate.rank, wasRead: !isCached)
         }
@@ -96,18 +101,18 @@ final class BaseChooser: Sendable {
         try? await context.store.look { try $0.size(of: digest) }
     }
 
-    private func sketch(of digest: Digest) async -> LayerSketch? {
-        (try? await sketching.run(digest, within: nil) { await self.read(digest) })?.0
+    private func sketch(of digest: Digest, isUrgent: Bool) async -> LayerSketch? {
+        (try? await sketching.run(digest, within: nil) { await self.read(digest, isUrgent: isUrgent) })?.0
     }
 
     /// Returns nil if the layer is missing or cannot be decompressed.
-    private func read(_ digest: Digest) async -> LayerSketch? {
+    private func read(_ digest: Digest, isUrgent: Bool) async -> LayerSketch? {
         if let known = sketches.withLock({ $0.use(digest) }) { return known }
         do {
             return try await readers.withPermit {
                 guard let layer = try await context.open(digest) else { return nil }
                 context.store.postponeIndexing()
-                let sketch = try await LayerSketch.of(layer, context.resources())
+                let sketch = try await LayerSketch.of(layer, context.resources(isUrgent: isUrgent))
                 sketches.withLock { $0.insert(sketch, for: digest) }
                 return sketch
             }
