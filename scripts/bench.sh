@@ -2,7 +2,7 @@
 # Measures the node beside what people use instead and writes docs/benchmarks.md, which says what and how.
 #
 #   bench.sh [--quick] [SECTION...]      hot-small hot-large cold clients rush ingest hosted-push cluster dedup gossip scale updates
-#                                        fleet enrollment security bucket kubernetes
+#                                        update-kinds update-links fleet enrollment security bucket kubernetes
 #
 # Installs the programs to compare with from Debian; what cannot be had is left out of the comparison. Sections that
 # make networks of their own need root. EDGENODE and GOSSIPTRACE name other binaries than those of

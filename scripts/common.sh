@@ -75,3 +75,23 @@ stamp() { cat "$@" | sha256sum | cut -d ' ' -f 1; }
 
 # is_current DIRECTORY STAMP: was the directory finished from the same inputs?
 is_current() { [ "$(cat "$1/.stamp" 2>/dev/null || true)" = "$2" ]; }
+
+# fetch_debian TARGET SUITE PACKAGE...: unpacks the packages into TARGET/SUITE.
+# Uses separate package lists, so that the system's apt sources stay as they are.
+fetch_debian() {
+    local target=$1 directory=$1/$2 package
+    shift
+    is_current "$directory" "$*" && return
+    say "fetching ${*:2} from Debian $1"
+    rm -rf "$directory"
+    mkdir -p "$directory"/apt/{lists/partial,sources}
+    echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian $1 main" \
+        >"$directory/apt/sources/debian.list"
+    local apt=(apt-get -qq -o Dir::Etc::SourceList=/dev/null -o "Dir::Etc::SourceParts=$directory/apt/sources"
+        -o "Dir::State::Lists=$directory/apt/lists" -o "Dir::Cache=$directory/apt" -o Acquire::Languages=none)
+    (cd "$directory/apt" && "${apt[@]}" update && "${apt[@]}" download "${@:2}") >"$target/apt.log" 2>&1 ||
+        fail "apt-get could not download ${*:2} from Debian $1: $(tail -n 1 "$target/apt.log")"
+    for package in "$directory"/apt/*.deb; do dpkg -x "$package" "$directory"; done
+    rm -rf "$directory/apt"
+    echo "$*" >"$directory/.stamp"
+}

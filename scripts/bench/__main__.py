@@ -19,7 +19,7 @@ SECTIONS = {
     "hot-small": "hot_small", "hot-large": "hot_large", "cold": "cold", "clients": "clients", "rush": "rush", "ingest": "ingest",
     "hosted-push": "hosted_push", "cluster": "cluster", "dedup": "dedup", "gossip": "gossip", "scale": "scale",
     "updates": "updates", "fleet": "fleet", "enrollment": "enrollment", "security": "security", "bucket": "bucket",
-    "kubernetes": "kubernetes",
+    "kubernetes": "kubernetes", "update-kinds": "update_kinds", "update-links": "update_links",
 }
 
 

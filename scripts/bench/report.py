@@ -16,6 +16,9 @@ page.md is the page itself. Blocks like these in it become tables; a row without
     ```figures                              like a summary, with the values of edgenode alone
     ```
 
+    ```chart SECTION                        the chart of link_chart.py
+    ```
+
     ```programs
     ```
 """
@@ -23,10 +26,11 @@ page.md is the page itself. Blocks like these in it become tables; a row without
 import os
 import re
 
+from . import link_chart
 from .results import OURS
 from .rounds import median, spread
 
-BLOCK = re.compile(r"^```(table|list|summary|figures|programs)\b *(.*)\n((?:.*\n)*?)```$", re.M)
+BLOCK = re.compile(r"^```(table|chart|list|summary|figures|programs)\b *(.*)\n((?:.*\n)*?)```$", re.M)
 # Printed names of competitors and units, where they differ from the keys in results.json.
 LABELS = {"each for itself": "direct", "the node without rules": "edgenode without rules", "the zip": "whole zip",
           "less": "lower", "more": "higher", "1/s": "per second"}
@@ -35,7 +39,7 @@ LABELS = {"each for itself": "direct", "the node without rules": "edgenode witho
 def write(everything, folder):
     """Writes the page into docs (`folder`)."""
     makers = {"table": _table, "list": lambda *words: _table(*words, compares=False), "summary": _summary,
-              "figures": _figures, "programs": _programs}
+              "figures": _figures, "programs": _programs, "chart": lambda _, section, __: _chart(everything, section, folder)}
 
     def made(block):
         rows = [[cell.strip() for cell in line.split(" | ")] for line in block[3].splitlines()]
@@ -66,6 +70,16 @@ def _table(everything, words, rows, compares=True):
         lines.append([*cells, _spread(values.get(OURS, []))])
     head = ["case", "unit", *map(_label, columns), *(["better", "baseline", "advantage"] if compared else []), "spread, %"]
     return _grid(head, lines) + "\n\n" + _caption(section, everything[section])
+
+
+def _chart(everything, section, folder):
+    if section not in everything:
+        return "Not measured yet."
+    seconds = {cell: {way: median(samples) for way, samples in values.items()}
+               for cell in link_chart.CELLS if (values := _find(everything, section, link_chart.TIME, str(cell))[2])}
+    with open(os.path.join(folder, "benchmarks", f"{section}.svg"), "w") as file:
+        file.write(link_chart.draw(seconds))
+    return f"![Pull time by link rate, with and without deltas](benchmarks/{section}.svg)\n\n{link_chart.summarize(seconds)}"
 
 
 def _summary(everything, _, rows):

@@ -10,8 +10,10 @@ import json
 import os
 import re
 import shutil
+import sys
 import time
 from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Self
 
@@ -49,11 +51,11 @@ def image_of(layer: Path) -> Image:
 
 
 class Node:
-    def __init__(self, namespace: str, folder: Path, port: int, address: str, tables: str, is_parent: bool) -> None:
+    def __init__(self, namespace: str, folder: Path, port: int, address: str, tables: str, is_parent: bool, modules: str = "off") -> None:
         self.namespace, self.folder, self.port = namespace, folder, port
         folder.mkdir(parents=True)
         (folder / "node.toml").write_text(
-            f'sumdb = []\n[node]\ndata_dir = "{folder}/data"\nlisten = ["0.0.0.0:{port}"]\n[go]\nupstreams = "off"\n'
+            f'sumdb = []\n[node]\ndata_dir = "{folder}/data"\nlisten = ["0.0.0.0:{port}"]\n[go]\nupstreams = "{modules}"\n'
             f'[cluster]\nlisten = "{address}:{port + 100}"\nparent = {str(is_parent).lower()}\n{tables}'
         )
         self.program: Program
@@ -62,10 +64,10 @@ class Node:
         with inside(self.namespace):
             return str(run([os.environ["EDGENODE"], *words, "--config", str(self.folder / "node.toml")], input=stdin))
 
-    def start(self) -> None:
+    def start(self, prefix: Sequence[str] = ()) -> None:
         with inside(self.namespace):
             words = [os.environ["EDGENODE"], "run", "--config", str(self.folder / "node.toml")]
-            self.program = Program("edgenode", words, str(self.folder / "node.log")).wait_for_port(self.port)
+            self.program = Program("edgenode", words, str(self.folder / "node.log"), prefix=prefix).wait_for_port(self.port)
 
     def get(self, path: str) -> tuple[bytes, str]:
         """Returns the beginning of the body and the digest of all of it."""
@@ -80,15 +82,16 @@ class Node:
                 digest.update(part)
         return first, f"sha256:{digest.hexdigest()}"
 
-    def pull(self, tag: str, attempts: int = 1) -> None:
-        """Pulls an image as a client does, and tries again after a failure as the kubelet does."""
-        base = f"/v2/registry.test/{REPOSITORY}"
+    def pull(self, tag: str, attempts: int = 1, repository: str = REPOSITORY) -> None:
+        """Pulls an image three blobs at a time as containerd does, and tries again after a failure as the kubelet does."""
+        base = f"/v2/registry.test/{repository}"
         for attempt in range(1, attempts + 1):
             try:
                 manifest = json.loads(self.get(f"{base}/manifests/{tag}")[0])
-                for blob in [manifest["config"], *manifest["layers"]]:
-                    if self.get(f"{base}/blobs/{blob['digest']}")[1] != blob["digest"]:
-                        raise ConnectionError(f"{blob['digest']} is incomplete or has other bytes")
+                digests = [blob["digest"] for blob in [manifest["config"], *manifest["layers"]]]
+                with ThreadPoolExecutor(3) as pool:
+                    if list(pool.map(lambda digest: self.get(f"{base}/blobs/{digest}")[1], digests)) != digests:
+                        raise ConnectionError("a blob is incomplete or has other bytes")
                 return
             except (OSError, http.client.HTTPException) as error:
                 if attempt == attempts:
@@ -104,10 +107,11 @@ class Node:
 
 
 class Network:
-    """Starts a registry at the head office. The link is not limited until `shape` is called."""
+    """Starts a registry at the head office. The link is not limited until `shape` is called. `round_trip` is in seconds."""
 
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
+    def __init__(self, folder: Path, round_trip: float = 0) -> None:
+        self.folder, self.round_trip = folder, round_trip
+        self.delay: Program | None = None
         self.office, self.site = f"bench-office-{os.getpid()}", f"bench-site-{os.getpid()}"
         self.nodes: list[Node] = []
         self.registry: Program | None = None
@@ -117,7 +121,7 @@ class Network:
         try:
             for namespace in self.office, self.site:
                 run(["ip", "netns", "add", namespace])
-            run(["ip", "-n", self.office, "link", "add", "wan", "type", "veth", "peer", "name", "wan", "netns", self.site])
+            self._connect()
             for namespace, address in (self.office, OFFICE_ADDRESS), (self.site, SITE_ADDRESS):
                 run(["ip", "-n", namespace, "address", "add", f"{address}/24", "dev", "wan"])
                 for device in "lo", "wan":
@@ -130,8 +134,15 @@ class Network:
             raise
         return self
 
+    def _connect(self) -> None:
+        if not self.round_trip:
+            run(["ip", "-n", self.office, "link", "add", "wan", "type", "veth", "peer", "name", "wan", "netns", self.site])
+            return
+        self.delay = delay = Program("link delay", [sys.executable, "-B", "-m", "bench.link_delay", self.office, self.site, str(self.round_trip / 2)])
+        delay.wait_until(lambda: delay.last_words() == "ready")
+
     def __exit__(self, *_: object) -> None:
-        for program in [self.registry, *(getattr(node, "program", None) for node in self.nodes)]:
+        for program in [self.registry, *(getattr(node, "program", None) for node in self.nodes), self.delay]:
             if program:
                 program.stop()
         for namespace in self.office, self.site:
@@ -139,24 +150,28 @@ class Network:
                 run(["ip", "netns", "delete", namespace])
         shutil.rmtree(self.folder, ignore_errors=True)
 
-    def publish(self, tag: str, layer: Path) -> None:
-        with inside(self.office), Client(self.registry_port, REPOSITORY) as client:
-            client.push(image_of(layer), tag)
+    def publish(self, tag: str, content: Path | Image, repository: str = REPOSITORY) -> None:
+        """Pushes an image, or a single layer as an image."""
+        with inside(self.office), Client(self.registry_port, repository) as client:
+            client.push(image_of(content) if isinstance(content, Path) else content, tag)
 
-    def start(self, sites: Sequence[str], in_cluster: bool, office: str = "", site: str = "") -> list[Node]:
-        """Returns the head office, and then one node for each zone name in `sites`."""
+    def start(self, sites: Sequence[str], in_cluster: bool, office: str = "", site: str = "", modules: str = "off", site_prefix: Sequence[str] = ()) -> list[Node]:
+        """Returns the head office, and then one node for each zone name in `sites`.
+
+        `modules` is the URL of a Go module proxy. `site_prefix` is a command that runs each site's node.
+        """
         office += f'{REGISTRY}url = "http://127.0.0.1:{self.registry_port}"\n'
-        self.nodes = [Node(self.office, self.folder / "office", 22500, OFFICE_ADDRESS, office, in_cluster)]
+        self.nodes = [Node(self.office, self.folder / "office", 22500, OFFICE_ADDRESS, office, in_cluster, modules)]
         parent = "cluster" if in_cluster else f"http://{OFFICE_ADDRESS}:22500"
         if in_cluster:
             self.nodes[0].command("cluster", "init", "--zone", "office", "--role", "resolver")
         for number, zone in enumerate(sites, 1):
             tables = f'[upstream]\nparent = "{parent}"\n{site}{REGISTRY}'
-            self.nodes.append(Node(self.site, self.folder / f"site-{number}", 22500 + number, SITE_ADDRESS, tables, False))
+            self.nodes.append(Node(self.site, self.folder / f"site-{number}", 22500 + number, SITE_ADDRESS, tables, False, modules))
             if in_cluster:
                 self.nodes[-1].command("join", "-", stdin=self.nodes[0].command("cluster", "invite", "--zone", zone))
         for node in self.nodes:
-            node.start()
+            node.start(site_prefix if node.namespace == self.site else ())
         for node in self.nodes if in_cluster else []:
             node.program.wait_until(lambda node=node: node.sees(len(sites)), 60)
         return self.nodes

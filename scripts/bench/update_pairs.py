@@ -29,6 +29,27 @@ func main() {
 	if _, err := io.Copy(writer, os.Stdin); err != nil || writer.Close() != nil { os.Exit(1) }
 }
 """
+GO_ZIP = """package main
+
+import ("archive/tar"; "archive/zip"; "io"; "os"; "strings")
+
+func check(err error) { if err != nil { panic(err) } }
+
+func main() {
+	reader, writer := tar.NewReader(os.Stdin), zip.NewWriter(os.Stdout)
+	for entry, err := reader.Next(); err != io.EOF; entry, err = reader.Next() {
+		check(err)
+		if name, found := strings.CutPrefix(entry.Name, os.Args[1]); found && entry.Typeflag == tar.TypeReg {
+			// A module cannot contain other modules, so toolchains rename these files too.
+			file, err := writer.Create(os.Args[2] + strings.Replace(name, "/go.mod", "/_go.mod", 1))
+			check(err)
+			_, err = io.Copy(file, reader)
+			check(err)
+		}
+	}
+	check(writer.Close())
+}
+"""
 
 
 @dataclass(frozen=True)
@@ -160,15 +181,29 @@ class Layers:
                 gzip.stdin.write(tail)
         return paths
 
+    def module_zip(self, tar: Path, directory: str, module: str, version: str) -> Path:
+        """Packs a directory of a tar file as a Go module, below `modules` in the layout of a module proxy."""
+        path = self.folder / f"modules/{module}/@v/{version}.zip"
+        if not path.exists():
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.with_suffix(".mod").write_text(f"module {module}\n")
+            with tar.open("rb") as source, path.with_suffix(".partial").open("wb") as output:
+                subprocess.run([self._go_program("zip", GO_ZIP), f"{directory}/", f"{module}@{version}/"], stdin=source, stdout=output, check=True)
+            path.with_suffix(".partial").rename(path)
+        return path
+
     def go_gzip(self) -> Path:
         """Returns a program that compresses as Docker and BuildKit do."""
-        program = self.folder / "go-gzip"
+        return self._go_program("gzip", GO_GZIP)
+
+    def _go_program(self, name: str, source: str) -> Path:
+        program = self.folder / f"go-{name}"
         if not program.exists():
-            (self.folder / "gzip.go").write_text(GO_GZIP)
+            (self.folder / f"{name}.go").write_text(source)
             cache = self.root / ".cache"
             environment = {"GOCACHE": str(cache / "go-build"), "GOTOOLCHAIN": "local", "HOME": str(self.folder)}
             go = cache / "go" / GO_RELEASE / "bin/go"
-            run([str(go), "build", "-o", str(program), "gzip.go"], 300, cwd=self.folder, env=environment)
+            run([str(go), "build", "-o", str(program), f"{name}.go"], 300, cwd=self.folder, env=environment)
         return program
 
 

@@ -8,7 +8,7 @@ import re
 import resource
 import subprocess
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import cache, partial
 from pathlib import Path
@@ -29,23 +29,27 @@ Fault = Callable[[Network, Callable[[int], None]], None]
 
 
 def measure(bench: Any) -> Result:
-    """`BENCH_UPDATES` is a regular expression that selects cases by name."""
-    if os.geteuid() != 0:
-        raise Failed("network namespaces need root")
     updates = Updates(bench)
     pairs = bench.choose(TUNED + HELD_OUT + [VERSIONED_PATH], [POSTGRESQL])
     cases: dict[str, Callable[[str], object]] = {pair.name: partial(updates.pair, pair=pair) for pair in pairs}
     if not bench.quick:
         cases |= {name: lambda name: updates.update(name, *updates.layers_of(POSTGRESQL, ENCODERS[name])) for name in ENCODERS}
         cases |= updates.situations()
+    return run_cases(cases, updates.result)
+
+
+def run_cases(cases: Mapping[str, Callable[[str], object]], result: Result) -> Result:
+    """`BENCH_UPDATES` is a regular expression that selects cases by name."""
+    if os.geteuid() != 0:
+        raise Failed("network namespaces need root")
     for name, case in cases.items():
         try:
             if not re.search(os.environ.get("BENCH_UPDATES", ""), name):
                 raise Failed("not selected")
             case(name)
         except Failed as reason:
-            updates.result.missing.append(f"{name} ({reason})")
-    return updates.result
+            result.missing.append(f"{name} ({reason})")
+    return result
 
 
 def children_cpu() -> float:
@@ -69,10 +73,9 @@ class Updates:
     def network(self) -> Network:
         return Network(Path(self.bench.folder, "network"))
 
-    def record(self, name: str, way: str, network: Network, layer: Path, step: Callable[[], object], count: int = 1, rate: int = RATE) -> list[float]:
-        """Measures `step` over the shaped link. Returns the CPU seconds of each node."""
+    def record(self, name: str, way: str, network: Network, size: int, step: Callable[[], object], rate: int = RATE) -> list[float]:
+        """Measures `step`, which delivers `size` bytes, over the shaped link. Returns the CPU seconds of each node."""
         network.shape(rate)
-        size = layer.stat().st_size * count
         programs = [node.program for node in network.nodes]
         before, used, start = network.crossed(), [cpu_seconds([program]) for program in programs], time.perf_counter()
         step()
@@ -113,7 +116,7 @@ class Updates:
                 for pull in pulls:
                     pull.result()
 
-            return self.record(name, OURS if in_cluster else BY_URL, network, new, step, len(first), rate)
+            return self.record(name, OURS if in_cluster else BY_URL, network, new.stat().st_size * len(first), step, rate)
 
     def pair(self, name: str, pair: Pair) -> None:
         old, new = self.layers_of(pair)
@@ -221,4 +224,4 @@ class Updates:
                 office.program.wait_until(has_arrived, 300)
 
             push("v1", old)
-            self.record(name, BY_URL, network, new, lambda: push("v2", new))
+            self.record(name, BY_URL, network, new.stat().st_size, lambda: push("v2", new))
