@@ -4,10 +4,12 @@ import os
 import subprocess
 
 from harness import PROGRAM, ROOT, wait_until
-from layer_updates import APP, builds
+from layer_updates import APP, Link, below, builds, metric
 from requirements import PREVIOUS, needs_previous, needs_root
 from rollouts import RolloutScenario, progress
 from upstreams import Image
+
+HOSTED = '[[registry.hosted]]\nname = "site"\npush = ["anyone"]\npull = ["anyone"]\n'
 
 
 @needs_previous
@@ -34,6 +36,74 @@ class Mixed(RolloutScenario):
                 self.cut(shop)
                 self.assert_runs(shop, "v2", new)
                 self.assert_delta(shop)
+
+    def test_cached_deltas_survive_an_upgrade_of_the_head_office(self):
+        old, new = builds()
+        self.programs = [PREVIOUS, PREVIOUS, PREVIOUS, PROGRAM]
+        office = self.node(self.upstream(self.registry(old, new)))
+        first, older, newer = sites = [self.site(office) for _ in range(3)]
+        for shop, _ in sites:
+            self.pull(shop, "v1", old)
+        self.assertLess(self.update(*first, new), 0.03)
+        office.program = PROGRAM
+        self.restart(office)
+        self.assertLess(self.update(*older, new), 0.03)
+        self.assertEqual(metric(office, "layer_deltas_computed_total"), 0)
+        self.assertLess(self.update(*newer, new), 0.03)
+
+    def test_deltas_pass_through_a_chain_of_alternating_versions(self):
+        old, new = builds()
+        self.programs = [PROGRAM, PROGRAM, PREVIOUS, PROGRAM]
+        chain = [self.node(self.upstream(self.registry(old, new)))]
+        while self.programs:
+            chain.append(self.site(chain[-1])[0])
+        self.pull(chain[-1], "v1", old)
+        self.pull(chain[-1], "v2", new)
+        for node in chain[1:]:
+            wait_until(lambda node=node: metric(node, "ingests_in_flight") == 0, "the layer is stored")
+            self.assert_delta(node)
+
+    def test_deltas_for_cluster_parents_replicas_pushes_and_bundles(self):
+        for programs in (PREVIOUS, PROGRAM), (PROGRAM, PREVIOUS):
+            for check in self.check_cluster_parent, self.check_replica, self.check_push, self.check_bundle:
+                with self.subTest(check.__name__, office=programs[0]):
+                    self.programs = list(programs)
+                    check(*builds())
+
+    def check_cluster_parent(self, old, new):
+        _, shop = self.zones(("office", "parent = true", self.upstream(self.registry(old, new))), ("shop", "", below("cluster")))
+        self.pull(shop, "v1", old)
+        self.pull(shop, "v2", new)
+        self.assert_delta(shop)
+
+    def check_replica(self, old, new):
+        office, shop = self.zones(*[(zone, "", HOSTED + "replicas = 2\n") for zone in ("office", "shop")])
+        for tag, image in ("v1", old), ("v2", new):
+            self.assertIsNone(self.expect(shop.push("site/app", tag, image), 201).headers["Warning"])
+        self.assert_delta(office)
+
+    def check_push(self, old, new):
+        office = self.node(HOSTED)
+        link = self.serve(Link(office))
+        shop = self.node(f'[[registry.upstream]]\nname = "site"\nurl = "{link.url}"\npush = ["anyone"]\n')
+        for tag, image in ("v1", old), ("v2", new):
+            self.expect(shop.push("site/app", tag, image), 201)
+            wait_until(lambda tag=tag: office.ask("GET", f"/v2/site/app/manifests/{tag}").status == 200, "the push arrives")
+        self.pull(office, "v2", new, repository="site/app")
+        self.assertLess(link.count, len(old.layer) + 0.05 * len(new.layer))
+
+    def check_bundle(self, old, new):
+        source = self.registry(old, new)
+        office, ship = self.node(self.upstream(source)), self.node(self.upstream(source))
+        for node, tag, image in (ship, "v1", old), (office, "v1", old), (office, "v2", new):
+            self.pull(node, tag, image)
+        source.blobs.clear()
+        inventory, bundle = ship.folder / "inventory", office.folder / "bundle"
+        ship.command("inventory", "-o", inventory)
+        office.command("export", "-o", bundle, "--inventory", inventory, "--deltas", f"{APP}:v2")
+        self.assertLess(bundle.stat().st_size, 0.03 * len(new.layer))
+        ship.command("import", "--trust", office.command("key").stdout.split()[0], bundle)
+        self.pull(ship, "v2", new)
 
     def test_candidates_during_an_upgrade_of_the_head_office(self):
         self.programs = [PREVIOUS, PREVIOUS, PROGRAM]
