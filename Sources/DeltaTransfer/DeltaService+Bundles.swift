@@ -15,6 +15,23 @@ extension DeltaService {
         await context.finder.images(of: repository) + context.finder.images(besides: repository)
     }
 
+    /// Returns the bases that a node with the given layers would offer.
+    func candidates(
+        for target: TargetLayer, in repository: Repository, includesPrivate: Bool, destination: Set<Digest>
+    ) async -> [BaseCandidate] {
+        let shared = await images(for: repository).map { image in
+            let layers = image.layers.map {
+                CachedImage.Layer(
+                    digest: $0.digest, size: $0.size, isStored: $0.isStored && destination.contains($0.digest)
+                )
+            }
+            return CachedImage(
+                repository: image.repository, time: image.time, isPublic: image.isPublic, layers: layers)
+        }
+        return BaseFinder.candidates(
+            for: target, among: shared.map { ($0, nil) }, includesPrivate: includesPrivate)
+    }
+
     /// Computes the delta of a layer against layers that both this node and the destination have.
     /// - Returns: the reason if the layer should be copied whole; nil for a blob that is not a layer.
     package func prepare(
@@ -25,17 +42,8 @@ extension DeltaService {
         let target = TargetLayer(
             name: LayerName(repository, layer.digest), size: layer.size, siblings: manifest.layers)
         guard target.size >= TargetLayer.smallest else { return .failure(.small) }
-        let shared = await images(for: repository).map { image in
-            let layers = image.layers.map {
-                CachedImage.Layer(
-                    digest: $0.digest, size: $0.size, isStored: $0.isStored && destination.contains($0.digest)
-                )
-            }
-            return CachedImage(
-                repository: image.repository, time: image.time, isPublic: image.isPublic, layers: layers)
-        }
-        let candidates = BaseFinder.candidates(
-            for: target, among: shared.map { ($0, nil) }, includesPrivate: includesPrivate)
+        let candidates = await candidates(
+            for: target, in: repository, includesPrivate: includesPrivate, destination: destination)
         let settings = context.settings.withLock { $0 }
         var request = DeltaRequest(target: target.name, bases: [], effort: settings.effort, format: format)
         request.bases = await sender.chooser.choose(for: request, among: candidates)

@@ -76,16 +76,8 @@ extension DeltaService {
     }
 
     func compute(_ request: DeltaRequest, _ target: TargetLayer) async throws -> PreparedDelta {
-        guard
-            case .ready(let delta) = await sender.resolve(
-                request, for: .authenticated, target: .stored, { _, _ in .stored })
-        else {
-            throw WholeLayerReason.disabled
-        }
-        let file = try await sender.file(of: delta)
-        if let failure = try await file.state.wait(until: { $0.isComplete || $0.failure != nil }).failure {
-            throw failure
-        }
+        guard sender.isEnabled else { throw WholeLayerReason.disabled }
+        let file = try await sender.jobs.complete(request)
         var frames = FrameReader { range, _ in try await file.read(range) }
         guard target.isSaved(byDeltaOf: file.size) else {
             throw try await frames.header(of: target.name.digest).isOpaque

@@ -12,6 +12,9 @@ import Support
 package final class DeltaService: LayerDeltas {
     package let sender: DeltaSender
     let context: DeltaContext
+    /// The pushed images whose deltas are being computed.
+    let releases = SingleFlight<LayerName, Void>()
+    let precomputing = AsyncSemaphore(1)
 
     /// - Parameter directory: the cache, which is created when it is first needed.
     package init(

@@ -24,6 +24,7 @@ def release(version, module=LIB, seed=1, level=6, added=0):
     """A zip of 300 files, one of which depends on the version."""
     output, source = io.BytesIO(), random.Random(seed)
     with zipfile.ZipFile(output, "w") as archive:
+        archive.writestr(zipfile.ZipInfo(f"{module}@{version}/go.mod"), f"module {module}\n")
         for number in range(300):
             text = source.randbytes(2000).hex(" ", 4).encode()
             if number == 150:

@@ -5,7 +5,7 @@ import PullThrough
 import Support
 import Synchronization
 
-/// Computes each delta once, and serves it to any number of receivers while it grows.
+/// Decides which delta a requester gets, and serves it while it grows.
 package final class DeltaSender: Sendable {
     /// Whether a requester can have a layer from this node.
     package enum Availability: Sendable {
@@ -21,20 +21,15 @@ package final class DeltaSender: Sendable {
     /// How long a status request waits for news.
     package static let longPoll = Duration.seconds(2)
 
-    private struct Job: Sendable {
-        let file = OneShot<DeltaFile?>()
-        /// A queued job is dropped if its receivers are gone.
-        var lastRequest = ContinuousClock.now
-    }
-
     let chooser: BaseChooser
+    let jobs: DeltaJobs
+    /// The efforts that other nodes have requested; nil as long as no site is known.
+    let efforts = Mutex<[DeltaEncoder.Effort]?>(nil)
     private let context: DeltaContext
-    private let jobs = Mutex<[String: Job]>([:])
-    /// Has an entry for each job.
-    private let queue = Watched(EncoderQueue())
-    private let failures = Mutex(ExpiringCache<String, WholeLayerReason>(limit: 256))
 
-    init(_ context: DeltaContext) { (self.context, chooser) = (context, BaseChooser(context)) }
+    init(_ context: DeltaContext) {
+        (self.context, chooser, jobs) = (context, BaseChooser(context), DeltaJobs(context))
+    }
 
     package var isEnabled: Bool { context.settings.withLock { $0.isEnabled } }
 
@@ -54,6 +49,7 @@ package final class DeltaSender: Sendable {
             if availability != .unavailable { resolved.bases.append(base) }
             isFetching = isFetching || availability == .fetching
         }
+        if target == .fetching { await jobs.bases.prepare(for: resolved) }
         resolved.held = BaseOffer()
         if !request.held.layers.isEmpty {
             if isFetching {
@@ -122,79 +118,8 @@ package final class DeltaSender: Sendable {
     /// Returns the cached delta, or the one that is being computed.
     /// - Throws: `WholeLayerReason`.
     package func file(of delta: ReadableDelta) async throws -> DeltaFile {
-        let key = delta.request.key
-        if let reason = failures.withLock({ $0.value(for: key, now: .now) }) { throw reason }
-        let admitted: (Job, Bool)? = jobs.withLock { jobs in
-            guard queue.update({ $0.admit(key, for: delta.requester) }) else { return nil }
-            jobs[key]?.lastRequest = .now
-            if let job = jobs[key] { return (job, false) }
-            let job = Job()
-            jobs[key] = job
-            return (job, true)
-        }
-        guard let (job, isNew) = admitted else {
-            guard let cached = await context.cache.complete(key) else { throw WholeLayerReason.busy }
-            return cached
-        }
-        if isNew { Task.detached { await self.run(job, delta.request) } }
-        guard let file = try await job.file.value() else {
-            throw failures.withLock { $0.value(for: key, now: .now) } ?? .failed
-        }
-        return file
-    }
-
-    private func run(_ job: Job, _ request: DeltaRequest) async {
-        let (key, cache) = (request.key, context.cache)
-        var file = await cache.complete(key)
-        if file == nil {
-            do {
-                file = try await cache.begin(key, .computing)
-                if let file {
-                    job.file.fulfil(file)
-                    queue.update { $0.enqueue(key) }
-                    try await queue.wait { $0.isRunning(key) }
-                    try await compute(request, into: file)
-                    file.state.update { $0.isComplete = true }
-                    await cache.end(file, key, .computing, .complete)
-                }
-            } catch {
-                if !(error is CancellationError) {
-                    context.logger.warning("failed to compute a delta for \(request.target.digest): \(error)")
-                    failures.withLock {
-                        $0.set(WholeLayerReason(error), for: key, until: .now + .seconds(60))
-                    }
-                }
-                file?.state.update { $0.failure = error }
-                if let file { await cache.end(file, key, .computing, .useless) }
-            }
-        }
-        jobs.withLock { jobs in
-            jobs[key] = nil
-            queue.update { $0.remove(key) }
-        }
-        job.file.fulfil(file)
-    }
-
-    private func compute(_ request: DeltaRequest, into file: DeltaFile) async throws {
-        let lastRequest = jobs.withLock { $0[request.key]?.lastRequest } ?? .now
-        guard .now - lastRequest < .seconds(600) else { throw CancellationError() }
-        let digest = request.target.digest
-        guard let object = try await context.store.peekObject(digest),
-            let target = context.store.sources(of: object)
-        else { throw StoreError.unknownDigest(digest) }
-        context.store.postponeIndexing()
-        var bases: [BaseLayer] = []
-        for base in request.bases {
-            if let layer = try await context.open(base.digest) { bases.append(layer) }
-        }
-        try await DeltaEncoder(
-            digest, target.blob, bases: bases, effort: request.effort, format: request.format,
-            context.resources()
-        )
-        .run { frame in
-            context.store.postponeIndexing()
-            try await file.append(frame.encoded)
-        }
-        context.metrics.computed.add()
+        let effort = delta.request.effort
+        efforts.withLock { if $0?.contains(effort) != true { $0 = ($0 ?? []) + [effort] } }
+        return try await jobs.file(of: delta.request, for: delta.requester)
     }
 }

@@ -11,12 +11,15 @@ final class DeltaCache: Sendable {
         /// Kept across restarts, so that the transfer can be resumed.
         case receiving = ".part"
         case complete = ".delta"
+        /// The result of the reproducibility check of a target, which all its deltas share.
+        case recipe = ".recipe"
     }
 
     private static let lifetime: Int64 = 3 * 86_400
     /// A delta that was used this recently, in seconds, is kept even above the size limit.
     private static let grace: Int64 = 600
     private static let sizeLimit: Int64 = 4 << 30
+    private static let recipeLimit: Int64 = 4 << 20
 
     private let directory: String
     private let store: ChunkStore
@@ -37,13 +40,31 @@ final class DeltaCache: Sendable {
     func prepare() async { _ = try? await io.run { mkdir(self.directory, 0o700) } }
 
     /// Opens a complete delta, and records its use.
-    func complete(_ key: String) async -> DeltaFile? {
+    func complete(_ key: String, _ stage: Stage = .complete) async -> DeltaFile? {
         try? await io.run { [self] in
             let delta = try DeltaFile(
-                path: path(key, .complete), flags: O_RDONLY, isComplete: true, space: space, io: io)
+                path: path(key, stage), flags: O_RDONLY, isComplete: true, space: space, io: io)
             futimens(delta.file.descriptor, nil)
             return delta
         }
+    }
+
+    func recipe(of target: Digest, _ format: DeltaFormat) async -> [UInt8]? {
+        guard let file = await complete(Self.key(target, format), .recipe), file.size <= Self.recipeLimit
+        else { return nil }
+        return try? await file.read(0..<file.size)
+    }
+
+    /// The encoder ignores an incomplete recipe, so a failure only repeats the check.
+    func save(recipe: [UInt8], of target: Digest, _ format: DeltaFormat) async {
+        let key = Self.key(target, format)
+        guard let file = try? await begin(key, .recipe) else { return }
+        try? await file.append(recipe)
+        writing.withLock { _ = $0.remove(path(key, .recipe)) }
+    }
+
+    private static func key(_ target: Digest, _ format: DeltaFormat) -> String {
+        "v\(format.rawValue)-\(target.hex)"
     }
 
     func hasPartial(of target: Digest) async -> Bool {
@@ -58,7 +79,7 @@ final class DeltaCache: Sendable {
         guard writing.withLock({ $0.insert(path).inserted }) else { return nil }
         await prepare()
         do {
-            let flags = O_RDWR | O_CREAT | (stage == .computing ? O_TRUNC : 0)
+            let flags = O_RDWR | O_CREAT | (stage == .receiving ? 0 : O_TRUNC)
             return try await io.run { [self] in
                 try DeltaFile(path: path, flags: flags, isComplete: false, space: space, io: io)
             }

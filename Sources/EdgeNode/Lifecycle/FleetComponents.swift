@@ -129,6 +129,11 @@ struct FleetComponents: Sendable {
             try? await deltas.prepare($0, of: $1, in: $2, includesPrivate: true, destination: $3)?.get()
                 .object.size
         }
+        environment.precomputeDelta = { [deltas = persistent.deltas] in
+            await deltas.precompute($0, of: $1, in: $2, destination: $3)
+        }
+        environment.isWorthDelta = { [deltas = persistent.deltas] in deltas.isWorthDelta($0) }
+        environment.siteReported = { [deltas = persistent.deltas] in deltas.expectRequests() }
         environment.checkIn = { [sites = serving.enrollment] in await sites.checkIn($0, address: $1) }
         if let profile = configuration.siteProfile {
             (environment.timeZone, environment.profileHash) = (profile.site.timeZone, profile.hash)

@@ -57,6 +57,7 @@ actor RolloutPublisher {
     let logger: Logger
     let lock = AsyncMutex()
     private(set) var records: [String: Record] = [:]
+    private var deltas = RolloutDeltas()
     private var refreshed: [String: ContinuousClock.Instant] = [:]
     /// The candidates whose canaries are complete, since when, and how long they must stay so.
     private nonisolated let trials = Watched<
@@ -250,7 +251,9 @@ actor RolloutPublisher {
         refreshFailures[name] = nil
         let change = change(to: next, from: draft, context, notes: notes)
         if change.changed {
+            let base = released(name)
             try await sign(next, draft: draft, author: context.author)
+            if let base { deltas.start(next, after: base, environment.value, logger: logger) }
         } else {
             var record = records[name] ?? Record(draft: draft, history: [next])
             if record.draft != draft { record.edits = min(max(0, record.edits ?? 0), .max - 1) + 1 }

@@ -7,7 +7,7 @@ import Support
 
 /// The bytes that one site needs for a revision, without manifests, attachments and protocol overhead.
 package struct TransferEstimate: Codable, Sendable, Equatable {
-    private typealias Blob = (descriptor: Descriptor, manifest: Manifest, repository: Repository)
+    typealias Blob = (descriptor: Descriptor, manifest: Manifest, repository: Repository)
 
     /// The revision that the site is assumed to have.
     package var base: Int?
@@ -40,7 +40,7 @@ package struct TransferEstimate: Codable, Sendable, Equatable {
     }
 
     /// Lists the blobs for this node's platforms, or for all platforms of an image that has none of them.
-    private static func blobs(of content: Rollout.Content, _ prefetcher: Prefetcher, fetching: Bool)
+    static func blobs(of content: Rollout.Content, _ prefetcher: Prefetcher, fetching: Bool)
         async throws
         -> [Digest: Blob]
     {

@@ -72,6 +72,7 @@ package struct SyncResponder: Responder {
             )
         }
         if outcome == .recorded { await protectImages(of: signed, request) }
+        environment.siteReported()
         let record = inventory.site(ofNode: key)
         var report = signed.report
         report.site = record?.identity ?? report.site

@@ -67,6 +67,12 @@ package struct FleetEnvironment: Sendable {
     package var deltaSize: @Sendable (Descriptor, Manifest, Repository, Set<Digest>) async -> Int64? = {
         _, _, _, _ in nil
     }
+    /// Computes such a delta in advance.
+    package var precomputeDelta: @Sendable (Descriptor, Manifest, Repository, Set<Digest>) async -> Void = {
+        _, _, _, _ in
+    }
+    package var isWorthDelta: @Sendable (Descriptor) -> Bool = { _ in false }
+    package var siteReported: @Sendable () -> Void = {}
     package var inventoryExchange = InventoryExchange()
     package var failoverOffer: @Sendable () async throws -> FailoverOffer = { FailoverOffer() }
     /// Returns the content bytes that the node has received over the WAN since its start.

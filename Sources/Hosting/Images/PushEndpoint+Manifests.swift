@@ -1,4 +1,5 @@
 import ChunkStore
+import DeltaTransfer
 import HTTPFront
 import HostedLog
 import NIOCore
@@ -51,6 +52,7 @@ extension PushEndpoint {
                 throw refusal(error, admitted)
             }
             service.pushSucceeded(to: admitted.repository)
+            service.deltas?.imageWasPushed(content.manifest, as: digest, to: admitted.repository)
         }
         let named =
             tags.isEmpty ? ["\(admitted.repository)@\(digest)"] : tags.map { "\(admitted.repository):\($0)" }

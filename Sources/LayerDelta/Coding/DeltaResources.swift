@@ -5,13 +5,23 @@ package struct DeltaResources: Sendable {
     /// The most threads to use. Each needs about 50 MB.
     package static let threadLimit = 4
 
-    package let pool: BlockingPool
+    private var choosePool: @Sendable () -> BlockingPool
     package let space: ScratchSpace
     /// The number of jobs that one delta has in progress.
     let width: Int
 
     package init(pool: BlockingPool, threads: Int, space: ScratchSpace) {
-        (self.pool, width, self.space) = (pool, threads + 1, space)
+        (width, self.space) = (threads + 1, space)
+        choosePool = { pool }
+    }
+
+    package var pool: BlockingPool { choosePool() }
+
+    /// Returns resources that start their jobs on another pool while a condition holds.
+    package func using(_ other: BlockingPool, while condition: @escaping @Sendable () -> Bool) -> Self {
+        var resources = self
+        resources.choosePool = { condition() ? other : pool }
+        return resources
     }
 
     /// Runs long work on the pool, and tells it whether the calling task was canceled.
