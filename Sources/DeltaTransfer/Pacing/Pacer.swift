@@ -20,6 +20,8 @@ struct Pacer: Sendable {
         var offset: Int64
         /// The end of the bytes that the delta has yielded.
         var rebuilt: Int64 = 0
+        /// The number of bytes of the delta that have arrived.
+        var deltaBytes: Int64 = 0
         /// The latest measurement of the link.
         var linkRate: Double?
         /// The number of layers that share the link, including this one.
@@ -31,14 +33,17 @@ struct Pacer: Sendable {
     /// Above 240 Mbit/s, a delta would only take CPU time from the transfer.
     static let fastRate = 30e6
 
+    /// Above 80 Mbit/s, plain bytes need enough CPU time for a delta to slow them down.
+    private static let demandingRate = 10e6
+
     private let size: Int64
     private let roundTrip: Double
     private var step = Step.measure
     private var offset: Int64
     /// The bytes that the link would have carried, for all layers, to bring this one to `offset`.
     private var carried = 0.0
-    /// The highest rate so far. Later measurements are lower if the delta competes for the link or the CPU.
-    private var peakRate = 0.0
+    /// The link's rate. It does not fall while the delta competes for the link or the CPU.
+    private var linkRate = 0.0
     private var firstRebuilt: Progress?
 
     init(range: Range<Int64>, roundTrip: Double) {
@@ -50,25 +55,28 @@ struct Pacer: Sendable {
         offset = now.offset
         if firstRebuilt == nil, now.rebuilt > 0 { firstRebuilt = now }
         guard step != .plain, let rate = now.linkRate else { return step }
-        peakRate = max(peakRate, rate)
-        // A short measurement of a slow link can be too high.
-        step = rate < Self.slowRate && peakRate < 1.1 * Self.slowRate ? .delta : choose(now)
+        // Without competition, a later measurement is longer and thus better.
+        let competes = linkRate > Self.demandingRate || now.deltaBytes > 128 << 10
+        linkRate = competes ? max(linkRate, rate) : rate
+        step = linkRate < Self.slowRate ? .delta : choose(now)
         return step
     }
 
     private func choose(_ now: Progress) -> Step {
-        let plainRest = Double(size - offset) * Double(now.layers) / peakRate
-        let allowance = 0.5 + 0.1 * (carried / peakRate + plainRest)
+        let plainRest = Double(size - offset) * Double(now.layers) / linkRate
+        let allowance = 0.5 + 0.1 * (carried / linkRate + plainRest)
         // The plain layer also needs a round trip to begin.
-        let lag = now.time - roundTrip - carried / peakRate
-        if step == .measure, peakRate > Self.fastRate || plainRest < 0.5 { return .plain }
+        let lag = now.time - roundTrip - carried / linkRate
+        if step == .measure, linkRate > Self.fastRate || plainRest < 0.5 { return .plain }
         if let deltaRest = deltaRest(now) {
             // The margins differ so that plain requests are not opened and closed in quick succession.
             let margin = step == .delta ? 1.1 : 1.3
             if deltaRest * margin < plainRest + max(0, allowance / 2 - lag) { return .delta }
             if step == .both, deltaRest > 2 * plainRest + allowance { return .plain }
         }
-        if step == .both, lag > 0.8 * allowance { return .plain }
+        // Abandoning the delta does not help against a lag that has another cause.
+        let isCostly = linkRate > Self.demandingRate || Double(now.deltaBytes) / linkRate > 0.05 * allowance
+        if step == .both, lag > 0.8 * allowance, isCostly { return .plain }
         // A new request needs a connection and TCP's slow start.
         let spare = 0.4 * allowance - lag - 5 * roundTrip
         return spare > (step == .delta ? 0 : 0.2) ? .delta : .both

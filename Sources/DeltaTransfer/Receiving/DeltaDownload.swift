@@ -16,6 +16,9 @@ final class DeltaDownload: Sendable {
         /// The rebuilt bytes before this offset are not needed.
         var wanted: Int64 = 0
         var rebuilt: Int64 = 0
+        var received: Int64 = 0
+        /// A base whose expansion began before the delta did.
+        var prepared: BaseLayer?
         /// The number of the layer's bytes that were fetched plain meanwhile.
         var plainBytes: Int64 = 0
         /// The failure that ends the download.
@@ -58,6 +61,8 @@ final class DeltaDownload: Sendable {
 
     /// The number of bytes that the delta has yielded.
     var rebuilt: Int64 { state.value.rebuilt }
+    /// The number of bytes of the delta that have crossed the link.
+    var received: Int64 { state.value.received }
 
     func resume() { state.update { $0.interruption = nil } }
 
@@ -86,9 +91,15 @@ final class DeltaDownload: Sendable {
     private func run(_ offered: DeltaRequest, _ first: DeltaStatus) async throws {
         context.store.postponeIndexing()
         var (request, status) = (offered, first)
-        let deadline = ContinuousClock.now + Self.stallLimit
+        let preparing = Task { if first == .fetching { await prepareLikelyBase(offered.format) } }
+        defer { preparing.cancel() }
+        // Layers of other repositories seldom help, so a client does not wait long for the sender to compare them.
+        let isDoubtful =
+            !context.prefersFewerBytes && !target.isUncompressed && bases.allSatisfy { $0.rank == .other }
+        let deadline =
+            ContinuousClock.now + (isDoubtful ? .seconds(3 + target.size / 12_500_000) : Self.stallLimit)
         while status == .fetching {
-            guard .now < deadline else { throw WholeLayerReason.busy }
+            guard .now < deadline else { throw isDoubtful ? WholeLayerReason.noBase : .busy }
             try await Task.sleep(for: .milliseconds(20))
             status = try await retrying { [request] in try await self.status(of: request, after: 0) }
         }
@@ -179,6 +190,7 @@ final class DeltaDownload: Sendable {
                 throw DeltaError.failed("the sender now has a different delta")
             }
             repeated = repeated.dropFirst(count)
+            state.update { $0.received += Int64(bytes.count) }
             try await file.append(count == 0 ? bytes : Array(bytes[count...]))
         }
         guard file.size == end else {
@@ -187,6 +199,16 @@ final class DeltaDownload: Sendable {
     }
 
     // MARK: rebuilding
+
+    /// Expands the most likely base while the sender fetches the layer. The decoder reports any error.
+    private func prepareLikelyBase(_ format: DeltaFormat) async {
+        guard context.isClientWaiting, let base = bases.first(where: { $0.rank == .likely }),
+            let layer = try? await context.open(base.name.digest),
+            let resources = try? await context.resources(isUrgent: true)
+        else { return }
+        state.update { $0.prepared = layer }
+        await layer.prepare(format, resources)
+    }
 
     private func rebuild(from file: DeltaFile) async throws {
         var frames = FrameReader {
@@ -223,6 +245,9 @@ final class DeltaDownload: Sendable {
     ) async throws {
         guard let base = rest.first else { return try await body(opened) }
         let (digest, store) = (base.name.digest, context.store)
+        if let layer = state.value.prepared, layer.digest == digest {
+            return try await withBases(rest.dropFirst(), opened + [layer], body)
+        }
         if let layer = try await context.open(digest) {
             return try await withBases(rest.dropFirst(), opened + [layer], body)
         }

@@ -223,9 +223,10 @@ actor LayerFetch: LayerTransfer {
 
     // MARK: reading
 
-    /// The number of bytes that the delta has yielded; nil if the rest must be fetched whole.
-    var rebuilt: Int64? {
-        if case .delta(let download, _, _, _) = mode { download.rebuilt } else { isRebuilding ? 0 : nil }
+    /// The bytes that the delta has yielded and taken; nil if the rest must be fetched whole.
+    var progress: (rebuilt: Int64, received: Int64)? {
+        guard case .delta(let download, _, _, _) = mode else { return isRebuilding ? (0, 0) : nil }
+        return (download.rebuilt, download.received)
     }
 
     /// Records bytes that did not wait for the delta.

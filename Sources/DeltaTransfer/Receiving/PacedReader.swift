@@ -33,10 +33,10 @@ actor PacedReader {
 
     /// Returns the next bytes, or nil once the delta is abandoned.
     func bytes(from offset: Int64) async throws -> ByteBuffer? {
-        while !isPlain, let rebuilt = await fetch.rebuilt {
+        while !isPlain, let (rebuilt, deltaBytes) = await fetch.progress {
             let step = pacer.next(
                 Pacer.Progress(
-                    time: start.secondsAgo, offset: offset, rebuilt: rebuilt,
+                    time: start.secondsAgo, offset: offset, rebuilt: rebuilt, deltaBytes: deltaBytes,
                     linkRate: link.rate(since: start),
                     layers: link.layers))
             if step == .plain { break }
