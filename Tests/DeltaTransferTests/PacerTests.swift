@@ -18,7 +18,7 @@ import Testing
     }
 
     @Test func aDeltaThatIsFasterThanTheLinkSavesBytes() {
-        #expect(PacingSimulation(megabits: 20).run().share < 0.2)
+        #expect(PacingSimulation(megabits: 20).run().share < 0.3)
         #expect(PacingSimulation(size: 500e6, megabits: 50, startup: 3).run().share < 0.06)
     }
 

@@ -60,7 +60,8 @@ struct PacingSimulation {
             if isStreaming {
                 stream?.end += capacity
                 crossed += capacity
-                now.linkRate = meter.record(Int(capacity), at: now.time, roundTrip: roundTrip) ?? now.linkRate
+                now.linkRate =
+                    meter.record(Int(rate * tick), at: now.time, roundTrip: roundTrip) ?? now.linkRate
             }
             now.offset = max(now.offset, now.rebuilt, Int64(stream?.end ?? 0))
         }

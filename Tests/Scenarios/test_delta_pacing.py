@@ -11,7 +11,16 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from harness import wait_until
-from layer_updates import APP, Link, UpdateScenario, below, build, changed, layers, metric
+from layer_updates import (
+    APP,
+    Link,
+    UpdateScenario,
+    below,
+    build,
+    changed,
+    layers,
+    metric,
+)
 from requirements import soak_only
 
 

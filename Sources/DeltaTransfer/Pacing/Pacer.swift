@@ -38,11 +38,11 @@ struct Pacer: Sendable {
 
     private let size: Int64
     private let roundTrip: Double
-    private var step = Step.measure
+    private(set) var step = Step.measure
     private var offset: Int64
     /// The bytes that the link would have carried, for all layers, to bring this one to `offset`.
     private var carried = 0.0
-    /// The link's rate. It does not fall while the delta competes for the link or the CPU.
+    /// The link's rate. It does not fall while the delta competes for the CPU.
     private var linkRate = 0.0
     private var firstRebuilt: Progress?
 
@@ -56,7 +56,7 @@ struct Pacer: Sendable {
         if firstRebuilt == nil, now.rebuilt > 0 { firstRebuilt = now }
         guard step != .plain, let rate = now.linkRate else { return step }
         // Without competition, a later measurement is longer and thus better.
-        let competes = linkRate > Self.demandingRate || now.deltaBytes > 128 << 10
+        let competes = linkRate > Self.demandingRate && carried > 4e6
         linkRate = competes ? max(linkRate, rate) : rate
         step = linkRate < Self.slowRate ? .delta : choose(now)
         return step
@@ -79,7 +79,7 @@ struct Pacer: Sendable {
         if step == .both, lag > 0.8 * allowance, isCostly { return .plain }
         // A new request needs a connection and TCP's slow start.
         let spare = 0.4 * allowance - lag - 5 * roundTrip
-        return spare > (step == .delta ? 0 : 0.2) ? .delta : .both
+        return spare > (step == .delta ? 0 : 0.5) ? .delta : .both
     }
 
     /// The time that the delta still needs; nil until its rate is known.

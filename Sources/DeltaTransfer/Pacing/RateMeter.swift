@@ -4,6 +4,7 @@ struct RateMeter: Sendable {
     private static let longestWindow = 2.0
 
     private var samples: [(time: Double, total: Int)] = []
+    private var sampleStart = -Double.infinity
     private var total = 0
     private var start: Double?
 
@@ -12,10 +13,12 @@ struct RateMeter: Sendable {
     mutating func record(_ count: Int, at time: Double, roundTrip: Double) -> Double? {
         start = start ?? time
         total += count
-        if samples.last.map({ time - $0.time >= Self.resolution }) ?? true { samples.append((time, total)) }
+        // Parts that arrive together form one sample, or a window that begins among them would be too fast.
+        if time - sampleStart < Self.resolution { samples.removeLast() } else { sampleStart = time }
+        samples.append((time, total))
         let elapsed = time - (start ?? time)
         let windowStart = time - min(Self.longestWindow, elapsed * 2 / 3)
-        while samples.count > 2, samples[0].time < windowStart { samples.removeFirst() }
+        while samples.count > 2, samples[1].time <= windowStart { samples.removeFirst() }
         guard total >= 4 << 20 || total >= 256 << 10 && elapsed >= max(0.2, 5 * roundTrip),
             time > samples[0].time
         else { return nil }

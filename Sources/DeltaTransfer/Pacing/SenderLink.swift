@@ -45,16 +45,7 @@ final class SenderLink: Sendable {
 
         deinit { link.state.withLock { $0.streams -= 1 } }
 
-        func record(_ count: Int) {
-            link.state.withLock { state in
-                let time = link.created.secondsAgo
-                guard let rate = state.meter.record(count, at: time, roundTrip: state.roundTrip) else {
-                    return
-                }
-                state.rate = (rate, .now)
-                state.remember(isSlow: rate < Pacer.slowRate)
-            }
-        }
+        func record(_ count: Int) { link.record(count) }
     }
 
     /// Fewer bytes than this are rebuilt in about half a second, so they are not worth a probe.
@@ -67,6 +58,17 @@ final class SenderLink: Sendable {
     var layers: Int { state.withLock { max(1, $0.layers) } }
     /// In seconds.
     var roundTrip: Double { state.withLock { $0.roundTrip } }
+
+    /// Records received bytes. They measure the link only while a `Stream` keeps it in use.
+    func record(_ count: Int) {
+        state.withLock { state in
+            guard state.streams > 0,
+                let rate = state.meter.record(count, at: created.secondsAgo, roundTrip: state.roundTrip)
+            else { return }
+            state.rate = (rate, .now)
+            state.remember(isSlow: rate < Pacer.slowRate)
+        }
+    }
 
     /// Returns the latest rate in bytes per second, unless it is older than `start`.
     func rate(since start: ContinuousClock.Instant) -> Double? {

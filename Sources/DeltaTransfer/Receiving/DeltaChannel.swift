@@ -39,6 +39,15 @@ extension DeltaChannel {
         return (probe.isSlow(roundTrip: shortest), shortest)
     }
 
+    /// Returns a few bytes of the layer, or nil on any failure, because the transfer of the delta reports a broken link.
+    func keepAlive(_ range: Range<Int64>, _ request: DeltaRequest) async -> [UInt8]? {
+        let reply = OneShot<[UInt8]?>()
+        let task = Task { reply.fulfil(try? await call(.layerBytes(range), request).bytes) }
+        defer { task.cancel() }
+        let bytes = (try? await reply.value(within: .seconds(2))) ?? nil
+        return bytes?.count == range.count ? bytes : nil
+    }
+
     /// Returns a short reply.
     func call(_ action: DeltaAction, _ request: DeltaRequest) async throws -> (
         bytes: [UInt8], isPrivate: Bool

@@ -190,6 +190,7 @@ final class DeltaDownload: Sendable {
                 throw DeltaError.failed("the sender now has a different delta")
             }
             repeated = repeated.dropFirst(count)
+            context.link(to: channel.name).record(bytes.count)
             state.update { $0.received += Int64(bytes.count) }
             try await file.append(count == 0 ? bytes : Array(bytes[count...]))
         }

@@ -229,6 +229,15 @@ actor LayerFetch: LayerTransfer {
         return (download.rebuilt, download.received)
     }
 
+    func log(_ step: Pacer.Step, _ now: Pacer.Progress) {
+        context.logger.debug(
+            "pacing \(name.digest): \(step) after \(Int(now.time * 1000)) ms",
+            metadata: [
+                "offset": "\(now.offset)", "rebuilt": "\(now.rebuilt)", "delta_bytes": "\(now.deltaBytes)",
+                "link_rate": "\((now.linkRate ?? 0).rounded())",
+            ])
+    }
+
     /// Records bytes that did not wait for the delta.
     func received(plain range: Range<Int64>) {
         (plainBytes, lastDelivery) = (plainBytes + Int64(range.count), .now)
@@ -257,7 +266,7 @@ actor LayerFetch: LayerTransfer {
             lastDelivery = .now
             let range = offset..<offset + Self.keepAliveSize
             guard bytes == nil, range.upperBound < size else { return bytes }
-            return await keepAlive(range, request, download.channel)
+            return await download.channel.keepAlive(range, request)
         } catch let failure as UpstreamFailure {
             throw failure
         } catch {
@@ -273,17 +282,6 @@ actor LayerFetch: LayerTransfer {
             countWhole()
             return nil
         }
-    }
-
-    /// Returns nil on any failure, because the transfer of the delta reports a broken link.
-    private nonisolated func keepAlive(
-        _ range: Range<Int64>, _ request: DeltaRequest, _ channel: any DeltaChannel
-    ) async -> [UInt8]? {
-        let reply = OneShot<[UInt8]?>()
-        let call = Task { reply.fulfil(try? await channel.call(.layerBytes(range), request).bytes) }
-        defer { call.cancel() }
-        let bytes = (try? await reply.value(within: .seconds(2))) ?? nil
-        return bytes?.count == range.count ? bytes : nil
     }
 
     /// Opens the blob at a source, as `BodySource.open` does.
@@ -377,10 +375,16 @@ actor LayerFetch: LayerTransfer {
             (offset, deadline) = (offset + Int64(next.readableBytes), .now + Self.resumeWindow)
         }
         countWhole()
+        // Changing to the peers wastes the bytes in flight, so it pays only for a long rest, or after a failure.
+        guard size - offset < 128 << 20 else { return }
+        while offset < size, let next = try? await paced?.plainBytes(from: offset) {
+            try await ingest.write(Array(buffer: next), at: offset)
+            offset += Int64(next.readableBytes)
+        }
     }
 
     private func pacedReader(from offset: Int64, since start: ContinuousClock.Instant) -> PacedReader? {
-        guard let (channel, request, size) = pacing, offset < size else { return nil }
+        guard let (channel, request, size) = pacing, isRebuilding, offset < size else { return nil }
         return PacedReader(self, range: offset..<size, over: context.link(to: channel.name), since: start) {
             offset, receive in
             try await channel.send(.layerBytes(offset..<size), request) {

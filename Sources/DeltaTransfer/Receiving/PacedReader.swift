@@ -34,11 +34,12 @@ actor PacedReader {
     /// Returns the next bytes, or nil once the delta is abandoned.
     func bytes(from offset: Int64) async throws -> ByteBuffer? {
         while !isPlain, let (rebuilt, deltaBytes) = await fetch.progress {
-            let step = pacer.next(
-                Pacer.Progress(
-                    time: start.secondsAgo, offset: offset, rebuilt: rebuilt, deltaBytes: deltaBytes,
-                    linkRate: link.rate(since: start),
-                    layers: link.layers))
+            let progress = Pacer.Progress(
+                time: start.secondsAgo, offset: offset, rebuilt: rebuilt, deltaBytes: deltaBytes,
+                linkRate: link.rate(since: start), layers: link.layers)
+            let previous = pacer.step
+            let step = pacer.next(progress)
+            if step != previous { await fetch.log(step, progress) }
             if step == .plain { break }
             if step != .measure { await fetch.requestDelta() }
             if step == .delta { stream = nil }
