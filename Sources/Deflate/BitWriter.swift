@@ -19,9 +19,35 @@ struct BitWriter {
     /// Writes the low `bits` bits of `value`, at most 32.
     @inline(__always)
     mutating func write(_ value: UInt64, _ bits: Int) {
-        waiting |= value << UInt64(count)
+        waiting |= value &<< UInt64(truncatingIfNeeded: count)
         count += bits
         if count >= 32 { spill() }
+    }
+
+    /// Writes the code of each item, which has at most 56 bits.
+    @inline(__always)
+    mutating func write<Item>(
+        each items: UnsafeBufferPointer<Item>, code: (Item) -> (value: UInt64, bits: UInt64)
+    ) {
+        spill()
+        let batch = 1024
+        let buffer = UnsafeMutablePointer<UInt8>.allocate(capacity: 8 * batch)
+        defer { buffer.deallocate() }
+        var (word, used) = (waiting, UInt64(count))
+        for start in stride(from: 0, to: items.count, by: batch) {
+            var end = buffer
+            for index in start..<min(start + batch, items.count) {
+                let (value, bits) = code(items[index])
+                word |= value &<< used
+                used &+= bits
+                UnsafeMutableRawPointer(end).storeBytes(of: word.littleEndian, as: UInt64.self)
+                end += Int(used >> 3 & 7)
+                word &>>= used & 56
+                used &= 7
+            }
+            append(UnsafeBufferPointer(start: buffer, count: end - buffer))
+        }
+        (waiting, count) = (word, Int(used))
     }
 
     private mutating func spill() {

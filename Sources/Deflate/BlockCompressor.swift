@@ -7,6 +7,7 @@ final class BlockCompressor {
 
     var writer: ReusingBlockWriter
     private let matcher: any BlockMatcher
+    private let buffer: TokenBuffer
     private var tokens: [DeflateToken] = []
     /// The position of the oldest byte in the history, and the length of the history.
     private var (start, count) = (0, 0)
@@ -22,8 +23,10 @@ final class BlockCompressor {
         default: return nil
         }
         writer = ReusingBlockWriter(listsAll: listsAll)
-        tokens.reserveCapacity(Self.blockLength)
+        buffer = TokenBuffer(capacity: Self.blockLength)
     }
+
+    deinit { buffer.free() }
 
     /// Restarts with empty tables, as if `blocks` full blocks had been written.
     /// - Parameter position: The position in the window at which to resume.
@@ -55,7 +58,9 @@ final class BlockCompressor {
         }
         count += block.count
         if block.count > MatchLimits.tail + 1 {
-            matcher.match(block, of: bytes, floor: max(start, beginning), into: &tokens)
+            var buffer = buffer
+            matcher.match(block, of: bytes, floor: max(start, beginning), into: &buffer)
+            tokens += buffer.tokens
         }
     }
 

@@ -8,10 +8,15 @@ struct BlockCorrections {
     private static let headerLimit = 1024
 
     private var codes = ZlibBlockWriter()
+    private lazy var tables = TokenPredictor.Tables()
 
     /// Returns nil if the corrections would take more than `budget` bytes.
-    mutating func corrections(of blocks: [ParsedBlock], _ predictor: TokenPredictor, budget: Int) -> [UInt8]?
-    {
+    /// - Parameter bytes: the history, and from `start` on the bytes of the blocks.
+    mutating func corrections(
+        of blocks: [ParsedBlock], level: Int, _ bytes: UnsafeBufferPointer<UInt8>, from start: Int,
+        budget: Int
+    ) -> [UInt8]? {
+        var predictor = TokenPredictor(level: level, bytes, from: start, tables)
         var writer = WireWriter()
         for block in blocks {
             let hasHeader = block.kind == .dynamic && block.header != codes.header(for: block.tokens)
@@ -44,11 +49,12 @@ struct BlockCorrections {
     }
 
     /// Writes the blocks that `corrections` describe.
-    /// - Parameter bytes: the predictor's bytes.
+    /// - Parameter bytes: the history, and from `start` on the bytes of the blocks.
     mutating func write(
-        _ corrections: [UInt8], _ predictor: TokenPredictor, _ bytes: UnsafeBufferPointer<UInt8>,
+        _ corrections: [UInt8], level: Int, _ bytes: UnsafeBufferPointer<UInt8>, from start: Int,
         to sink: inout BitWriter
     ) throws(WireError) {
+        var predictor = TokenPredictor(level: level, bytes, from: start, tables)
         var reader = WireReader(corrections)
         while !reader.isAtEnd {
             let flags = try reader.read(UInt8.self)
@@ -64,14 +70,19 @@ struct BlockCorrections {
                 predictor.skip(count)
                 continue
             }
-            let tokens = try tokens(count, from: &reader, predictor, bytes)
-            sink.write(UInt64(kind.rawValue << 1 | (isLast ? 1 : 0)), 3)
-            let tables =
-                kind == .fixed
-                ? BlockCodes.fixed : Self.copy(header.map(Array.init) ?? codes.header(for: tokens), to: &sink)
-            guard let tables else { throw .malformed("invalid deflate block header") }
-            sink.write(tokens, tables.literals, tables.distances)
-            sink.write(DeflateTables.endOfBlock, tables.literals)
+            let tokens = try tokens(count, from: &reader, &predictor, bytes)
+            if kind == .fixed {
+                sink.writeFixedBlock(tokens, isLast: isLast)
+            } else if let header {
+                sink.write(isLast ? 5 : 4, 3)
+                guard let codes = Self.copy(Array(header), to: &sink) else {
+                    throw .malformed("invalid deflate block header")
+                }
+                sink.write(tokens, codes.literals, codes.distances)
+                sink.write(DeflateTables.endOfBlock, codes.literals)
+            } else {
+                codes.writeDynamic(tokens, isLast: isLast, to: &sink)
+            }
             if isLast { sink.align() }
         }
     }
@@ -86,7 +97,7 @@ struct BlockCorrections {
     }
 
     private func tokens(
-        _ count: Int, from reader: inout WireReader, _ predictor: TokenPredictor,
+        _ count: Int, from reader: inout WireReader, _ predictor: inout TokenPredictor,
         _ bytes: UnsafeBufferPointer<UInt8>
     ) throws(WireError) -> [DeflateToken] {
         var tokens: [DeflateToken] = []

@@ -8,7 +8,7 @@ protocol BlockMatcher: AnyObject {
     ///   - block: The range of the block, at least 13 bytes long.
     ///   - floor: The lowest position that a match may refer to.
     func match(
-        _ block: Range<Int>, of bytes: UnsafePointer<UInt8>, floor: Int, into tokens: inout [DeflateToken])
+        _ block: Range<Int>, of bytes: UnsafePointer<UInt8>, floor: Int, into tokens: inout TokenBuffer)
     /// Clears the hash tables.
     func clear()
     /// Rebases all positions to a window that starts `distance` bytes later.
@@ -92,24 +92,5 @@ enum LookaheadBytes {
     @inline(__always)
     static func hash7(_ value: UInt64) -> Int {
         Int(((value << 8) &* 58_295_818_150_454_627) >> (64 - PositionTable.bits))
-    }
-}
-
-extension [DeflateToken] {
-    @inline(__always)
-    package mutating func append(_ literals: Range<Int>, of bytes: UnsafePointer<UInt8>) {
-        for position in literals { append(DeflateToken(literal: bytes[position])) }
-    }
-
-    /// Appends a match of any length, split into several tokens if necessary.
-    @inline(__always)
-    package mutating func append(length: Int, distance: Int) {
-        var left = length
-        while left > 0 {
-            // The last part must be at least three bytes long.
-            let part = left <= 258 ? left : left > 261 ? 258 : 255
-            append(DeflateToken(length: part, distance: distance))
-            left -= part
-        }
     }
 }

@@ -30,22 +30,40 @@ extension BitWriter {
     }
 
     mutating func write(_ tokens: [DeflateToken], _ literals: CodeTable, _ distances: CodeTable) {
-        for token in tokens {
-            guard token.isMatch else {
-                write(Int(token.value), literals)
-                continue
+        // Each entry has the code, the number of bits with the extra bits, and what is needed to add those.
+        typealias Entry = (code: UInt32, extraMask: UInt16, codeBits: UInt8, bits: UInt8)
+        let byLength = UnsafeMutablePointer<Entry>.allocate(
+            capacity: DeflateToken.lengthIndexes + DeflateToken.distanceIndexes)
+        defer { byLength.deallocate() }
+        let byDistance = byLength + DeflateToken.lengthIndexes
+        for byte in 0..<256 { byLength[byte] = (UInt32(literals.codes[byte]), 0, 0, literals.lengths[byte]) }
+        // The last symbol overwrites the entry for a length of 258, which the one before it can also express.
+        for (slot, extraBits) in DeflateTables.lengthBits.enumerated() {
+            let (code, bits) = (UInt32(literals.codes[257 + slot]), literals.lengths[257 + slot])
+            let first = byLength + (256 + DeflateTables.lengthBase[slot] - 3)
+            for extra in 0..<UInt32(1) << extraBits {
+                first[Int(extra)] = (code | extra &<< bits, 0, 0, bits + extraBits)
             }
-            let length = Int(DeflateTables.lengthSlots[token.lengthLess3])
-            write(257 + length, literals)
-            write(
-                UInt64(token.lengthLess3 + 3 - DeflateTables.lengthBase[length]),
-                Int(DeflateTables.lengthBits[length]))
-            let distance = DeflateTables.slot(ofDistance: token.distanceLess1)
-            write(distance, distances)
-            write(
-                UInt64(Int(token.distanceLess1) + 1 - DeflateTables.distanceBase[distance]),
-                Int(DeflateTables.distanceBits[distance]))
         }
+        byDistance[0] = (0, 0, 0, 0)
+        for (slot, extraBits) in DeflateTables.distanceBits.enumerated() {
+            let bits = distances.lengths[slot]
+            byDistance[slot + 1] = (UInt32(distances.codes[slot]), 1 << extraBits - 1, bits, bits + extraBits)
+        }
+        tokens.withUnsafeBufferPointer { tokens in
+            write(each: tokens) { token in
+                let (length, distance) = (byLength[token.lengthIndex], byDistance[token.distanceIndex])
+                let extra = token.distanceLess1 & UInt32(distance.extraMask)
+                let second = UInt64(distance.code | extra &<< UInt32(distance.codeBits))
+                return (
+                    UInt64(length.code) | second &<< UInt64(length.bits), UInt64(length.bits &+ distance.bits)
+                )
+            }
+        }
+    }
+
+    mutating func write(literals: UnsafeBufferPointer<UInt8>, _ table: CodeTable) {
+        write(each: literals) { (UInt64(table.codes[Int($0)]), UInt64(table.lengths[Int($0)])) }
     }
 
     /// Writes the header of a dynamic block.

@@ -41,12 +41,11 @@ struct CodeTable: Hashable {
     }
 
     static func reversed(_ code: UInt16, bits: Int) -> UInt16 {
-        var (result, rest) = (UInt16(0), code)
-        for _ in 0..<bits {
-            result = result << 1 | rest & 1
-            rest >>= 1
-        }
-        return result
+        var result = code.byteSwapped
+        result = (result & 0x0f0f) << 4 | result >> 4 & 0x0f0f
+        result = (result & 0x3333) << 2 | result >> 2 & 0x3333
+        result = (result & 0x5555) << 1 | result >> 1 & 0x5555
+        return UInt16(truncatingIfNeeded: Int(result) &>> (16 &- bits))
     }
 
     /// Returns the number of bits needed to encode symbols with the given counts.

@@ -131,8 +131,7 @@ package struct RunRebuilder {
             return encoded.bytes
         case .predicted(let level, let corrections):
             var sink = BitWriter(partial: run.start.partial, bits: run.start.bits)
-            try blocks.write(
-                corrections, TokenPredictor(level: level, bytes, from: run.history), bytes, to: &sink)
+            try blocks.write(corrections, level: level, bytes, from: run.history, to: &sink)
             return sink.drain()
         }
     }

@@ -30,28 +30,7 @@ package enum DeflateTables {
     /// Maps a distance minus 1 to its index in `distanceBase`.
     @inline(__always)
     package static func slot(ofDistance less: UInt32) -> Int {
-        if less < 4 { return Int(less) }
-        let top = 31 - less.leadingZeroBitCount
-        return 2 * top + Int(less >> UInt32(top - 1) & 1)
+        let extraBits = 30 &- (less | 2).leadingZeroBitCount
+        return 2 &* extraBits &+ Int(less) &>> extraBits
     }
-}
-
-/// A literal or a match. A match has bit 31 set, followed by its length minus 3 and its distance minus 1.
-struct DeflateToken {
-    let value: UInt32
-
-    @inline(__always)
-    init(literal: UInt8) { value = UInt32(literal) }
-
-    @inline(__always)
-    init(length: Int, distance: Int) {
-        value =
-            1 << 31 | UInt32(truncatingIfNeeded: length - 3) << 16 | UInt32(truncatingIfNeeded: distance - 1)
-    }
-
-    @inline(__always) var isMatch: Bool { value >> 31 == 1 }
-    @inline(__always) var lengthLess3: Int { Int(value >> 16 & 0xff) }
-    @inline(__always) var distanceLess1: UInt32 { value & 0xffff }
-    /// The number of uncompressed bytes that the token stands for.
-    @inline(__always) var length: Int { isMatch ? lengthLess3 + 3 : 1 }
 }

@@ -42,7 +42,7 @@ struct GoBlockWriter {
         let size = findCodes()
         if (uncompressed.count + 5) * 8 < size + size >> 4 { return sink.store(uncompressed) }
         sink.write(header, lengths.table, listed: counts.listed)
-        for byte in uncompressed { sink.write(Int(byte), literals.table) }
+        sink.write(literals: uncompressed, literals.table)
         sink.write(DeflateTables.endOfBlock, literals.table)
     }
 

@@ -1,7 +1,7 @@
 /// Reproduces levels 4 to 9 of Go's `compress/flate` before 1.27.
 final class GoChainEncoder: ExactEncoder {
     let margin = 33 << 10
-    static let blockTokens = 16_384
+    static let blockTokens = GoChains.blockTokens
 
     private let chains: GoChains
     private var writer = GoBlockWriter()
@@ -27,12 +27,12 @@ final class GoChainEncoder: ExactEncoder {
             (state.length, state.distance, state.isPending) = (pending.length, pending.distance, true)
         }
         var base = Int(SlidingBase.base(at: mark.uncompressed, total: window.total) - window.start)
-        chains.restart(at: state.position, bytes, total: total)
+        chains.restart(at: state.position)
         var blockStart = state.end
         while state.position < total {
             let continues = chains.run(
                 bytes, available: window.bytes.count, total: total, from: &state, into: &tokens,
-                limit: Self.blockTokens, base: &base)
+                base: &base)
             if !continues { return nil }
             guard tokens.count == Self.blockTokens else { break }
             flush(bytes, blockStart, state.end, base)

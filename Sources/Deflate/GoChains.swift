@@ -16,6 +16,7 @@ final class GoChains {
         8: Effort(lazy: 128, nice: 258, chain: 1024), 9: Effort(lazy: 258, nice: 258, chain: 4096),
     ]
 
+    static let blockTokens = 16_384
     private static let longest = 258
     /// The window slides when the lookahead is shorter than this.
     private static let ahead = longest + 4
@@ -34,78 +35,90 @@ final class GoChains {
     }
 
     private let effort: Effort
-    private let positions: HashChains<GoPositionHash>
+    private let positions: RankedChains<GoPositionHash>
+    private let buffer: TokenBuffer
+    /// The first position that is not in the hash chains yet.
+    private var inserted = 0
 
     /// Returns nil for a level that uses another algorithm.
     init?(level: Int) {
         guard let effort = Self.efforts[level] else { return nil }
         self.effort = effort
         // Allocate after the guard, because a failed initializer does not run `deinit`.
-        positions = HashChains()
+        positions = RankedChains()
+        buffer = TokenBuffer(capacity: Self.blockTokens)
     }
 
-    deinit { positions.free() }
+    deinit {
+        positions.free()
+        buffer.free()
+    }
 
-    /// Rebuilds the hash chains to restart at `position`.
-    /// - Parameter total: The length of the stream from the start of the window.
-    func restart(at position: Int, _ bytes: UnsafePointer<UInt8>, total: Int) {
+    /// Clears the hash chains to restart at `position`.
+    func restart(at position: Int) {
         positions.clear()
-        positions.noteAll(before: position, end: total - 3, bytes)
+        inserted = max(0, position - MatchLimits.farthest)
     }
 
-    /// Emits tokens until there are `limit` of them, the stream ends, or a token boundary at or after `goal`
-    /// is reached.
+    /// Appends `blockTokens` tokens, or fewer if the stream ends.
     /// - Parameters:
     ///   - available: The number of bytes in the window.
+    ///   - total: The length of the stream from the start of the window.
     ///   - base: The start of the encoder's sliding window.
     /// - Returns: False if more input is needed.
     func run(
         _ bytes: UnsafePointer<UInt8>, available: Int, total: Int, from state: inout State,
-        into tokens: inout [DeflateToken], limit: Int, goal: Int = .max, base kept: inout Int
+        into tokens: inout [DeflateToken], base: inout Int
     ) -> Bool {
-        var (position, length, distance) = (state.position, state.length, state.distance)
-        var (isPending, base) = (state.isPending, kept)
-        defer {
-            state = State(position: position, length: length, distance: distance, isPending: isPending)
-            kept = base
+        var buffer = buffer
+        let end = total == available ? total : min(total, available - Self.ahead + 1)
+        while state.position < total, buffer.count < Self.blockTokens {
+            base = SlidingBase.moved(base, at: state.position, total: total)
+            guard state.position < end else { return false }
+            let stop = min(
+                end, state.position + RankedChains<GoPositionHash>.batch,
+                SlidingBase.nextMove(base, total: total))
+            let needed = min(max(stop, state.position) + Self.longest, min(available, total) - 3)
+            positions.insert(from: inserted, to: needed, bytes)
+            inserted = max(inserted, needed)
+            match(bytes, from: &state, to: stop, floor: max(0, base), total: total, into: &buffer)
         }
-        while position < total {
-            base = SlidingBase.moved(base, at: position, total: total)
-            guard position + Self.ahead <= available || total == available else { return false }
-            let left = total - position
-            let (lengthBefore, distanceBefore) = (length, distance)
-            length = 3
-            distance = 0
-            if left > 3 {
-                let candidate = positions.note(position, bytes)
-                let lowest = max(base, position - MatchLimits.farthest)
-                if candidate >= lowest, candidate >= 0, left > lengthBefore, lengthBefore < effort.lazy {
-                    (length, distance) = positions.search(
-                        bytes, position, candidate, lowest: lowest, room: min(left, Self.longest),
-                        nice: effort.nice, tries: effort.chain)
-                }
-            }
-            if lengthBefore > 3, length <= lengthBefore {
-                tokens.append(DeflateToken(length: lengthBefore, distance: distanceBefore))
-                let end = position + lengthBefore - 1
-                position += 1
-                let noted = min(end, total - 3)
-                while position < noted {
-                    positions.note(position, bytes)
-                    position += 1
-                }
-                position = end
-                isPending = false
-                (length, distance) = (3, 0)
-            } else {
-                let isFirst = !isPending
-                if isPending { tokens.append(DeflateToken(literal: bytes[position - 1])) }
-                position += 1
-                isPending = true
-                if isFirst { continue }
-            }
-            if tokens.count >= limit || position >= goal { return true }
-        }
+        tokens += buffer.tokens
         return true
+    }
+
+    /// Examines at least one position, and continues until `stop` or the end of the block.
+    @inline(never)
+    private func match(
+        _ bytes: UnsafePointer<UInt8>, from state: inout State, to stop: Int, floor: Int, total: Int,
+        into buffer: inout TokenBuffer
+    ) {
+        var (position, length, distance) = (state.position, state.length, state.distance)
+        var (isPending, tokens) = (state.isPending, buffer)
+        let (positions, effort) = (positions, effort)
+        repeat {
+            let room = min(total &- position, Self.longest)
+            var next = (length: 3, distance: 0)
+            if length < min(room, effort.lazy) {
+                let found = positions.search(
+                    bytes, at: position, longerThan: length,
+                    lowest: max(floor, position &- MatchLimits.farthest),
+                    room: room, nice: effort.nice, tries: effort.chain)
+                // A 4-byte match is worthwhile only at a short distance.
+                if found.distance > 0, found.length > 4 || found.distance <= 4096 { next = found }
+            }
+            if length > 3, next.distance == 0 {
+                tokens.append(DeflateToken(length: length, distance: distance))
+                position &+= length &- 1
+                isPending = false
+            } else {
+                if isPending { tokens.append(DeflateToken(literal: bytes[position &- 1])) }
+                position &+= 1
+                isPending = true
+            }
+            (length, distance) = next
+        } while position < stop && tokens.count < Self.blockTokens
+        state = State(position: position, length: length, distance: distance, isPending: isPending)
+        buffer = tokens
     }
 }

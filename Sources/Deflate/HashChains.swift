@@ -1,14 +1,8 @@
-/// The function with which an encoder hashes the four bytes at a position.
-protocol PositionHash {
-    /// Returns a 17-bit hash.
-    static func hash(_ at: UnsafePointer<UInt8>) -> Int
-}
-
 /// Hash chains that link each position to the latest earlier position whose four bytes have the same hash.
 ///
 /// Positions are relative to the start of a window of uncompressed bytes. The owner must call `free`.
 struct HashChains<Hash: PositionHash> {
-    private static var headCount: Int { 1 << 17 }
+    private static var headCount: Int { 1 << Hash.bits }
 
     /// The latest position for each hash, and the previous position with the same hash for each position. -1
     /// means none.
@@ -70,24 +64,6 @@ struct HashChains<Hash: PositionHash> {
             if one != another, one >= lowest || another >= lowest { return false }
         }
         return true
-    }
-}
-
-/// The hash of Go's `compress/flate` before 1.27.
-enum GoPositionHash: PositionHash {
-    @inline(__always)
-    static func hash(_ at: UnsafePointer<UInt8>) -> Int {
-        let value = UInt32(bigEndian: UnsafeRawPointer(at).loadUnaligned(as: UInt32.self))
-        return Int((value &* 0x1e35_a7bd) >> 15)
-    }
-}
-
-/// The hash of klauspost/compress, and of Go from 1.27 on.
-enum KlauspostPositionHash: PositionHash {
-    @inline(__always)
-    static func hash(_ at: UnsafePointer<UInt8>) -> Int {
-        let value = UInt32(littleEndian: UnsafeRawPointer(at).loadUnaligned(as: UInt32.self))
-        return Int((value &* 2_654_435_761) >> 15)
     }
 }
 

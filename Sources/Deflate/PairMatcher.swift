@@ -56,27 +56,27 @@ final class PairMatcher: BlockMatcher {
         @inline(__always)
         func length(_ position: Int, _ from: Int) -> Int {
             4
-                + MatchLength.of(
+                &+ MatchLength.of(
                     bytes + from + 4, bytes + position + 4,
-                    min(PairMatcher.longestLook - 4, end - position - 4))
+                    min(PairMatcher.longestLook &- 4, end &- position &- 4))
         }
 
         @inline(__always)
         func wholeLength(_ position: Int, _ from: Int) -> Int {
-            MatchLength.of(bytes + from, bytes + position, end - position)
+            MatchLength.of(bytes + from, bytes + position, end &- position)
         }
 
         @inline(__always)
         func matches(_ value: UInt64, _ position: Int, _ from: Int) -> Bool {
-            position - from < MatchLimits.farthest && LookaheadBytes.match4(value, at: from, bytes)
+            position &- from < MatchLimits.farthest && LookaheadBytes.match4(value, at: from, bytes)
         }
     }
 
     func match(
-        _ range: Range<Int>, of bytes: UnsafePointer<UInt8>, floor: Int, into tokens: inout [DeflateToken]
+        _ range: Range<Int>, of bytes: UnsafePointer<UInt8>, floor: Int, into tokens: inout TokenBuffer
     ) {
         let block = Block(
-            bytes: bytes, end: range.upperBound, limit: range.upperBound - MatchLimits.tail, floor: floor)
+            bytes: bytes, end: range.upperBound, limit: range.upperBound &- MatchLimits.tail, floor: floor)
         var written = range.lowerBound
         var value = LookaheadBytes.load(bytes, written)
         var position = written
@@ -88,35 +88,35 @@ final class PairMatcher: BlockMatcher {
             if match.length == 0 {
                 match.length = block.wholeLength(match.position, match.from)
             } else if match.length == Self.longestLook {
-                match.length += block.wholeLength(match.position + match.length, match.from + match.length)
+                match.length &+= block.wholeLength(match.position &+ match.length, match.from &+ match.length)
             }
             lookBehind(&match, block)
             while match.from > floor, match.position > written,
-                bytes[match.from - 1] == bytes[match.position - 1]
+                bytes[match.from &- 1] == bytes[match.position &- 1]
             {
-                match.position -= 1
-                match.from -= 1
-                match.length += 1
+                match.position &-= 1
+                match.from &-= 1
+                match.length &+= 1
             }
-            distance = match.position - match.from
-            tokens.append(written..<match.position, of: bytes)
+            distance = match.position &- match.from
+            tokens.append(written..<match.position, of: bytes, end: block.end)
             tokens.append(length: match.length, distance: distance)
-            position = match.position + match.length
+            position = match.position &+ match.length
             written = position
-            if found.next >= position { position = found.next + 1 }
+            if found.next >= position { position = found.next &+ 1 }
             if isThorough {
                 noteMost(after: found.next, to: position, block)
                 if position >= block.limit { break }
                 value = LookaheadBytes.load(bytes, position)
             } else {
                 if position >= block.limit { break }
-                noteSome(from: position - match.length + 1, to: position, bytes)
-                let before = LookaheadBytes.load(bytes, position - 1)
-                note(position - 1, before)
+                noteSome(from: position &- match.length &+ 1, to: position, bytes)
+                let before = LookaheadBytes.load(bytes, position &- 1)
+                note(position &- 1, before)
                 value = before >> 8
             }
         }
-        if !tokens.isEmpty { tokens.append(written..<block.end, of: bytes) }
+        if tokens.count > 0 { tokens.append(written..<block.end, of: bytes, end: block.end) }
     }
 
     /// Returns the next match and the position that would have been examined after it, or nil at the end of
@@ -129,7 +129,7 @@ final class PairMatcher: BlockMatcher {
         var next = start
         while true {
             let position = next
-            next = position + 1 + (position - written) >> skipShift
+            next = position &+ 1 &+ (position &- written) &>> skipShift
             if next > block.limit { return nil }
             let (shortSlot, longSlot) = (LookaheadBytes.hash4(value), LookaheadBytes.hash7(value))
             let (near, latest, before) = (short[shortSlot], long[longSlot], longBefore[longSlot])
@@ -137,7 +137,7 @@ final class PairMatcher: BlockMatcher {
             short[shortSlot] = position
             longBefore[longSlot] = latest
             long[longSlot] = position
-            if position - latest < MatchLimits.farthest {
+            if position &- latest < MatchLimits.farthest {
                 if LookaheadBytes.match4(value, at: latest, block.bytes) {
                     note(next, following)
                     var match = Match(position: position, from: latest)
@@ -171,6 +171,7 @@ final class PairMatcher: BlockMatcher {
         _ match: inout Match, _ value: UInt64, _ next: Int, _ following: UInt64, _ candidates: (Int, Int),
         _ distance: Int, _ block: Block
     ) {
+        @inline(__always)
         func replaceIfLonger(_ position: Int, _ from: Int) -> Bool {
             let length = block.length(position, from)
             guard length > match.length else { return false }
@@ -179,14 +180,14 @@ final class PairMatcher: BlockMatcher {
         }
         if isThorough {
             // Try the distance of the previous match.
-            let from = match.position + 1 - distance
+            let from = match.position &+ 1 &- distance
             if LookaheadBytes.match4(value >> 8, at: from, block.bytes),
-                replaceIfLonger(match.position + 1, from)
+                replaceIfLonger(match.position &+ 1, from)
             {
                 return
             }
         }
-        guard next - candidates.0 < MatchLimits.farthest else { return }
+        guard next &- candidates.0 < MatchLimits.farthest else { return }
         if LookaheadBytes.match4(following, at: candidates.0, block.bytes),
             replaceIfLonger(next, candidates.0),
             !isThorough
@@ -200,18 +201,21 @@ final class PairMatcher: BlockMatcher {
     @inline(__always)
     private func lookBehind(_ match: inout Match, _ block: Block) {
         let skipped = 2
-        let end = match.position + match.length
+        let end = match.position &+ match.length
         guard end < block.limit, isThorough || match.length < 30 else { return }
         let slot = LookaheadBytes.hash7(LookaheadBytes.load(block.bytes, end))
-        let position = match.position + skipped
+        let position = match.position &+ skipped
+        @inline(__always)
         func look(at candidate: Int) {
-            let from = candidate - match.length + skipped
-            guard from >= block.floor, position > from, position - from < MatchLimits.farthest else { return }
+            let from = candidate &- match.length &+ skipped
+            guard from >= block.floor, position > from, position &- from < MatchLimits.farthest else {
+                return
+            }
             let length = block.wholeLength(position, from)
             if length > match.length { match = Match(position: position, from: from, length: length) }
         }
         let (latest, before) = (long[slot], longBefore[slot])
-        guard end - latest < MatchLimits.farthest else { return }
+        guard end &- latest < MatchLimits.farthest else { return }
         look(at: latest)
         if isThorough { look(at: before) }
     }
@@ -219,15 +223,15 @@ final class PairMatcher: BlockMatcher {
     /// Inserts every third position of a match, as level 5 does.
     @inline(__always)
     private func noteSome(from start: Int, to end: Int, _ bytes: UnsafePointer<UInt8>) {
-        guard start < end - 1 else { return }
+        guard start < end &- 1 else { return }
         let first = LookaheadBytes.load(bytes, start)
         note(start, first)
-        noteLong(start + 1, first >> 8)
-        short[LookaheadBytes.hash4(first >> 16)] = start + 2
-        for position in stride(from: start + 4, to: end - 1, by: 3) {
+        noteLong(start &+ 1, first >> 8)
+        short[LookaheadBytes.hash4(first >> 16)] = start &+ 2
+        for position in stride(from: start &+ 4, to: end &- 1, by: 3) {
             let value = LookaheadBytes.load(bytes, position)
             noteLong(position, value)
-            short[LookaheadBytes.hash4(value >> 8)] = position + 1
+            short[LookaheadBytes.hash4(value >> 8)] = position &+ 1
         }
     }
 
@@ -235,15 +239,15 @@ final class PairMatcher: BlockMatcher {
     @inline(__always)
     private func noteMost(after start: Int, to end: Int, _ block: Block) {
         if end >= block.limit {
-            for position in stride(from: start + 1, to: block.end - 8, by: 2) {
+            for position in stride(from: start &+ 1, to: block.end &- 8, by: 2) {
                 note(position, LookaheadBytes.load(block.bytes, position))
             }
             return
         }
-        for position in stride(from: start + 1, to: end - 1, by: 2) {
+        for position in stride(from: start &+ 1, to: end &- 1, by: 2) {
             let value = LookaheadBytes.load(block.bytes, position)
             note(position, value)
-            noteLong(position + 1, value >> 8)
+            noteLong(position &+ 1, value >> 8)
         }
     }
 }

@@ -1,3 +1,5 @@
+import Support
+
 /// An optimal length-limited prefix code, with ties broken as in the deflate encoders written in Go.
 ///
 /// The lengths come from the package-merge (coin collector) algorithm (Larmore and Hirschberg, JACM 1990).
@@ -10,16 +12,10 @@ struct PrefixCode {
 
     /// The symbols in use, sorted by frequency and then by value.
     private var order: [UInt32] = []
-    /// The weights of the pairs in the current row, and of the pairs that it passes to the next.
-    private var pairs: [UInt32] = []
-    private var nextPairs: [UInt32] = []
-    /// For each row, whether each item is a symbol rather than a pair.
-    private var isSymbol: [[Bool]]
 
     init(symbols: Int) {
         table = CodeTable(symbols: symbols)
         lengths = Array(repeating: 0, count: symbols)
-        isSymbol = Array(repeating: [], count: 15)
     }
 
     /// Rebuilds the code for the given frequencies.
@@ -41,34 +37,41 @@ struct PrefixCode {
     }
 
     private mutating func setLengths(rows: Int) {
-        let count = order.count
-        pairs.removeAll(keepingCapacity: true)
+        let (count, width) = (order.count, 2 * order.count)
+        // The weights of the symbols and of the pairs, each followed by a sentinel, and of the items in a row.
+        let symbols = UnsafeMutablePointer<UInt32>.allocate(capacity: (3 + rows) * width)
+        defer { symbols.deallocate() }
+        let (pairs, merged) = (symbols + width, symbols + 2 * width)
+        // For each row, the number of symbols before each item.
+        var taken = merged
+        for index in 0..<count { symbols[index] = order[index] >> 9 }
+        (symbols[count], pairs[0]) = (.max, .max)
+        // A row begins like the one below it, until it reaches the first pair that has changed.
+        var (pairCount, unchanged) = (0, 0)
         for row in 0..<rows {
-            isSymbol[row].removeAll(keepingCapacity: true)
-            nextPairs.removeAll(keepingCapacity: true)
-            var (symbol, pair, held) = (0, 0, UInt32.max)
-            let items = min(count + pairs.count, 2 * count - 2)
-            for _ in 0..<items {
-                let takesSymbol = pair == pairs.count || symbol < count && order[symbol] >> 9 < pairs[pair]
-                let weight = takesSymbol ? order[symbol] >> 9 : pairs[pair]
-                if takesSymbol { symbol += 1 } else { pair += 1 }
-                isSymbol[row].append(takesSymbol)
-                if held == .max {
-                    held = weight
-                } else {
-                    nextPairs.append(held + weight)
-                    held = .max
-                }
+            taken += width
+            if row == 0 { taken[0] = 0 } else { taken.update(from: taken - width, count: unchanged + 1) }
+            let items = min(count + pairCount, width - 2)
+            var symbol = Int(taken[unchanged])
+            for item in unchanged..<items {
+                let (single, pair) = (symbols[symbol], pairs[item &- symbol])
+                merged[item] = min(single, pair)
+                symbol &+= single < pair ? 1 : 0
+                taken[item &+ 1] = UInt32(truncatingIfNeeded: symbol)
             }
-            swap(&pairs, &nextPairs)
+            var same = unchanged / 2
+            while same < pairCount, pairs[same] == merged[2 * same] + merged[2 * same + 1] { same += 1 }
+            pairCount = items / 2
+            for pair in same..<pairCount { pairs[pair] = merged[2 &* pair] &+ merged[2 &* pair &+ 1] }
+            pairs[pairCount] = .max
+            unchanged = (0..<items).partitioningIndex { $0 - Int(taken[$0]) >= same }
         }
         // Each row that takes a symbol makes its code one bit longer; the rarest symbols are taken by the most rows.
-        var items = 2 * count - 2
-        for row in stride(from: rows - 1, through: 0, by: -1) {
-            var symbols = 0
-            for item in 0..<items where isSymbol[row][item] { symbols += 1 }
-            for index in 0..<symbols { lengths[Int(order[index] & 0x1ff)] += 1 }
-            items = 2 * (items - symbols)
+        var (items, longer) = (width - 2, count)
+        for length in 0...rows {
+            let symbols = length < rows ? Int(taken[items]) : 0
+            for index in symbols..<longer { lengths[Int(order[index] & 0x1ff)] = UInt8(length) }
+            (items, longer, taken) = (2 * (items - symbols), symbols, taken - width)
         }
     }
 

@@ -123,7 +123,7 @@ struct ReusingBlockWriter {
             headerSize = header.size(lengths.table)
             isForLiterals = true
         }
-        for byte in uncompressed { sink.write(Int(byte), literals.table) }
+        sink.write(literals: uncompressed, literals.table)
         if isFlushed { endBlock() }
     }
 

@@ -86,7 +86,8 @@ package struct RunFinder {
         for length in isFirstRun ? [1, Self.runLength] : [Self.runLength]
         where !isLast && next.uncompressed < position + length {
             guard let run = exact.encode(window, from: &next, to: position + length),
-                packed.dropFirst(count).starts(with: run.bytes)
+                let original = packed.baseAddress, run.bytes.count <= packed.count - count,
+                MatchLength.of(original + count, run.bytes, run.bytes.count) == run.bytes.count
             else { return nil }
             (count, isLast) = (count + run.bytes.count, run.isLast)
         }
@@ -133,8 +134,9 @@ package struct RunFinder {
         var best: (level: Int, corrections: [UInt8])?
         for (index, level) in levels.enumerated() where !levels[..<index].contains(level) {
             let limit = best.map { $0.corrections.count - 1 } ?? min(budget, DeflateRun.correctionsLimit)
-            let predictor = TokenPredictor(level: level, bytes, from: history)
-            if let found = blocks.corrections(of: parsed.blocks, predictor, budget: limit) {
+            if let found = blocks.corrections(
+                of: parsed.blocks, level: level, bytes, from: history, budget: limit)
+            {
                 best = (level, found)
             }
         }

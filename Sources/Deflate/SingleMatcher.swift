@@ -10,7 +10,7 @@ final class SingleMatcher: BlockMatcher {
     }
 
     func match(
-        _ block: Range<Int>, of bytes: UnsafePointer<UInt8>, floor: Int, into tokens: inout [DeflateToken]
+        _ block: Range<Int>, of bytes: UnsafePointer<UInt8>, floor: Int, into tokens: inout TokenBuffer
     ) {
         let limit = block.upperBound - MatchLimits.tail
         var (position, written) = (block.lowerBound, block.lowerBound)
@@ -58,7 +58,7 @@ final class SingleMatcher: BlockMatcher {
                     position -= 1
                     length += 1
                 }
-                tokens.append(written..<position, of: bytes)
+                tokens.append(written..<position, of: bytes, end: block.upperBound)
                 tokens.append(length: length, distance: distance)
                 position += length
                 written = position
@@ -83,6 +83,6 @@ final class SingleMatcher: BlockMatcher {
                 }
             }
         }
-        if !tokens.isEmpty { tokens.append(written..<block.upperBound, of: bytes) }
+        if tokens.count > 0 { tokens.append(written..<block.upperBound, of: bytes, end: block.upperBound) }
     }
 }

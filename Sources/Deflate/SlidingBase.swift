@@ -18,6 +18,11 @@ enum SlidingBase {
     static func moved(_ base: Int, at position: Int, total: Int) -> Int {
         position - base > 2 * step - ahead && total > base + 2 * step ? base + step : base
     }
+
+    /// Returns the first position at which the window slides on from `base`.
+    static func nextMove(_ base: Int, total: Int) -> Int {
+        total > base + 2 * step ? base + 2 * step - ahead + 1 : .max
+    }
 }
 
 /// Computes the length of the common prefix at two positions.
@@ -26,17 +31,17 @@ public enum MatchLength {
     public static func of(_ left: UnsafePointer<UInt8>, _ right: UnsafePointer<UInt8>, _ room: Int) -> Int {
         var count = 0
         let (left, right) = (UnsafeRawPointer(left), UnsafeRawPointer(right))
-        while count + 8 <= room {
+        while count &+ 8 <= room {
             let difference =
                 left.loadUnaligned(fromByteOffset: count, as: UInt64.self)
                 ^ right.loadUnaligned(fromByteOffset: count, as: UInt64.self)
-            if difference != 0 { return count + UInt64(littleEndian: difference).trailingZeroBitCount / 8 }
-            count += 8
+            if difference != 0 { return count &+ UInt64(littleEndian: difference).trailingZeroBitCount >> 3 }
+            count &+= 8
         }
         while count < room,
             left.load(fromByteOffset: count, as: UInt8.self)
                 == right.load(fromByteOffset: count, as: UInt8.self)
-        { count += 1 }
+        { count &+= 1 }
         return count
     }
 }

@@ -15,14 +15,22 @@ struct SymbolCounts {
     /// Counts the tokens and one end-of-block symbol.
     mutating func count(_ tokens: [DeflateToken]) {
         clear()
+        let size = DeflateToken.lengthIndexes + DeflateToken.distanceIndexes
+        let byLength = UnsafeMutablePointer<UInt32>.allocate(capacity: size)
+        defer { byLength.deallocate() }
+        byLength.initialize(repeating: 0, count: size)
+        let byDistance = byLength + DeflateToken.lengthIndexes
         for token in tokens {
-            if token.isMatch {
-                literals[257 + Int(DeflateTables.lengthSlots[token.lengthLess3])] += 1
-                distances[DeflateTables.slot(ofDistance: token.distanceLess1)] += 1
-            } else {
-                literals[Int(token.value)] += 1
+            byLength[token.lengthIndex] &+= 1
+            byDistance[token.distanceIndex] &+= 1
+        }
+        literals.withUnsafeMutableBufferPointer { literals in
+            literals.baseAddress?.update(from: byLength, count: 256)
+            for (index, slot) in DeflateTables.lengthSlots.enumerated() {
+                literals[257 + Int(slot)] &+= byLength[256 + index]
             }
         }
+        for slot in distances.indices { distances[slot] = byDistance[slot + 1] }
         for slot in DeflateTables.lengthBits.indices {
             furtherBits += Int(literals[257 + slot]) * Int(DeflateTables.lengthBits[slot])
         }

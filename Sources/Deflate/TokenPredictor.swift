@@ -1,6 +1,13 @@
 /// Predicts the next token of a stream from zlib or one of its relatives, such as GNU gzip, pigz and Info-ZIP. They
 /// search for matches in the same way, and differ in where they end blocks.
-final class TokenPredictor {
+struct TokenPredictor {
+    /// The hash chains, which one predictor after another can use.
+    final class Tables {
+        fileprivate let chains = RankedChains<ZlibPositionHash>()
+
+        deinit { chains.free() }
+    }
+
     static let levels = 1...9
     /// The number of bytes before a position that influence its prediction.
     static let history = 32 << 10
@@ -17,8 +24,7 @@ final class TokenPredictor {
     private let effort: (good: Int, lazy: Int, nice: Int, chain: Int)
     private let isLazy: Bool
     private let bytes: UnsafeBufferPointer<UInt8>
-    private let heads = UnsafeMutablePointer<Int32>.allocate(capacity: history)
-    private let links = UnsafeMutablePointer<Int32>.allocate(capacity: history)
+    private let chains: RankedChains<ZlibPositionHash>
     /// The first position that is not in the hash chains yet.
     private var inserted: Int
     /// The match that made the last prediction a literal.
@@ -26,20 +32,17 @@ final class TokenPredictor {
     /// The position of the next token.
     private(set) var position: Int
 
-    /// - Parameter bytes: the history, and the bytes to predict. They must outlive the predictor.
-    init(level: Int, _ bytes: UnsafeBufferPointer<UInt8>, from start: Int) {
+    /// - Parameter bytes: the history, and the bytes to predict. They and `tables` must outlive the predictor.
+    init(level: Int, _ bytes: UnsafeBufferPointer<UInt8>, from start: Int, _ tables: Tables) {
         (effort, isLazy) = (Self.efforts[level - 1], level > 3)
         (self.bytes, position, inserted) = (bytes, start, max(0, start - Self.history))
-        heads.initialize(repeating: 0, count: Self.history)
-    }
-
-    deinit {
-        heads.deallocate()
-        links.deallocate()
+        chains = tables.chains
+        chains.clear()
     }
 
     /// - Precondition: `position` is before the end of the bytes.
-    func predict() -> DeflateToken {
+    @inline(__always)
+    mutating func predict() -> DeflateToken {
         let match = deferred.position == position ? deferred.match : search(at: position, longerThan: 2)
         guard match.length >= 3 else { return DeflateToken(literal: bytes[position]) }
         if isLazy, match.length < effort.lazy {
@@ -53,45 +56,33 @@ final class TokenPredictor {
     }
 
     /// Moves past the token that is actually in the stream.
-    func advance(over token: DeflateToken) {
+    @inline(__always)
+    mutating func advance(over token: DeflateToken) {
         position += token.length
         if !isLazy, token.length > effort.lazy { inserted = position }
     }
 
     /// Moves past a stored block.
-    func skip(_ count: Int) { position += count }
+    mutating func skip(_ count: Int) { position += count }
 
     @inline(__always)
-    private func search(at position: Int, longerThan shortest: Int) -> Match {
+    private mutating func search(at position: Int, longerThan shortest: Int) -> Match {
         let room = min(bytes.count - position, 258)
         guard room > shortest, let bytes = bytes.baseAddress else { return (0, 0) }
-        let (mask, heads, links) = (Self.history - 1, heads, links)
-        var next = inserted
-        while next <= position {
-            let hash = (Int(bytes[next]) << 10 ^ Int(bytes[next + 1]) << 5 ^ Int(bytes[next + 2])) & mask
-            links[next & mask] = heads[hash]
-            heads[hash] = Int32(truncatingIfNeeded: next)
-            next += 1
+        // Levels 1 to 3 leave out positions depending on the tokens, so they cannot insert ahead.
+        if inserted < position &+ room &- 2 {
+            let end =
+                isLazy
+                ? min(position + RankedChains<ZlibPositionHash>.batch, self.bytes.count - 2) : position + 1
+            chains.insert(from: inserted, to: end, bytes)
+            inserted = end
         }
-        inserted = next
-        var candidate = Int(links[position & mask])
-        // zlib never matches the first position of a stream.
-        guard candidate > 0, position - candidate <= Self.reach else { return (0, 0) }
-        let (here, lowest, nice) = (bytes + position, max(0, position - Self.reach), min(effort.nice, room))
-        var best: Match = (shortest, 0)
-        var tries = shortest >= effort.good ? effort.chain >> 2 : effort.chain
-        repeat {
-            let there = bytes + candidate
-            if there[best.length] == here[best.length], there[best.length - 1] == here[best.length - 1] {
-                let length = MatchLength.of(there, here, room)
-                if length > best.length {
-                    best = (length, position - candidate)
-                    if length >= nice { break }
-                }
-            }
-            candidate = Int(links[candidate & mask])
-            tries -= 1
-        } while candidate > lowest && tries > 0
+        // Only the first candidate may be at the full reach, and zlib never matches the first position of a stream.
+        let farthest = position &- Self.reach
+        let lowest = max(1, chains.before(position) == farthest ? farthest : farthest &+ 1)
+        let best = chains.search(
+            bytes, at: position, longerThan: shortest, lowest: lowest, room: room, nice: effort.nice,
+            tries: shortest >= effort.good ? effort.chain >> 2 : effort.chain, isComplete: isLazy)
         let isTooFar = isLazy && best.length == 3 && best.distance > 4096
         return best.distance == 0 || isTooFar ? (0, 0) : best
     }

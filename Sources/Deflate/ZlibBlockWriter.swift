@@ -21,12 +21,23 @@ struct ZlibBlockWriter {
         } else if fixed <= dynamic {
             sink.writeFixedBlock(tokens, isLast: isLast)
         } else {
-            let listed = (literals: literals.last + 1, distances: distances.last + 1)
-            sink.write(header, lengths.table, listed: listed, isLast: isLast)
-            sink.write(tokens, literals.table, distances.table)
-            sink.write(DeflateTables.endOfBlock, literals.table)
+            writeWithCodes(tokens, isLast: isLast)
         }
         if isLast { sink.align() }
+    }
+
+    /// Writes a dynamic block to another writer.
+    mutating func writeDynamic(_ tokens: [DeflateToken], isLast: Bool, to other: inout BitWriter) {
+        findCodes(for: tokens)
+        swap(&sink, &other)
+        writeWithCodes(tokens, isLast: isLast)
+        swap(&sink, &other)
+    }
+
+    private mutating func writeWithCodes(_ tokens: [DeflateToken], isLast: Bool) {
+        sink.write(header, lengths.table, listed: (literals.last + 1, distances.last + 1), isLast: isLast)
+        sink.write(tokens, literals.table, distances.table)
+        sink.write(DeflateTables.endOfBlock, literals.table)
     }
 
     /// Returns the description of the codes in a dynamic block with these tokens, padded with zeros.

@@ -51,8 +51,7 @@ final class ZlibEncoder: ExactEncoder {
 
     @inline(__always)
     private func note(_ position: Int, _ bytes: UnsafePointer<UInt8>) -> Int {
-        let at = bytes + position
-        let hash = (Int(at[0]) << 10 ^ Int(at[1]) << 5 ^ Int(at[2])) & (Self.step - 1)
+        let hash = ZlibPositionHash.hash(bytes + position)
         let before = heads[hash]
         links[position & (Self.step - 1)] = before
         heads[hash] = Int32(truncatingIfNeeded: position)

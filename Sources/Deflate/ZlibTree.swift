@@ -8,79 +8,76 @@ struct ZlibTree {
 
     private let limit: Int
     /// Indexed by node: first the symbols, then the internal nodes.
-    private var weights: [UInt32]
     private var parents: [Int32]
-    private var depths: [UInt8]
     private var bits: [UInt8]
-    private var heap: [Int32] = []
 
     init(symbols: Int, limit: Int) {
         table = CodeTable(symbols: symbols)
         lengths = Array(repeating: 0, count: symbols)
         self.limit = limit
-        weights = Array(repeating: 0, count: 2 * symbols + 2)
         parents = Array(repeating: 0, count: 2 * symbols + 2)
-        depths = Array(repeating: 0, count: 2 * symbols + 2)
         bits = Array(repeating: 0, count: 2 * symbols + 2)
     }
 
-    private func isBefore(_ left: Int32, _ right: Int32) -> Bool {
-        let (a, b) = (weights[Int(left)], weights[Int(right)])
-        return a < b || a == b && depths[Int(left)] <= depths[Int(right)]
+    /// A node in the heap, which is ordered by weight and then by depth.
+    private struct Entry {
+        private let value: Int
+
+        init(node: Int, weight: Int, depth: Int = 0) { value = weight << 24 | depth << 16 | node }
+
+        var node: Int { value & 0xffff }
+        var depth: Int { value >> 16 & 0xff }
+        var weight: Int { value >> 24 }
+
+        func isBefore(_ other: Entry) -> Bool { value <= other.value | 0xffff }
     }
 
-    /// Sifts the node at `index` down the heap.
-    private mutating func sink(_ index: Int) {
+    /// Puts `entry` at `index` and sifts it down the heap.
+    @inline(__always)
+    private static func sink(_ entry: Entry, from index: Int, _ heap: UnsafeMutablePointer<Entry>, count: Int)
+    {
         var index = index
-        let node = heap[index]
-        while 2 * index + 1 < heap.count {
-            var child = 2 * index + 1
-            if child + 1 < heap.count, isBefore(heap[child + 1], heap[child]) { child += 1 }
-            if isBefore(node, heap[child]) { break }
+        while case var child = 2 &* index &+ 1, child < count {
+            if child &+ 1 < count { child &+= heap[child &+ 1].isBefore(heap[child]) ? 1 : 0 }
+            if entry.isBefore(heap[child]) { break }
             heap[index] = heap[child]
             index = child
         }
-        heap[index] = node
+        heap[index] = entry
     }
 
     /// Rebuilds the code for the given frequencies.
     mutating func assign(_ frequencies: [UInt32]) {
-        heap.removeAll(keepingCapacity: true)
-        last = -1
+        let heap = UnsafeMutablePointer<Entry>.allocate(capacity: lengths.count)
+        defer { heap.deallocate() }
+        lengths = Array(repeating: 0, count: lengths.count)
+        var count = 0
         for symbol in lengths.indices {
-            (lengths[symbol], depths[symbol]) = (0, 0)
-            weights[symbol] = frequencies[symbol]
-            if frequencies[symbol] > 0 {
-                heap.append(Int32(symbol))
-                last = symbol
-            }
+            heap[count] = Entry(node: symbol, weight: Int(frequencies[symbol]))
+            count &+= frequencies[symbol] > 0 ? 1 : 0
         }
+        last = count > 0 ? heap[count - 1].node : -1
         // Force at least two codes, so that a single symbol still takes one bit.
-        while heap.count < 2 {
+        while count < 2 {
             let symbol = last < 2 ? last + 1 : 0
             if last < 2 { last = symbol }
-            weights[symbol] = 1
-            heap.append(Int32(symbol))
+            heap[count] = Entry(node: symbol, weight: 1)
+            count += 1
         }
-        for index in stride(from: heap.count / 2 - 1, through: 0, by: -1) { sink(index) }
-        var joined: [Int32] = []
-        var next = Int32(lengths.count)
-        while heap.count > 1 {
-            let first = heap[0]
-            let end = heap.removeLast()
-            heap[0] = end
-            sink(0)
+        for index in (0..<count / 2).reversed() { Self.sink(heap[index], from: index, heap, count: count) }
+        var joined = [Int32](repeating: 0, count: 2 * count - 2)
+        for step in 0..<count - 1 {
+            let (first, next) = (heap[0], lengths.count + step)
+            count -= 1
+            Self.sink(heap[count], from: 0, heap, count: count)
             let second = heap[0]
-            joined += [first, second]
-            weights[Int(next)] = weights[Int(first)] + weights[Int(second)]
-            depths[Int(next)] = max(depths[Int(first)], depths[Int(second)]) + 1
-            parents[Int(first)] = next
-            parents[Int(second)] = next
-            heap[0] = next
-            sink(0)
-            next += 1
+            (joined[2 * step], joined[2 * step + 1]) = (Int32(first.node), Int32(second.node))
+            (parents[first.node], parents[second.node]) = (Int32(next), Int32(next))
+            let parent = Entry(
+                node: next, weight: first.weight + second.weight, depth: max(first.depth, second.depth) + 1)
+            Self.sink(parent, from: 0, heap, count: count)
         }
-        setLengths(root: heap[0], joined)
+        setLengths(root: Int32(heap[0].node), joined)
         table.assign(lengths)
     }
 
