@@ -44,6 +44,7 @@ struct Pacer: Sendable {
     private var carried = 0.0
     /// The link's rate. It does not fall while the delta competes for the CPU.
     private var linkRate = 0.0
+    private var isSlow = false
     private var firstRebuilt: Progress?
 
     init(range: Range<Int64>, roundTrip: Double) {
@@ -58,7 +59,9 @@ struct Pacer: Sendable {
         // Without competition, a later measurement is longer and thus better.
         let competes = linkRate > Self.demandingRate && carried > 4e6
         linkRate = competes ? max(linkRate, rate) : rate
-        step = linkRate < Self.slowRate ? .delta : choose(now)
+        // Near the threshold, opening and closing plain requests would waste the bytes in flight.
+        isSlow = linkRate < Self.slowRate * (isSlow ? 2 : 1)
+        step = isSlow ? .delta : choose(now)
         return step
     }
 
@@ -75,7 +78,7 @@ struct Pacer: Sendable {
             if step == .both, deltaRest > 2 * plainRest + allowance { return .plain }
         }
         // Abandoning the delta does not help against a lag that has another cause.
-        let isCostly = linkRate > Self.demandingRate || Double(now.deltaBytes) / linkRate > 0.05 * allowance
+        let isCostly = linkRate > Self.demandingRate || Double(now.deltaBytes) / linkRate > 0.15 * allowance
         if step == .both, lag > 0.8 * allowance, isCostly { return .plain }
         // A new request needs a connection and TCP's slow start.
         let spare = 0.4 * allowance - lag - 5 * roundTrip
