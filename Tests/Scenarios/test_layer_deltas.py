@@ -316,7 +316,7 @@ class Access(UpdateScenario):
         self.assertLess(self.update(shop, link, new, login=token("builder")), 0.03)
         self.assert_delta(shop)
         self.expect(shop.ask("GET", f"/v2/{APP}/blobs/{new.layer_digest}"), 401)
-        path = f"/v2/{APP}/_deltas/{new.layer_digest}?base={old.layer_digest}&end=10"
+        path = f"/v2/{APP}/_deltas/{new.layer_digest}?base={old.layer_digest}&format=2&end=10"
         self.expect(shop.ask("GET", path), 401)
         self.expect(shop.ask("GET", path, token("builder")), 200)
 
