@@ -118,6 +118,16 @@ struct BadDeltaTests {
         await #expect(throws: DeltaError.noSpace) { try await encoder.run { _ in } }
     }
 
+    @Test(arguments: ["repeats", "chunked", "zstd-1", "zstd-3", "zstd-9", "zstd-19"])
+    func formatTwoStaysReadable(name: String) async throws {
+        let folder = Samples.tests.appendingPathComponent("Data/releases/layer-delta-2")
+        let files = try ["\(name).delta", "base.zst"].map {
+            Array(try Data(contentsOf: folder.appendingPathComponent($0)))
+        }
+        let (target, layer) = try await DeltaCheck.apply(files[0], to: [files[1]])
+        #expect(Digest(of: layer) == target)
+    }
+
     @Test func formatOneStaysReadable() async throws {
         func file(_ name: String) throws -> [UInt8] {
             Array(

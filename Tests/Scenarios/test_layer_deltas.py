@@ -58,6 +58,12 @@ class ParentByURL(UpdateScenario):
                 self.assertLess(self.update(self.shop, self.link, new), 0.03)
                 self.assertIn("layer deltas", self.shop.command("status").stdout)
 
+    def test_new_data_that_a_layer_has_twice_is_sent_once(self):
+        data, weights = program(4_500_000), random.Random(3).randbytes(150_000)
+        new = build(weights + data + weights, 2)
+        self.start(build(data, 1), new, '[bandwidth]\nrate = "1 Gbit/s"\n')
+        self.assertLess(self.update(self.shop, self.link, new) * len(new.layer), 1.3 * len(weights))
+
     def test_one_delta_serves_all_sites_and_survives_a_restart(self):
         old, new = builds()
         self.start(old, new)
