@@ -36,7 +36,7 @@ struct LayerUnpacker: ~Copyable {
     private var inflater = Inflater()
     private var finder = RunFinder()
     private var (streamStart, inputOffset) = (Int64(0), Int64(0))
-    private var (buffer, bufferStart, total) = ([UInt8](), Int64(0), Int64.max)
+    private var (buffer, packed, total) = (SlidingBuffer(), SlidingBuffer(), Int64.max)
     /// The number of the member's uncompressed bytes that are in the output.
     private var emitted: Int64 = 0
 
@@ -88,7 +88,7 @@ struct LayerUnpacker: ~Copyable {
             inflater.restart()
             finder.beginStream()
             (phase, streamStart, inputOffset) = (.deflate, offset, offset)
-            (buffer, bufferStart, total, emitted) = ([], 0, .max, 0)
+            (buffer, packed, total, emitted) = (SlidingBuffer(), SlidingBuffer(start: offset), .max, 0)
             return output
         case .deflate: return try nextRun() ?? abandonStream()
         case .zstd(let frames, let settings, let bytes):
@@ -121,21 +121,16 @@ struct LayerUnpacker: ~Copyable {
     }
 
     private mutating func nextRun() throws -> Output? {
-        let surplus = Int(finder.position - bufferStart) - DeflateRun.historyLimit
-        if surplus > 0 {
-            buffer.removeFirst(surplus)
-            bufferStart += Int64(surplus)
-        }
+        buffer.discard(before: finder.position - Int64(DeflateRun.historyLimit))
         guard try inflate(upTo: finder.position + Self.ahead) else { return nil }
-        let packed = try blob.read(offset..<min(inputOffset, offset + 6 << 20))
-        let run = buffer.withUnsafeBufferPointer { [bufferStart, total] bytes in
-            packed.withUnsafeBufferPointer {
-                finder.next(bytes, start: bufferStart, total: total, packed: $0)
-            }
+        packed.discard(before: offset)
+        packed.storage += try blob.read(packed.end..<min(inputOffset, offset + 6 << 20))
+        let run = buffer.bytes.withUnsafeBufferPointer { [start = buffer.start, total] bytes in
+            packed.bytes.withUnsafeBufferPointer { finder.next(bytes, start: start, total: total, packed: $0) }
         }
         guard let run else { return nil }
         let end = max(emitted, finder.position + Int64(run.lookahead))
-        let bytes = Array(buffer[Int(emitted - bufferStart)..<Int(end - bufferStart)])
+        let bytes = Array(buffer[emitted..<end])
         (emitted, offset) = (end, streamStart + finder.packedCount)
         if finder.isDone { phase = .memberHeader }
         return Output(bytes: bytes, pieces: [.deflate(run)])
@@ -143,14 +138,14 @@ struct LayerUnpacker: ~Copyable {
 
     /// - Returns: false if the stream is corrupt or expands too much.
     private mutating func inflate(upTo end: Int64) throws -> Bool {
-        while total == .max, bufferStart + Int64(buffer.count) < end {
+        while total == .max, buffer.end < end {
             let input = try blob.read(inputOffset..<min(blob.size, inputOffset + 8 << 10))
             inputOffset += Int64(input.count)
-            let before = buffer.count
-            let status = input.withUnsafeBytes { inflater.append(from: $0, to: &buffer) }
-            uncompressedCount += Int64(buffer.count - before)
+            let before = buffer.end
+            let status = input.withUnsafeBytes { inflater.append(from: $0, to: &buffer.storage) }
+            uncompressedCount += buffer.end - before
             switch status {
-            case .finished: total = bufferStart + Int64(buffer.count)
+            case .finished: total = buffer.end
             case .invalid: return false
             case .continues, .needsInput: if input.isEmpty { return false }
             }
