@@ -126,7 +126,9 @@ struct LayerUnpacker: ~Copyable {
         packed.discard(before: offset)
         packed.storage += try blob.read(packed.end..<min(inputOffset, offset + 6 << 20))
         let run = buffer.bytes.withUnsafeBufferPointer { [start = buffer.start, total] bytes in
-            packed.bytes.withUnsafeBufferPointer { finder.next(bytes, start: start, total: total, packed: $0) }
+            packed.bytes.withUnsafeBufferPointer {
+                finder.next(bytes, start: start, total: total, packed: $0)
+            }
         }
         guard let run else { return nil }
         let end = max(emitted, finder.position + Int64(run.lookahead))
