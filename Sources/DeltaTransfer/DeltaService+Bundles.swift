@@ -43,7 +43,8 @@ extension DeltaService {
             name: LayerName(repository, layer.digest), size: layer.size, siblings: manifest.layers)
         guard target.size >= TargetLayer.smallest else { return .failure(.small) }
         let candidates = await candidates(
-            for: target, in: repository, includesPrivate: includesPrivate, destination: destination)
+            for: target, in: repository, includesPrivate: includesPrivate, destination: destination
+        ).filter { $0.isReadable(with: target.name) }
         let settings = context.settings.withLock { $0 }
         var request = DeltaRequest(target: target.name, bases: [], effort: settings.effort, format: format)
         request.bases = await sender.chooser.choose(for: request, among: candidates)

@@ -42,7 +42,7 @@ struct BaseFinderTests {
     }
 
     @Test(arguments: [false, true])
-    func privateLayersAreOfferedOnlyWithinTheirRepository(includesPrivate: Bool) throws {
+    func privateLayersAreOfferedOnlyForAPrivateLayer(includesPrivate: Bool) throws {
         let other = try #require(RepositoryKey("oci/registry.test/other@")?.value)
         let kinds = [(other, true), (repository, false), (other, false)]
         let images = kinds.enumerated().map { number, kind -> BaseFinder.HeldImage in
@@ -51,7 +51,8 @@ struct BaseFinderTests {
         }
         let target = TargetLayer(name: LayerName(repository, Digest(of: [9])), size: 1 << 20)
         let found = BaseFinder.candidates(for: target, among: images, includesPrivate: includesPrivate)
-        let expected: [UInt8] = includesPrivate ? [1, 0] : [0]
+        let expected: [UInt8] = includesPrivate ? [1, 0, 2] : [0]
+        #expect(found.map { $0.isReadable(with: target.name) } == expected.map { $0 != 2 })
         #expect(found.map(\.name.digest) == expected.map { Digest(of: [$0]) })
     }
 

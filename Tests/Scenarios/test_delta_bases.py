@@ -98,6 +98,15 @@ class Pulls(UpdateScenario):
         self.pull_other(self.shop, image([*FILES[20:28], jar(1)]))
         self.assertLess(self.update(self.shop, self.link, new), 0.03)
 
+    def test_a_second_hosted_repository_uses_the_layers_of_the_first(self):
+        first, second = image(FILES[:12]), image(fixed(FILES[:5]))
+        office = self.node(HOSTED)
+        shop, link = self.site(office, '[[access.rule]]\ncontent = "oci/site"\nwho = "anyone"\ngrant = "private"\n')
+        self.expect(office.push("site/first", "v1", first), 201)
+        self.pull(shop, "v1", first, repository="site/first")
+        self.expect(office.push("site/second", "v2", second), 201)
+        self.assertLess(self.update(shop, link, second, repository="site/second"), 0.03)
+
     def test_the_offer_of_a_release_is_understood(self):
         old, new = joined(kind="")
         office = self.node(self.upstream(self.registry(old, new)))

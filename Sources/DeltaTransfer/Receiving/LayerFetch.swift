@@ -134,6 +134,8 @@ actor LayerFetch: LayerTransfer {
         var failure: any Error = WholeLayerReason.sourceHasNoDeltas
         let bases = candidate.bases.filter { $0.isPublic || !isServedAsPublic }
         for channel in candidate.channels {
+            // Only the registry's upstream is trusted with the private layers of other repositories, which it supplies.
+            let bases = bases.filter { channel is RegistryDeltaChannel || $0.isReadable(with: name) }
             do { return try await start(candidate.target, bases, candidate.settings, over: channel) } catch {
                 failure = error
             }

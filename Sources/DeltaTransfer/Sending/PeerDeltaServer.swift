@@ -18,7 +18,8 @@ struct PeerDeltaServer: Sendable {
             return .ok(
                 await finder.images(of: repository).filter { $0.isPublic || peer.mayHavePrivate }.encoded)
         case .otherImages(let repository):
-            return .ok(await finder.images(besides: repository).encoded(withRepositories: true))
+            let images = await finder.images(besides: repository)
+            return .ok(images.filter { $0.isPublic || peer.mayHavePrivate }.encoded(withRepositories: true))
         case .delta(_, .padding(let count)): return .ok(Array(repeating: 0, count: count))
         case .delta(let request, .layerBytes(let range)):
             guard let body = await find(request.target),

@@ -14,6 +14,9 @@ struct BaseCandidate: Sendable {
     /// Nil if this node has the layer.
     let holder: PeerName?
     var rank = BaseCover.Rank.likely
+
+    /// Whether every client that may read the target's repository may also read this layer.
+    func isReadable(with target: LayerName) -> Bool { isPublic || name.repository == target.repository }
 }
 
 extension DeltaRequest {
@@ -71,8 +74,8 @@ final class BaseFinder: Sendable {
 
     /// Returns the most promising candidates first.
     /// - Parameters:
-    ///   - includesPrivate: whether private layers of the target's repository may be used.
-    ///   - searchesWidely: whether to consider peers and the public images of other repositories.
+    ///   - includesPrivate: whether private layers may be used.
+    ///   - searchesWidely: whether to consider peers and the images of other repositories.
     func bases(for target: TargetLayer, includesPrivate: Bool, searchesWidely: Bool) async -> [BaseCandidate]
     {
         guard let repository = target.name.repository else { return [] }
@@ -92,7 +95,7 @@ final class BaseFinder: Sendable {
         let repository = target.name.repository
         // The layers of a first pull arrive in any order, and are not bases for each other.
         let images = images.filter { image, _ in
-            (image.isPublic || includesPrivate && image.repository == repository)
+            (image.isPublic || includesPrivate)
                 && !image.layers.contains { $0.digest == target.name.digest }
         }
         let own = images.filter { $0.image.repository == repository }
@@ -186,12 +189,12 @@ final class BaseFinder: Sendable {
         await images(prefix: "\(Repository.prefix)\(repository)@")
     }
 
-    /// Returns the newest public images of the other repositories of a registry, at most four of each.
+    /// Returns the newest images of the other repositories of a registry, at most four of each.
     func images(besides repository: Repository) async -> [CachedImage] {
         let listing = try? await listings.run(repository, within: nil) {
             await self.images(prefix: "\(Repository.prefix)\(repository.registry)/", besides: repository)
         }
-        return listing?.0.filter(\.isPublic) ?? []
+        return listing?.0 ?? []
     }
 
     private func images(prefix: String, besides excluded: Repository? = nil) async -> [CachedImage] {
@@ -202,8 +205,7 @@ final class BaseFinder: Sendable {
         var (images, seen) = ([CachedImage](), Set<Digest>())
         for link in links ?? [] where images.count < CachedImage.limit {
             guard let repository = RepositoryKey(link.name.text)?.value, repository != excluded,
-                excluded == nil
-                    || link.access == .public && images.count(where: { $0.repository == repository }) < 4,
+                excluded == nil || images.count(where: { $0.repository == repository }) < 4,
                 seen.insert(link.digest).inserted,
                 let parts = try? await store.parsedManifest(link.digest)?.layers.prefix(
                     CachedImage.layerLimit),
