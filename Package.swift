@@ -476,7 +476,7 @@ let package = Package(
             ["Support", "ChunkStore", "OCI", "RegistryCore", "ProxyTestSupport", "Logging"]),
         tests(
             "DeltaTransferTests",
-            ["Support", "HTTPFront", "PullThrough", "OCI", "DeltaTransfer", "ServerTesting"]),
+            ["Support", "HTTPFront", "PullThrough", "OCI", "GoModule", "DeltaTransfer", "ServerTesting"]),
         tests("IdentityTests", ["Identity", "Gossip", "Access", "FeatureSettings"]),
         tests("SigstoreTests", ["Sigstore", "Support", "Certificates", "NodeTestSupport"]),
         tests("FleetSyncTests", ["FleetSync", "Gossip", "Fleet", "NodeTestSupport", "Logging"]),

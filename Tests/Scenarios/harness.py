@@ -68,7 +68,8 @@ class Node:
         """Never leaves a public upstream configured: `text` may only name stand-ins."""
         registry = "" if "[registry]" in text else "[registry]\npublic = false\n"
         go = "" if "[go]" in text else '[go]\nupstreams = "off"\n'
-        self.write("cluster.toml", f"sumdb = []\n{registry}{go}{text}")
+        sums = "" if "[[sumdb]]" in text else "sumdb = []\n"
+        self.write("cluster.toml", f"{sums}{registry}{go}{text}")
 
     def command(self, *words, stdin=None, check=True):
         configuration = [] if words[0] == "password" else ["--config", self.folder / "cluster.toml"]

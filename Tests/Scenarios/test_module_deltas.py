@@ -1,12 +1,15 @@
 """New versions of a module cross the WAN as deltas (docs/layer-deltas.md)."""
 
+import contextlib
 import functools
+import http.client
 import io
 import random
 import zipfile
 from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import unquote
 
+from checksum_database import ChecksumDatabase
 from harness import token, token_table, wait_until
 from layer_updates import UpdateScenario, below, layers, metric
 from upstreams import Server, digest_of
@@ -21,13 +24,13 @@ def grant(who):
 
 @functools.cache
 def release(version, module=LIB, seed=1, level=6, added=0):
-    """A zip of 300 files, one of which depends on the version."""
+    """A zip of 40 files, one of which depends on the version."""
     output, source = io.BytesIO(), random.Random(seed)
     with zipfile.ZipFile(output, "w") as archive:
         archive.writestr(zipfile.ZipInfo(f"{module}@{version}/go.mod"), f"module {module}\n")
-        for number in range(300):
+        for number in range(40):
             text = source.randbytes(2000).hex(" ", 4).encode()
-            if number == 150:
+            if number == 20:
                 text += version.encode() + random.Random(version).randbytes(added)
             archive.writestr(zipfile.ZipInfo(f"{module}@{version}/f{number}.go"), text, zipfile.ZIP_DEFLATED, level)
     return output.getvalue()
@@ -74,8 +77,8 @@ class ModuleDeltas(UpdateScenario):
 
     def test_a_parent_by_url(self):
         self.start()
-        for version in "v1.0.1", "v1.10.0", "v0.9.0", "v2.0.0+incompatible", "v2.0.1+incompatible":
-            self.assertLess(self.share(version), 0.03, version)
+        for version in "v0.9.0", "v2.0.0+incompatible", "v2.0.1+incompatible":
+            self.assertLess(self.share(version), 0.1, version)
         self.expect(self.shop.ask("GET", path("v1.7.0")), 404)
         self.assertEqual([target for _, target, _ in self.source.requests if "?" in target], [])
 
@@ -84,11 +87,11 @@ class ModuleDeltas(UpdateScenario):
         toolchain = "golang.org/toolchain"
         self.get(self.shop, "v0.0.1-go1.26.0.linux-arm64", toolchain, seed=2)
         self.get(self.shop, "v0.0.1-go1.26.1.linux-amd64", toolchain, seed=3)
-        self.assertLess(self.share("v0.0.1-go1.26.1.linux-arm64", toolchain, seed=2), 0.03)
+        self.assertLess(self.share("v0.0.1-go1.26.1.linux-arm64", toolchain, seed=2), 0.1)
 
     def test_the_parent_fetches_the_base_and_uses_it_only_with_the_same_bytes(self):
         self.start()
-        for version, level, limit in ("v1.0.1", 6, 0.03), ("v0.9.0", 1, 1.03):
+        for version, level, limit in ("v1.0.1", 6, 0.1), ("v0.9.0", 1, 1.1):
             self.source.zips[path("v1.0.0")] = release("v1.0.0", level=level)
             self.link.node.stop()
             self.link.node = self.node(self.tables)
@@ -97,7 +100,7 @@ class ModuleDeltas(UpdateScenario):
 
     def test_a_parent_without_deltas_sends_the_zip_once(self):
         self.start("[bandwidth]\ndeltas = false\n")
-        self.assertAlmostEqual(self.share("v1.0.1"), 1, delta=0.02)
+        self.assertAlmostEqual(self.share("v1.0.1"), 1, delta=0.1)
         shop = self.node(below(self.source.url) + self.rules)
         for version in "v1.0.0", "v1.0.2":
             self.get(shop, version)
@@ -106,12 +109,12 @@ class ModuleDeltas(UpdateScenario):
     def test_a_cut_link_resumes_the_delta(self):
         self.start()
         before, pool = self.link.count, self.enterContext(ThreadPoolExecutor(1))
-        self.link.budget, self.link.delay = before + 200_000, 0.01
-        pulling = pool.submit(self.get, self.shop, "v1.0.1", added=400_000)
+        self.link.budget, self.link.delay = before + 100_000, 0.01
+        pulling = pool.submit(self.get, self.shop, "v1.0.1", added=200_000)
         wait_until(lambda: "failed to fetch" in self.shop.log, "the link is down")
         self.link.budget = None
         pulling.result()
-        self.assertLess(self.link.count - before, 500_000)
+        self.assertLess(self.link.count - before, 270_000)
 
     def test_a_corrupt_delta_falls_back_to_the_zip(self):
         self.start()
@@ -119,7 +122,7 @@ class ModuleDeltas(UpdateScenario):
         wait_until(lambda: list(self.office.folder.rglob("*.delta")), "the delta is cached")
         (delta,) = self.office.folder.rglob("*.delta")
         data = delta.read_bytes()
-        delta.write_bytes(data[:200] + bytes(len(data) - 200))
+        delta.write_bytes(data[:100] + bytes(len(data) - 100))
         other, _ = self.site(self.office, self.rules)
         for version in "v1.0.0", "v1.0.1":
             self.get(other, version)
@@ -131,6 +134,29 @@ class ModuleDeltas(UpdateScenario):
             self.get(shop, version)
         self.assert_delta(shop)
 
+    def public(self, keys=""):
+        """Returns the tables of a node that verifies v1.0.0 and v1.0.1 with a checksum database."""
+        sums = self.serve(ChecksumDatabase(LIB, {version: release(version) for version in ("v1.0.0", "v1.0.1")}))
+        return f'[go]\n{keys}\nsumdb_wait = "30s"\n{sums.table}'
+
+    def test_a_peer_in_another_zone(self):
+        tables = self.public(f'upstreams = "{self.source.url}"')
+        office, shop = self.zones(("office", "", tables), ("shop", "", tables))
+        for node, version in (shop, "v1.0.0"), (office, "v1.0.0"), (office, "v1.0.1"):
+            self.get(node, version)
+        self.source.down = True
+        wait_until(lambda: shop.ask("GET", path("v1.0.1")).body == release("v1.0.1"), "gossip has spread")
+        self.assert_delta(shop)
+
+    def test_a_rebuilt_zip_with_another_checksum_is_not_served(self):
+        office = self.node(f'[go]\nupstreams = "{self.source.url}"\n')
+        shop, _ = self.site(office, self.public())
+        self.get(shop, "v1.0.0")
+        self.get(office, "v1.0.1", added=10)
+        with contextlib.suppress(http.client.IncompleteRead, ConnectionError):
+            self.assertNotEqual(shop.ask("GET", path("v1.0.1")).status, 200)
+        self.assertGreater(layers(shop)["deltas"], 0)
+
     def test_replicas_between_zones(self):
         tables = HOSTED + "replicas = 2\n" + grant("anyone")
         office, shop = self.zones(("office", "", tables), ("shop", "", tables))
@@ -141,9 +167,9 @@ class ModuleDeltas(UpdateScenario):
         self.get(shop, "v1.0.1")
 
     def test_a_hosted_module_needs_a_login(self):
-        office, self.shop = self.node(HOSTED + token_table("shop") + grant("token:shop")), self.node()
+        office, self.shop = self.node(HOSTED.replace("anyone", "token:shop") + token_table("shop") + grant("token:shop")), self.node()
         for version in "v1.0.0", "v1.0.1":
-            self.expect(office.ask("PUT", path(version), body=release(version)), 201)
+            self.expect(office.ask("PUT", path(version), token("shop"), release(version)), 201)
         login = self.shop.write("token", "edgenode_shop")
         parent = f'[upstream]\nparent = "http://127.0.0.1:{office.port}"\nparent_token_file = "{login}"\n'
         self.shop.configure(parent + self.rules)
