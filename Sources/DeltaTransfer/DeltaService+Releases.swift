@@ -21,7 +21,9 @@ extension DeltaService {
             let earlier = await context.finder.images(of: repository).map { $0.layers.map(\.digest) }.filter {
                 $0 != own
             }
-            let held = Set(earlier.joined())
+            // Sites probably run the previous build. A shared bottom layer tells it from the builds for other platforms.
+            let previous = earlier.first { $0.first == own.first } ?? earlier.first
+            let held = Set(previous ?? [])
             for layer in manifest.layers.prefix(CachedImage.layerLimit) where !held.isEmpty {
                 await precompute(layer, of: manifest, in: repository, destination: held)
             }

@@ -16,11 +16,15 @@ struct ZipDeltaMessageTests {
         }
         try #require(zips.count == 3)
         let names = zips.map { LayerName($0, Digest(of: Array($0.name.text.utf8))) }
-        (zip, request) = (zips[0], DeltaRequest(target: names[0], bases: Array(names[1...]), effort: .high, format: .v2))
+        (zip, request) = (
+            zips[0], DeltaRequest(target: names[0], bases: Array(names[1...]), effort: .high, format: .v2)
+        )
     }
 
     @Test func messagesRoundTrip() throws {
-        for route in [ZipDeltaRoute.describe, .delta(request, .status(after: 7)), .delta(request, .bytes(0..<9))] {
+        for route in [
+            ZipDeltaRoute.describe, .delta(request, .status(after: 7)), .delta(request, .bytes(0..<9)),
+        ] {
             #expect(try ZipDeltaRoute(zip, query: route.query) == route)
         }
         let message = PeerDeltaMessage.delta(request, .bytes(3..<9))
@@ -31,7 +35,9 @@ struct ZipDeltaMessageTests {
     @Test func releasedDescriptionIsRead() throws {
         let tests = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
         let bytes = Array(try Data(contentsOf: tests.appending(path: "Data/releases/zip-delta/description")))
-        let expected = ZipDescription.stored(try Digest(parsing: "sha256:ea1bf0f35028830ecf153e055a85b3cd5a3358f36a57b23a3a101258eb2a6f1c"), size: 818_787)
+        let expected = ZipDescription.stored(
+            try Digest(parsing: "sha256:ea1bf0f35028830ecf153e055a85b3cd5a3358f36a57b23a3a101258eb2a6f1c"),
+            size: 818_787)
         #expect(try ZipDescription(parsing: bytes) == expected)
         #expect(expected.encoded == bytes)
     }
@@ -48,7 +54,9 @@ struct ZipDeltaMessageTests {
             return all
         }
         for bytes in mutations(Array(ZipDeltaRoute.delta(request, .bytes(0..<9)).query.utf8)) {
-            guard let route = try? ZipDeltaRoute(zip, query: String(decoding: bytes, as: UTF8.self)) else { continue }
+            guard let route = try? ZipDeltaRoute(zip, query: String(decoding: bytes, as: UTF8.self)) else {
+                continue
+            }
             #expect(try ZipDeltaRoute(zip, query: route.query) == route)
         }
         for bytes in mutations(PeerDeltaMessage.delta(request, .bytes(3..<9)).encoded) {
