@@ -22,8 +22,7 @@ struct Diff: Sendable {
     /// Blocks.
     init(of new: UnsafeBufferPointer<UInt8>, against index: BaseIndex) throws {
         length = new.count
-        let excerpt = try index.excerpt(
-            resembling: new, limit: min(Self.excerptLimit, 2 * new.count + 2 << 20))
+        let excerpt = try index.excerpt(resembling: new, limit: Self.excerptLimit)
         var (position, address) = (0, 0)
         var (unchanged, groupStart) = (0, 0)
         excerpt.bytes.withUnsafeBufferPointer { old in
