@@ -28,7 +28,7 @@ package enum PeerDeltaMessage: Hashable, Sendable {
     case delta(DeltaRequest, DeltaAction)
     /// Asks for the newest `CachedImage`s of a repository.
     case images(Repository)
-    /// Asks for the newest public `CachedImage`s of the other repositories of its registry.
+    /// Asks for the newest `CachedImage`s of the other repositories of its registry.
     case otherImages(Repository)
 
     /// The most bytes of a delta or a layer in one reply.
