@@ -86,7 +86,7 @@ struct DeltaSizeTests {
 
     @Test func anUnknownEncoderStillSharesUnchangedFrames() async throws {
         let frames = try [0, 1, 2].map {
-            try Samples.filter(Array(Self.old[($0 << 20)...].prefix(1 << 20)), "zstd -q -13")
+            try Samples.filter(Array(Self.old[($0 << 20)...].prefix(1 << 20)), "zstd -q --long=27")
         }
         #expect(try await share(of: frames[0] + frames[1] + frames[2], from: frames[2] + frames[0]) < 0.4)
     }

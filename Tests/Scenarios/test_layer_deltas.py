@@ -64,6 +64,18 @@ class ParentByURL(UpdateScenario):
         self.start(build(data, 1), new, '[bandwidth]\nrate = "1 Gbit/s"\n')
         self.assertLess(self.update(self.shop, self.link, new) * len(new.layer), 1.3 * len(weights))
 
+    def test_zstd_that_libzstd_does_not_reproduce(self):
+        def frames(tar):
+            parts = (tar[start : start + 400_000] for start in range(0, len(tar), 400_000))
+            skippable = bytes.fromhex("502a4d18 04000000") + b"note"
+            return skippable.join(map(command("zstd", "-q", "-5"), parts))
+
+        for name, compress in ("level 12", command("zstd", "-q", "-12")), ("several frames", frames):
+            with self.subTest(name):
+                old, new = builds(compress=compress, kind="+zstd")
+                self.start(old, new, '[bandwidth]\nrate = "1 Gbit/s"\n')
+                self.assertLess(self.update(self.shop, self.link, new), 0.5)
+
     def test_one_delta_serves_all_sites_and_survives_a_restart(self):
         old, new = builds()
         self.start(old, new)
