@@ -93,6 +93,17 @@ struct BadDeltaTests {
         await #expect(throws: DeltaError.mismatch(at: 0)) { try await DeltaCheck.apply(delta, to: []) }
     }
 
+    @Test func emptyZstdBlocksCountAsWork() async throws {
+        let run = ZstdRun(
+            length: 0, profile: .goDefault, elementCount: ZstdRun.elementLimit, layout: [], corrections: [])
+        var pack = WireWriter()
+        try [Piece](repeating: .zstdRun(run), count: 100).write(to: &pack)
+        let header = DeltaHeader(
+            format: .v2, target: Digest(of: [1]), size: 1, bases: [], isOpaque: false, checksums: [0])
+        let delta = [header.frame, DeltaFrame(.pack, pack.bytes), DeltaFrame(.end, [])].flatMap(\.encoded)
+        await #expect(throws: DeltaError.tooLarge) { try await DeltaCheck.apply(delta, to: []) }
+    }
+
     @Test(arguments: [false, true])
     func unusedDataTakesBoundedMemoryAndTime(isSkipped: Bool) async throws {
         let zeros = [UInt8](repeating: 0, count: Diff.lengthLimit)

@@ -90,8 +90,9 @@ package struct DeltaDecoder {
     }
 
     private mutating func spend(on pieces: [Piece]) throws(DeltaError) {
-        // Every run costs time, however short it is.
+        // Every run and every zstd block costs time, however short it is.
         budget -= pieces.reduce(0) { $0 + Int64($1.length + $1.lookahead + 256) }
+        for case .zstdRun(let run) in pieces { budget -= 256 * Int64(run.elementCount) }
         guard budget >= 0, pieces.length <= DeltaFrame.sizeLimit else { throw .tooLarge }
     }
 

@@ -10,7 +10,8 @@ package struct ZstdRun: Sendable {
     /// The number of bytes of content.
     package let length: Int
     let profile: SequenceProfile
-    let elementCount: Int
+    /// The number of frame headers, blocks and stored ranges.
+    package let elementCount: Int
     /// The output of `LayoutCoder`.
     let layout: [UInt8]
     /// The output of `SequenceModel` for each compressed block.
