@@ -166,6 +166,20 @@ class ModuleDeltas(UpdateScenario):
         office.stop()
         self.get(shop, "v1.0.1")
 
+    def test_reading_a_delta_is_audited(self):
+        office = self.node()
+        log = office.folder / "audit"
+        office.configure(f'{self.tables}[audit]\nfile = "{log}"\n')
+        office.start()
+        self.get(office, "v1.0.0")
+        # A clean stop flushes the log.
+        office.stop()
+        before = log.read_text().count("v1.0.0.zip")
+        office.start()
+        delta = f"{path('v1.0.0')}?delta={digest_of(release('v1.0.0'))}&end=10"
+        wait_until(lambda: office.ask("GET", delta).status == 200, "the delta is computed")
+        wait_until(lambda: log.read_text().count("v1.0.0.zip") > before, "the read is recorded")
+
     def test_a_hosted_module_needs_a_login(self):
         office, self.shop = self.node(HOSTED.replace("anyone", "token:shop") + token_table("shop") + grant("token:shop")), self.node()
         for version in "v1.0.0", "v1.0.1":

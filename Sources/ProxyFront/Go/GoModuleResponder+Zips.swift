@@ -43,9 +43,12 @@ extension GoModuleResponder {
             let context = Caller.client(request).context(revalidates: false)
             let requester: DeltaRequester =
                 admission.user == nil ? .anonymous(address: request.client) : .authenticated
+            // A client can read a delta without having asked for the description.
+            let isAudited = if case .delta(_, .bytes) = route { true } else { route == .describe }
             return later(request) {
                 await deltas.answer(route, about: zip, for: requester) { file throws(GoProxyError) in
-                    try await self.open(file.resource, context, admission, isAudited: route == .describe)
+                    try await self.open(
+                        file.resource, context, admission, isAudited: isAudited && file == zip)
                 }
             }
         } catch {
