@@ -15,6 +15,8 @@ OTHER = "registry.test/other"
 HOSTED = '[[registry.hosted]]\nname = "site"\npush = ["anyone"]\npull = ["anyone"]\n'
 RELEASED = Path(__file__).parents[1] / "Data/releases/base-offer"
 FILES = [random.Random(seed).randbytes(100_000) for seed in range(40)]
+# With a limit, a site waits for the choice among other repositories' layers, however busy the machine is.
+LIMITED = '[bandwidth]\nrate = "1 Gbit/s"\n'
 NO_BASE = b"\x03\x05"
 
 
@@ -101,7 +103,7 @@ class Pulls(UpdateScenario):
     def test_a_second_hosted_repository_uses_the_layers_of_the_first(self):
         first, second = image(FILES[:12]), image(fixed(FILES[:5]))
         office = self.node(HOSTED)
-        shop, link = self.site(office, '[[access.rule]]\ncontent = "oci/site"\nwho = "anyone"\ngrant = "private"\n')
+        shop, link = self.site(office, LIMITED + '[[access.rule]]\ncontent = "oci/site"\nwho = "anyone"\ngrant = "private"\n')
         self.expect(office.push("site/first", "v1", first), 201)
         self.pull(shop, "v1", first, repository="site/first")
         self.expect(office.push("site/second", "v2", second), 201)
@@ -145,7 +147,7 @@ class OtherTransfers(UpdateScenario):
         other, new = image(FILES[:12]), image(fixed(FILES[:5]))
         source = self.registry(new)
         source.add("other", "v1", other)
-        shop = ("shop", "", below("cluster"))
+        shop = ("shop", "", below("cluster") + LIMITED)
         _, first, second = self.zones(("office", "parent = true", self.upstream(source)), shop, shop)
         self.pull(second, "v1", other, repository=OTHER)
         self.pull(first, "v1", new)

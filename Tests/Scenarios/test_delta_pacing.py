@@ -27,15 +27,16 @@ from requirements import soak_only
 @functools.cache
 def large_builds():
     """Two builds that are large enough to be paced, and cheap to rebuild."""
-    data = random.Random(1).randbytes(12_000_000)
+    data = random.Random(1).randbytes(13_000_000)
     return [build(tar, 1, lambda tar: gzip.compress(tar, 0, mtime=0)) for tar in (data, changed(data))]
 
 
 class ShapedLink(Link):
-    """Limits each connection to `megabits`, and holds back the requests for a delta's bytes until `flows` is set."""
+    """Limits each connection to `megabits`, and holds back requests with `held`, by default for a delta's bytes, until `flows` is set."""
 
     def __init__(self, node):
         self.megabits, self.flows = None, threading.Event()
+        self.held = b"&end="
         self.flows.set()
         super().__init__(node)
 
@@ -44,7 +45,7 @@ class ShapedLink(Link):
         with contextlib.suppress(OSError):
             sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while (data := source.recv(16384)) and not self.is_down:
-                if data.startswith(b"GET ") and b"&end=" in data:
+                if data.startswith(b"GET ") and self.held in data:
                     self.flows.wait(120)
                 if self.megabits:
                     due = max(due, time.monotonic() - 0.02) + len(data) * 8e-6 / self.megabits
@@ -103,13 +104,23 @@ class Pacing(UpdateScenario):
 
     def test_a_slow_link_waits_for_the_delta(self):
         self.start(2)
-        # The site remembers the fast link for a second.
-        time.sleep(1)
         pulling = self.pull_with_stalled_delta()
         wait_until(lambda: metric(self.office, "layer_deltas_computed_total") == 1, "the delta is computed")
         time.sleep(1)
         self.link.flows.set()
         self.assertLess(pulling.result(), 0.05)
+
+    def test_a_first_pull_does_not_wait_for_the_choice_of_bases(self):
+        first, second = (build(random.Random(seed).randbytes(1_000_000), seed) for seed in (1, 2))
+        source = self.registry(first)
+        source.add("other", "v1", second)
+        link = self.serve(ShapedLink(self.node(self.upstream(source))))
+        shop = self.node(below(link.url))
+        self.pull(shop, "v1", first)
+        link.megabits, link.held = 8, b"/_deltas/"
+        link.flows.clear()
+        self.pull(shop, "v1", second, repository="registry.test/other")
+        self.assertEqual(layers(shop)["whole"], {"no_base": 2})
 
     def test_ranges_wait_for_the_delta_under_a_bandwidth_limit(self):
         self.start(more='[bandwidth]\nrate = "1 Gbit/s"\n')

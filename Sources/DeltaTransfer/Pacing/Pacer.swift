@@ -26,10 +26,14 @@ struct Pacer: Sendable {
         var linkRate: Double?
         /// The number of layers that share the link, including this one.
         var layers = 1
+        /// Whether the sender is still comparing bases that seldom help.
+        var isDoubtful = false
     }
 
     /// Below 16 Mbit/s, one busy core rebuilds faster than the link, so plain bytes would be wasted.
     static let slowRate = 2e6
+    /// With a parent in the cluster, a delta queues behind large parts of plain bytes, so it runs alone below 30 Mbit/s.
+    static let slowTunnelRate = 3.75e6
     /// Above 240 Mbit/s, a delta would only take CPU time from the transfer.
     static let fastRate = 30e6
 
@@ -38,6 +42,7 @@ struct Pacer: Sendable {
 
     private let size: Int64
     private let roundTrip: Double
+    private let slowRate: Double
     private(set) var step = Step.measure
     private var offset: Int64
     /// The bytes that the link would have carried, for all layers, to bring this one to `offset`.
@@ -47,7 +52,8 @@ struct Pacer: Sendable {
     private var isSlow = false
     private var firstRebuilt: Progress?
 
-    init(range: Range<Int64>, roundTrip: Double) {
+    init(range: Range<Int64>, roundTrip: Double, slowRate: Double = slowRate) {
+        self.slowRate = slowRate
         (offset, size, self.roundTrip) = (range.lowerBound, range.upperBound, roundTrip)
     }
 
@@ -60,8 +66,9 @@ struct Pacer: Sendable {
         let competes = linkRate > Self.demandingRate && carried > 4e6
         linkRate = competes ? max(linkRate, rate) : rate
         // Near the threshold, opening and closing plain requests would waste the bytes in flight.
-        isSlow = linkRate < Self.slowRate * (isSlow ? 2 : 1)
+        isSlow = linkRate < slowRate + (isSlow ? Self.slowRate : 0)
         step = isSlow ? .delta : choose(now)
+        if step == .delta, now.isDoubtful { step = .both }
         return step
     }
 

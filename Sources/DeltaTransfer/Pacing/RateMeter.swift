@@ -47,8 +47,8 @@ struct LinkProbe: Sendable {
     }
 
     /// A pause of about one round trip is not counted: the sender was waiting for acknowledgments.
-    func isSlow(roundTrip: Double) -> Bool {
-        let limit = Double(Self.tail) / Pacer.slowRate
+    func isSlow(roundTrip: Double, below rate: Double = Pacer.slowRate) -> Bool {
+        let limit = Double(Self.tail) / rate
         let pause = roundTrip > 0.75 * limit && longestGap > roundTrip / 2 ? min(longestGap, roundTrip) : 0
         return last - tailStart - pause > limit
     }

@@ -50,11 +50,20 @@ final class SenderLink: Sendable {
 
     /// Fewer bytes than this are rebuilt in about half a second, so they are not worth a probe.
     private static let smallestPaced: Int64 = 3 << 20
+    /// Below this many bytes, a probe can be as large as the delta, so it is avoided where possible.
+    private static let smallestAlwaysProbed: Int64 = 12 << 20
 
     private let created = ContinuousClock.now
     private let state = Mutex(State())
     private let probing = AsyncSemaphore(1)
 
+    /// Whether the sender is a parent in the cluster.
+    let isTunnel: Bool
+
+    init(to sender: String) { isTunnel = sender.hasPrefix(UpstreamOrigin.cluster.authority) }
+
+    /// Below this rate in bytes per second, a delta is used however long it takes.
+    var slowRate: Double { isTunnel ? Pacer.slowTunnelRate : Pacer.slowRate }
     var layers: Int { state.withLock { max(1, $0.layers) } }
     /// In seconds.
     var roundTrip: Double { state.withLock { $0.roundTrip } }
@@ -66,7 +75,7 @@ final class SenderLink: Sendable {
                 let rate = state.meter.record(count, at: created.secondsAgo, roundTrip: state.roundTrip)
             else { return }
             state.rate = (rate, .now)
-            state.remember(isSlow: rate < Pacer.slowRate)
+            state.remember(isSlow: rate < slowRate)
         }
     }
 
@@ -75,11 +84,23 @@ final class SenderLink: Sendable {
         state.withLock { $0.rate.flatMap { $0.at >= start ? $0.value : nil } }
     }
 
+    /// Returns how long a client can wait without missing its time limit, as far as the link is known.
+    func allowance(for size: Int64) -> Duration {
+        let isSlow = state.withLock { $0.verdict.map { $0.isSlow && .now < $0.until } ?? false }
+        return .seconds(0.35 + (isSlow ? 0.1 * Double(size) / slowRate : 0))
+    }
+
     /// Returns whether the layers in transfer may arrive noticeably sooner without deltas.
-    func needsPacing(probe: () async throws -> (isSlow: Bool, roundTrip: Double)) async throws -> Bool {
+    func needsPacing(
+        isNearby: () async throws -> Bool, probe: () async throws -> (isSlow: Bool, roundTrip: Double)
+    ) async throws -> Bool {
         guard state.withLock({ $0.layerBytes >= Self.smallestPaced }) else { return false }
         return try await probing.withPermit {
             if let known = state.withLock({ $0.verdict }), .now < known.until { return !known.isSlow }
+            if state.withLock({ $0.layerBytes < Self.smallestAlwaysProbed }) {
+                if state.withLock({ $0.verdict?.isSlow == true }) { return false }
+                if try await isNearby() { return false }
+            }
             let (isSlow, roundTrip) = try await probe()
             state.withLock { state in
                 state.roundTrip = roundTrip
@@ -93,6 +114,8 @@ final class SenderLink: Sendable {
         state.withLock { state in
             state.layers += layers
             state.layerBytes += Int64(layers) * size
+            // Plain bytes on a link that has become slow would cost much more than another probe.
+            if state.layers == 0, state.verdict?.isSlow == false { state.verdict = nil }
         }
     }
 }

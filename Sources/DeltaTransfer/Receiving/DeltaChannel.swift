@@ -20,23 +20,46 @@ protocol DeltaChannel: Sendable {
 
 extension DeltaChannel {
     /// Measures the link with padding, because the sender may not have the layer yet.
-    func probe(_ request: DeltaRequest) async throws
+    func probe(_ request: DeltaRequest, over link: SenderLink) async throws
         -> (isSlow: Bool, roundTrip: Double)
     {
         var (probe, start) = (LinkProbe(), ContinuousClock.now)
         // A peer's reply arrives in one piece, so all of it is timed.
         if self is PeerDeltaChannel { probe.record(0, at: 0) }
         var roundTrip: Double?
-        try await send(.padding(LinkProbe.size), request) { bytes in
+        func record(_ bytes: [UInt8]) {
             roundTrip = roundTrip ?? start.secondsAgo
             probe.record(bytes.count, at: start.secondsAgo)
         }
-        guard probe.isSlow(roundTrip: 0) else { return (false, roundTrip ?? 0) }
+        if link.isTunnel {
+            // One tunneled reply would pause for a round trip after its first part, which refills a rate limiter.
+            try await withThrowingTaskGroup(of: [UInt8].self) { group in
+                // The sizes differ because a parent joins identical requests.
+                for number in 0..<3 {
+                    group.addTask { try await call(.padding(LinkProbe.size / 3 - number), request).bytes }
+                }
+                for try await bytes in group { record(bytes) }
+            }
+        } else {
+            try await send(.padding(LinkProbe.size), request, receive: record)
+        }
+        guard probe.isSlow(roundTrip: 0, below: link.slowRate) else { return (false, roundTrip ?? 0) }
         // The first reply may have waited for a connection.
         start = .now
         try await send(.padding(0), request) { _ in }
         let shortest = min(roundTrip ?? .infinity, start.secondsAgo)
-        return (probe.isSlow(roundTrip: shortest), shortest)
+        return (probe.isSlow(roundTrip: shortest, below: link.slowRate), shortest)
+    }
+
+    /// Returns whether a round trip takes less than a millisecond. Several are timed, because either node may be busy.
+    func isNearby(_ request: DeltaRequest) async throws -> Bool {
+        let deadline = ContinuousClock.now + .milliseconds(25)
+        for _ in 0..<8 where .now < deadline {
+            let start = ContinuousClock.now
+            try await send(.padding(0), request) { _ in }
+            if .now - start < .milliseconds(1) { return true }
+        }
+        return false
     }
 
     /// Returns a few bytes of the layer, or nil on any failure, because the transfer of the delta reports a broken link.

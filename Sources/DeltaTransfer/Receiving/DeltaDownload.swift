@@ -17,6 +17,7 @@ final class DeltaDownload: Sendable {
         var wanted: Int64 = 0
         var rebuilt: Int64 = 0
         var received: Int64 = 0
+        var hasBases = false
         /// A base whose expansion began before the delta did.
         var prepared: BaseLayer?
         /// The number of the layer's bytes that were fetched plain meanwhile.
@@ -64,6 +65,9 @@ final class DeltaDownload: Sendable {
     /// The number of bytes of the delta that have crossed the link.
     var received: Int64 { state.value.received }
 
+    /// Whether the sender has chosen the bases.
+    var hasBases: Bool { state.value.hasBases }
+
     func resume() { state.update { $0.interruption = nil } }
 
     /// Returns the next bytes from `offset`, or nil if none are ready in time.
@@ -93,18 +97,15 @@ final class DeltaDownload: Sendable {
         var (request, status) = (offered, first)
         let preparing = Task { if first == .fetching { await prepareLikelyBase(offered.format) } }
         defer { preparing.cancel() }
-        // Layers of other repositories seldom help, so a client does not wait long for the sender to compare them.
-        let isDoubtful =
-            !context.prefersFewerBytes && !target.isUncompressed && bases.allSatisfy { $0.rank == .other }
-        let deadline =
-            ContinuousClock.now + (isDoubtful ? .seconds(3 + target.size / 12_500_000) : Self.stallLimit)
+        let deadline = ContinuousClock.now + Self.stallLimit
         while status == .fetching {
-            guard .now < deadline else { throw isDoubtful ? WholeLayerReason.noBase : .busy }
+            guard .now < deadline else { throw WholeLayerReason.busy }
             try await Task.sleep(for: .milliseconds(20))
             status = try await retrying { [request] in try await self.status(of: request, after: 0) }
         }
         guard case .available(_, _, let used) = status else { throw WholeLayerReason.failed }
         try request.accept(used, among: bases)
+        state.update { $0.hasBases = true }
         let (key, cache) = (request.key, context.cache)
         if let file = await cache.complete(key) {
             do { return try await rebuild(from: file) } catch {

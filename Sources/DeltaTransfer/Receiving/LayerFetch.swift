@@ -37,9 +37,9 @@ actor LayerFetch: LayerTransfer {
     /// How long an interrupted delta is retried before other peers and sources are considered.
     private static let resumeWindow = Duration.seconds(20)
 
-    private let name: LayerName
+    let name: LayerName
     private let request: FetchRequest
-    private let context: DeltaContext
+    let context: DeltaContext
     /// The bases of a module zip; nil for a layer.
     private let zipBases: [BaseCandidate]?
     private let usesDelta = Atomic(false)
@@ -56,6 +56,8 @@ actor LayerFetch: LayerTransfer {
     private var pacing: (channel: any DeltaChannel, request: DeltaRequest, size: Int64)?
     /// Whether the layer's readers were admitted before the sender replied, and as to a public layer.
     private var isServedAsPublic = false
+    /// Whether a client waits, and all bases are from other repositories, which seldom help.
+    private var hasOnlyUnlikelyBases = false
     private var plainBytes: Int64 = 0
     private var lastDelivery = ContinuousClock.now
 
@@ -109,25 +111,31 @@ actor LayerFetch: LayerTransfer {
                 }
             let candidate = Candidate(target: target, bases: bases, settings: settings, channels: channels)
             let probe = DeltaRequest(target: name, bases: [], effort: settings.effort)
+            hasOnlyUnlikelyBases =
+                !context.prefersFewerBytes && !target.isUncompressed && !bases.isEmpty
+                && bases.allSatisfy { $0.rank == .other }
             // If the probe fails, the request for the delta finds the cause, and tries the other channels.
             if !bases.isEmpty || target.isUncompressed, !context.prefersFewerBytes,
-                (try? await link.needsPacing(probe: { @Sendable in try await channel.probe(probe) })) == true
+                (try? await link.needsPacing(
+                    isNearby: { @Sendable in try await channel.isNearby(probe) },
+                    probe: { @Sendable in try await channel.probe(probe, over: link) })) == true
             {
                 (mode, pacing) = (.measuring(candidate), (channel, probe, target.size))
+            } else if hasOnlyUnlikelyBases {
+                // Plain bytes begin if the sender has not chosen bases in time.
+                (mode, pacing) = (.measuring(candidate), (channel, probe, target.size))
+                requestDelta()
+                let deadline = ContinuousClock.now + link.allowance(for: target.size)
+                while isDoubtful, .now < deadline, !Task.isCancelled {
+                    try? await Task.sleep(for: .milliseconds(10))
+                }
+                if !isDoubtful { pacing = nil }
             } else {
                 mode = try await start(candidate)
             }
         } catch {
             mode = .whole(try Self.reason(for: error))
         }
-    }
-
-    /// - Throws: the error, if it means that the sender could not be reached.
-    private static func reason(for error: any Error) throws(UpstreamFailure) -> WholeLayerReason {
-        guard let failure = error as? UpstreamFailure else { return WholeLayerReason(error) }
-        guard failure.isInterruption, failure.status == nil else { return .sourceHasNoDeltas }
-        guard case .unable = failure else { throw failure }
-        return .failed
     }
 
     private func start(_ candidate: Candidate) async throws -> Mode {
@@ -165,6 +173,7 @@ actor LayerFetch: LayerTransfer {
 
     /// Continues with the plain layer, without waiting for the delta's work to stop.
     func abandonDelta(_ reason: WholeLayerReason) {
+        let reason = reason == .fastLink && isDoubtful ? .noBase : reason
         switch exchange(&mode, with: .whole(reason)) {
         case .undecided, .measuring: break
         case .requesting(let task): task.cancel()
@@ -175,21 +184,6 @@ actor LayerFetch: LayerTransfer {
         case .whole(let earlier): mode = .whole(earlier)
         }
         countWhole()
-    }
-
-    /// Returns nil if the blob is known not to be a layer.
-    private func target(size: Int64?) async throws(WholeLayerReason) -> TargetLayer? {
-        guard let repository = name.repository else { return size.map { TargetLayer(name: name, size: $0) } }
-        var manifest: Manifest?
-        if let lister = try? await context.store.peekReference(repository.partName(of: name.digest)) {
-            manifest = try? await context.store.parsedManifest(lister.digest)
-        }
-        guard let size else { throw .noBase }
-        guard size <= DeltaHeader.sizeLimit else { return nil }
-        let target = TargetLayer(name: name, size: size, siblings: manifest?.layers ?? [])
-        guard manifest == nil || target.descriptor?.isArchive == true else { return nil }
-        guard size >= TargetLayer.smallest else { throw .small }
-        return target
     }
 
     private func start(
@@ -229,6 +223,12 @@ actor LayerFetch: LayerTransfer {
     var progress: (rebuilt: Int64, received: Int64)? {
         guard case .delta(let download, _, _, _) = mode else { return isRebuilding ? (0, 0) : nil }
         return (download.rebuilt, download.received)
+    }
+
+    /// Whether the sender will probably find no base, and has not said so yet.
+    var isDoubtful: Bool {
+        if case .delta(let download, _, _, _) = mode, download.hasBases { return false }
+        return hasOnlyUnlikelyBases && isRebuilding
     }
 
     func log(_ step: Pacer.Step, _ now: Pacer.Progress) {
@@ -335,11 +335,6 @@ actor LayerFetch: LayerTransfer {
         return UpstreamResponse(
             metadata: response.metadata,
             body: RebuiltBody(self, plain, range, isPrivate: isPrivate, paced: reader))
-    }
-
-    private static func channel(to source: any BodySource) -> (any DeltaChannel)? {
-        if let zip = source as? ZipSource { return RegistryDeltaChannel(source: zip) }
-        return (source as? RegistryBlobSource).flatMap { $0.isNode ? RegistryDeltaChannel(source: $0) : nil }
     }
 
     func fill(_ ingest: Ingest, digest: Digest?, size: Int64, isPublic: Bool, from peer: PeerName)

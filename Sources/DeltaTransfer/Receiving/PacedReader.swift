@@ -25,7 +25,7 @@ actor PacedReader {
         body: (any UpstreamBody)? = nil, source: @escaping PlainStream.Source
     ) {
         (self.fetch, self.link, self.start, self.source) = (fetch, link, start, source)
-        pacer = Pacer(range: range, roundTrip: link.roundTrip)
+        pacer = Pacer(range: range, roundTrip: link.roundTrip, slowRate: link.slowRate)
         stream = body.map { body in
             PlainStream(from: range.lowerBound, over: link) { try await body.drain(into: $1) }
         }
@@ -36,7 +36,7 @@ actor PacedReader {
         while !isPlain, let (rebuilt, deltaBytes) = await fetch.progress {
             let progress = Pacer.Progress(
                 time: start.secondsAgo, offset: offset, rebuilt: rebuilt, deltaBytes: deltaBytes,
-                linkRate: link.rate(since: start), layers: link.layers)
+                linkRate: link.rate(since: start), layers: link.layers, isDoubtful: await fetch.isDoubtful)
             let previous = pacer.step
             let step = pacer.next(progress)
             if step != previous { await fetch.log(step, progress) }
