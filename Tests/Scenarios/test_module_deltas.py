@@ -172,7 +172,7 @@ class ModuleDeltas(UpdateScenario):
         office.configure(f'{self.tables}[audit]\nfile = "{log}"\n')
         office.start()
         self.get(office, "v1.0.0")
-        # A clean stop flushes the log.
+        wait_until(lambda: "v1.0.0.zip" in log.read_text(), "the download is recorded")
         office.stop()
         before = log.read_text().count("v1.0.0.zip")
         office.start()
