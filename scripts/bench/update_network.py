@@ -51,11 +51,13 @@ def image_of(layer: Path) -> Image:
 
 
 class Node:
-    def __init__(self, namespace: str, folder: Path, port: int, address: str, tables: str, is_parent: bool, modules: str = "off") -> None:
+    def __init__(self, namespace: str, folder: Path, port: int, address: str, tables: str, is_parent: bool, modules: str | None = "off") -> None:
+        """`modules` is the value of go.upstreams. With None, modules come through the parent."""
+        go = f'[go]\nupstreams = "{modules}"\n' if modules else ""
         self.namespace, self.folder, self.port = namespace, folder, port
         folder.mkdir(parents=True)
         (folder / "node.toml").write_text(
-            f'sumdb = []\n[node]\ndata_dir = "{folder}/data"\nlisten = ["0.0.0.0:{port}"]\n[go]\nupstreams = "{modules}"\n'
+            f'sumdb = []\n[node]\ndata_dir = "{folder}/data"\nlisten = ["0.0.0.0:{port}"]\n{go}'
             f'[cluster]\nlisten = "{address}:{port + 100}"\nparent = {str(is_parent).lower()}\n{tables}'
         )
         self.program: Program
@@ -167,7 +169,7 @@ class Network:
             self.nodes[0].command("cluster", "init", "--zone", "office", "--role", "resolver")
         for number, zone in enumerate(sites, 1):
             tables = f'[upstream]\nparent = "{parent}"\n{site}{REGISTRY}'
-            self.nodes.append(Node(self.site, self.folder / f"site-{number}", 22500 + number, SITE_ADDRESS, tables, False, modules))
+            self.nodes.append(Node(self.site, self.folder / f"site-{number}", 22500 + number, SITE_ADDRESS, tables, False, None))
             if in_cluster:
                 self.nodes[-1].command("join", "-", stdin=self.nodes[0].command("cluster", "invite", "--zone", zone))
         for node in self.nodes:

@@ -47,7 +47,7 @@ def run_cases(cases: Mapping[str, Callable[[str], object]], result: Result) -> R
             if not re.search(os.environ.get("BENCH_UPDATES", ""), name):
                 raise Failed("not selected")
             case(name)
-        except Failed as reason:
+        except (Failed, ConnectionError) as reason:
             result.missing.append(f"{name} ({reason})")
     return result
 
