@@ -355,7 +355,7 @@ import Upstream
                     for number in 0..<40 {
                         group.addTask { await node.get("/example.com/miss\(number)/@v/v1.0.0.mod").status }
                     }
-                    try await waitUntil { upstream.asked.count == 41 }
+                    try await waitUntil { Set(upstream.asked.map(\.path)).subtracting(["/"]).count == 41 }
                     var longest = Duration.zero
                     for _ in 0..<2000 {
                         let start = ContinuousClock.now
