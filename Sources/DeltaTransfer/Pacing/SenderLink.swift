@@ -48,8 +48,10 @@ final class SenderLink: Sendable {
         func record(_ count: Int) { link.record(count) }
     }
 
-    /// Below this many bytes, a probe can be as large as the delta, and rebuilding takes little time.
-    private static let smallestPaced: Int64 = 12 << 20
+    /// Fewer bytes than this are rebuilt in about half a second, so they are not worth a probe.
+    private static let smallestPaced: Int64 = 3 << 20
+    /// Below this many bytes, a probe can be as large as the delta, so it is avoided where possible.
+    private static let smallestAlwaysProbed: Int64 = 12 << 20
 
     private let created = ContinuousClock.now
     private let state = Mutex(State())
@@ -90,11 +92,15 @@ final class SenderLink: Sendable {
 
     /// Returns whether the layers in transfer may arrive noticeably sooner without deltas.
     func needsPacing(
-        probe: () async throws -> (isSlow: Bool, roundTrip: Double)
+        isNearby: () async throws -> Bool, probe: () async throws -> (isSlow: Bool, roundTrip: Double)
     ) async throws -> Bool {
         guard state.withLock({ $0.layerBytes >= Self.smallestPaced }) else { return false }
         return try await probing.withPermit {
             if let known = state.withLock({ $0.verdict }), .now < known.until { return !known.isSlow }
+            if state.withLock({ $0.layerBytes < Self.smallestAlwaysProbed }) {
+                if state.withLock({ $0.verdict?.isSlow == true }) { return false }
+                if try await isNearby() { return false }
+            }
             let (isSlow, roundTrip) = try await probe()
             state.withLock { state in
                 state.roundTrip = roundTrip

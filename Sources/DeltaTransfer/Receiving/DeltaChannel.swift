@@ -51,6 +51,17 @@ extension DeltaChannel {
         return (probe.isSlow(roundTrip: shortest, below: link.slowRate), shortest)
     }
 
+    /// Returns whether a round trip takes less than a millisecond. Several are timed, because either node may be busy.
+    func isNearby(_ request: DeltaRequest) async throws -> Bool {
+        let deadline = ContinuousClock.now + .milliseconds(25)
+        for _ in 0..<8 where .now < deadline {
+            let start = ContinuousClock.now
+            try await send(.padding(0), request) { _ in }
+            if .now - start < .milliseconds(1) { return true }
+        }
+        return false
+    }
+
     /// Returns a few bytes of the layer, or nil on any failure, because the transfer of the delta reports a broken link.
     func keepAlive(_ range: Range<Int64>, _ request: DeltaRequest) async -> [UInt8]? {
         let reply = OneShot<[UInt8]?>()

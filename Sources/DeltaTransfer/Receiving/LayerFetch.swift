@@ -117,6 +117,7 @@ actor LayerFetch: LayerTransfer {
             // If the probe fails, the request for the delta finds the cause, and tries the other channels.
             if !bases.isEmpty || target.isUncompressed, !context.prefersFewerBytes,
                 (try? await link.needsPacing(
+                    isNearby: { @Sendable in try await channel.isNearby(probe) },
                     probe: { @Sendable in try await channel.probe(probe, over: link) })) == true
             {
                 (mode, pacing) = (.measuring(candidate), (channel, probe, target.size))

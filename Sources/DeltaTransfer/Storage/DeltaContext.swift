@@ -62,7 +62,7 @@ final class DeltaContext: Sendable {
     func link(to sender: String) -> SenderLink {
         links.withLock { links in
             let link = links.value(for: sender, now: .now) ?? SenderLink(to: sender)
-            links.set(link, for: sender, until: .now + .seconds(86400))
+            links.set(link, for: sender, until: .now + .seconds(30 * 86400))
             return link
         }
     }
