@@ -156,7 +156,9 @@ extension Repository {
     }
 
     fileprivate init(canonical text: String) throws(WireError) {
-        guard let repository = RepositoryKey("\(Repository.prefix)\(text)@")?.value,
+        // `RepositoryKey` trusts the registry's name, so it needs a valid reference name.
+        guard let name = try? ReferenceName("\(Repository.prefix)\(text)@"),
+            let repository = RepositoryKey(name.text)?.value,
             repository.description == text
         else { throw .malformed("invalid repository name") }
         self = repository
