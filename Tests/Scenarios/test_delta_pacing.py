@@ -78,11 +78,13 @@ class Pacing(UpdateScenario):
         self.link.flows.clear()
         return self.pool.submit(self.update, self.shop, self.link, self.new)
 
+    @soak_only
     def test_a_fast_link_does_not_wait_for_the_delta(self):
         self.start()
         self.assertLess(self.pull_with_stalled_delta().result(), 1.2)
         self.assertEqual(layers(self.shop)["whole"], {"no_base": 1, "fast_link": 1})
 
+    @soak_only
     def test_plain_bytes_resume_after_an_outage(self):
         self.start()
         self.link.budget = 6_000_000
@@ -111,7 +113,8 @@ class Pacing(UpdateScenario):
         self.assertLess(pulling.result(), 0.05)
 
     def test_a_first_pull_does_not_wait_for_the_choice_of_bases(self):
-        first, second = (build(random.Random(seed).randbytes(1_000_000), seed) for seed in (1, 2))
+        # A layer of a similar size would be a likely base.
+        first, second = (build(random.Random(seed).randbytes(2_000_000 // seed), seed) for seed in (1, 2))
         source = self.registry(first)
         source.add("other", "v1", second)
         link = self.serve(ShapedLink(self.node(self.upstream(source))))
