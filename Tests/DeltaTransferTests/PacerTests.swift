@@ -31,14 +31,24 @@ import Testing
     }
 
     @Test func theProbeIgnoresBurstsAndSlowStart() {
-        var (limited, distant) = (LinkProbe(), LinkProbe())
-        for (kibibytes, time) in [(64, 0.1), (16, 0.113), (16, 0.126)] {
-            limited.record(kibibytes << 10, at: time)
+        func result(_ parts: [(Int, Double)], roundTrip: Double) -> LinkProbe.Result {
+            var probe = LinkProbe()
+            for (kibibytes, time) in parts { probe.record(kibibytes << 10, at: time) }
+            return probe.result(roundTrip: roundTrip)
         }
-        for (kibibytes, time) in [(14, 0.1), (28, 0.2), (54, 0.301)] {
-            distant.record(kibibytes << 10, at: time)
+        #expect(result([(64, 0.01), (16, 0.023), (16, 0.036)], roundTrip: 0.01) == .slow)
+        #expect(result([(64, 0.1), (32, 0.101)], roundTrip: 0.1) == .fast)
+        // Slow start sends in bursts with CUBIC, and evenly with BBR.
+        #expect(result([(14, 0.1), (28, 0.2), (54, 0.301)], roundTrip: 0.1) == .inconclusive)
+        #expect(result([(64, 0.3), (16, 0.33), (16, 0.36)], roundTrip: 0.1) == .inconclusive)
+    }
+
+    @Test func theMeterWaitsForTheEndOfSlowStart() throws {
+        var (meter, rate) = (RateMeter(), 150e3)
+        let rates = (0..<100).compactMap { tick in
+            rate = min(25e6, rate * 1.15)
+            return meter.record(Int(rate * 0.02), at: Double(tick) * 0.02, roundTrip: 0.1)
         }
-        #expect(limited.isSlow(roundTrip: 0.1))
-        #expect(!distant.isSlow(roundTrip: 0.1))
+        #expect(try #require(rates.first) > 18e6)
     }
 }

@@ -31,9 +31,12 @@ def measure(bench: Any) -> Result:
         with Network(Path(bench.folder, "network"), cell.milliseconds / 1000) as network:
             trigger = network.folder / "busy"
             busy = ["taskset", "-c", str(min(os.sched_getaffinity(0))), "sh", "-c", BUSY_LOOP, str(trigger)]
-            _, site = network.start(["shop"], False, site=settings, site_prefix=busy if cell.load == "busy" else ())
+            _, site = network.start(["shop"], False, site=settings)
             network.publish("v1", old)
             site.pull("v1")
+            # Days pass between releases, so the next one finds no open connection with a large TCP window.
+            site.program.stop()
+            site.start(busy if cell.load == "busy" else ())
             trigger.touch()
             network.publish("v2", new)
             network.shape(cell.megabits * 10**6)

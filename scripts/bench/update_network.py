@@ -157,10 +157,10 @@ class Network:
         with inside(self.office), Client(self.registry_port, repository) as client:
             client.push(image_of(content) if isinstance(content, Path) else content, tag)
 
-    def start(self, sites: Sequence[str], in_cluster: bool, office: str = "", site: str = "", modules: str = "off", site_prefix: Sequence[str] = ()) -> list[Node]:
+    def start(self, sites: Sequence[str], in_cluster: bool, office: str = "", site: str = "", modules: str = "off") -> list[Node]:
         """Returns the head office, and then one node for each zone name in `sites`.
 
-        `modules` is the URL of a Go module proxy. `site_prefix` is a command that runs each site's node.
+        `modules` is the URL of a Go module proxy.
         """
         office += f'{REGISTRY}url = "http://127.0.0.1:{self.registry_port}"\n'
         self.nodes = [Node(self.office, self.folder / "office", 22500, OFFICE_ADDRESS, office, in_cluster, modules)]
@@ -173,7 +173,7 @@ class Network:
             if in_cluster:
                 self.nodes[-1].command("join", "-", stdin=self.nodes[0].command("cluster", "invite", "--zone", zone))
         for node in self.nodes:
-            node.start(site_prefix if node.namespace == self.site else ())
+            node.start()
         for node in self.nodes if in_cluster else []:
             node.program.wait_until(lambda node=node: node.sees(len(sites)), 60)
         return self.nodes

@@ -7,6 +7,7 @@ struct RateMeter: Sendable {
     private var sampleStart = -Double.infinity
     private var total = 0
     private var start: Double?
+    private var hasSettled = false
 
     /// Returns the rate in bytes per second, once enough has arrived. The first third of the time is left out, because
     /// it contains TCP's slow start and the burst that a rate limiter lets through.
@@ -22,34 +23,46 @@ struct RateMeter: Sendable {
         guard total >= 4 << 20 || total >= 256 << 10 && elapsed >= max(0.2, 5 * roundTrip),
             time > samples[0].time
         else { return nil }
-        return Double(total - samples[0].total) / (time - samples[0].time)
+        let rate = Double(total - samples[0].total) / (time - samples[0].time)
+        hasSettled = hasSettled || rate > Pacer.fastRate || !isAccelerating(at: time, roundTrip: roundTrip)
+        return hasSettled ? rate : nil
+    }
+
+    /// Whether TCP's slow start still limits the rate, which then doubles with every round trip.
+    private func isAccelerating(at time: Double, roundTrip: Double) -> Bool {
+        guard time - (start ?? time) < 15 * roundTrip else { return false }
+        let middle = samples.last { $0.time <= (samples[0].time + time) / 2 } ?? samples[0]
+        return total - middle.total > (middle.total - samples[0].total) * 3 / 2
     }
 }
 
 /// Recognizes a slow link by how far the end of a short reply is spread out. Times are seconds since the request.
 struct LinkProbe: Sendable {
+    enum Result: Sendable {
+        case slow, fast
+        /// The reply was slow, but no slower than TCP's slow start makes it on a fast link.
+        case inconclusive
+    }
+
     static let size = 96 << 10
     /// Only this many bytes are timed. A rate limiter may let the others through at once.
     private static let tail = 32 << 10
 
-    private var hasBegun = false
+    private let isWhole: Bool
     private var total = 0
-    private var (tailStart, last, longestGap) = (0.0, 0.0, 0.0)
+    private var (tailStart, last) = (0.0, 0.0)
+
+    /// - Parameter isWhole: whether the reply is delivered in one piece, so that all of it is timed.
+    init(isWhole: Bool = false) { self.isWhole = isWhole }
 
     mutating func record(_ count: Int, at time: Double) {
-        total += count
-        if !hasBegun || total <= Self.size - Self.tail {
-            (hasBegun, tailStart) = (true, time)
-        } else {
-            longestGap = max(longestGap, time - last)
-        }
-        last = time
+        if !isWhole, total == 0 || total + count <= Self.size - Self.tail { tailStart = time }
+        (total, last) = (total + count, time)
     }
 
-    /// A pause of about one round trip is not counted: the sender was waiting for acknowledgments.
-    func isSlow(roundTrip: Double, below rate: Double = Pacer.slowRate) -> Bool {
-        let limit = Double(Self.tail) / rate
-        let pause = roundTrip > 0.75 * limit && longestGap > roundTrip / 2 ? min(longestGap, roundTrip) : 0
-        return last - tailStart - pause > limit
+    func result(roundTrip: Double, slowRate: Double = Pacer.slowRate) -> Result {
+        let duration = last - tailStart
+        guard duration > Double(Self.tail) / slowRate else { return .fast }
+        return duration > (isWhole ? 4 : 1.5) * roundTrip ? .slow : .inconclusive
     }
 }

@@ -14,8 +14,8 @@ final class SenderLink: Sendable {
         var roundTrip = 0.0
         var verdict: (isSlow: Bool, until: ContinuousClock.Instant)?
 
-        /// Probing a fast link again costs little, so only a slow one is remembered for long.
-        mutating func remember(isSlow: Bool) { verdict = (isSlow, .now + .seconds(isSlow ? 600 : 1)) }
+        /// The layers of one pull share a verdict. An expired one counts only where a probe cannot decide.
+        mutating func remember(isSlow: Bool) { verdict = (isSlow, .now + .seconds(isSlow ? 10 : 1)) }
     }
 
     /// Counts a layer as in transfer until it is released.
@@ -86,22 +86,25 @@ final class SenderLink: Sendable {
 
     /// Returns how long a client can wait without missing its time limit, as far as the link is known.
     func allowance(for size: Int64) -> Duration {
-        let isSlow = state.withLock { $0.verdict.map { $0.isSlow && .now < $0.until } ?? false }
+        let isSlow = state.withLock { $0.verdict?.isSlow == true }
         return .seconds(0.35 + (isSlow ? 0.1 * Double(size) / slowRate : 0))
     }
 
     /// Returns whether the layers in transfer may arrive noticeably sooner without deltas.
     func needsPacing(
-        isNearby: () async throws -> Bool, probe: () async throws -> (isSlow: Bool, roundTrip: Double)
+        isNearby: () async throws -> Bool,
+        probe: () async throws -> (result: LinkProbe.Result, roundTrip: Double)
     ) async throws -> Bool {
         guard state.withLock({ $0.layerBytes >= Self.smallestPaced }) else { return false }
         return try await probing.withPermit {
             if let known = state.withLock({ $0.verdict }), .now < known.until { return !known.isSlow }
+            let wasSlow = state.withLock { $0.verdict?.isSlow == true }
             if state.withLock({ $0.layerBytes < Self.smallestAlwaysProbed }) {
-                if state.withLock({ $0.verdict?.isSlow == true }) { return false }
+                if wasSlow { return false }
                 if try await isNearby() { return false }
             }
-            let (isSlow, roundTrip) = try await probe()
+            let (result, roundTrip) = try await probe()
+            let isSlow = result == .slow || result == .inconclusive && wasSlow
             state.withLock { state in
                 state.roundTrip = roundTrip
                 state.remember(isSlow: isSlow)

@@ -21,11 +21,9 @@ protocol DeltaChannel: Sendable {
 extension DeltaChannel {
     /// Measures the link with padding, because the sender may not have the layer yet.
     func probe(_ request: DeltaRequest, over link: SenderLink) async throws
-        -> (isSlow: Bool, roundTrip: Double)
+        -> (result: LinkProbe.Result, roundTrip: Double)
     {
-        var (probe, start) = (LinkProbe(), ContinuousClock.now)
-        // A peer's reply arrives in one piece, so all of it is timed.
-        if self is PeerDeltaChannel { probe.record(0, at: 0) }
+        var (probe, start) = (LinkProbe(isWhole: self is PeerDeltaChannel), ContinuousClock.now)
         var roundTrip: Double?
         func record(_ bytes: [UInt8]) {
             roundTrip = roundTrip ?? start.secondsAgo
@@ -43,12 +41,12 @@ extension DeltaChannel {
         } else {
             try await send(.padding(LinkProbe.size), request, receive: record)
         }
-        guard probe.isSlow(roundTrip: 0, below: link.slowRate) else { return (false, roundTrip ?? 0) }
+        if probe.result(roundTrip: 0, slowRate: link.slowRate) == .fast { return (.fast, roundTrip ?? 0) }
         // The first reply may have waited for a connection.
         start = .now
         try await send(.padding(0), request) { _ in }
         let shortest = min(roundTrip ?? .infinity, start.secondsAgo)
-        return (probe.isSlow(roundTrip: shortest, below: link.slowRate), shortest)
+        return (probe.result(roundTrip: shortest, slowRate: link.slowRate), shortest)
     }
 
     /// Returns whether a round trip takes less than a millisecond. Several are timed, because either node may be busy.
