@@ -57,7 +57,8 @@ extension ReplicatedContent {
         await hosted.writing.locked { await hosted.project([key]) }
     }
 
-    /// Fetches a manifest, its blobs and the manifests that it lists from peers, as far as they are reachable.
+    /// Fetches a manifest, its blobs, the manifests that it lists and its referrers from peers, as far as they are
+    /// reachable. Afterwards, the index has their references and tags.
     package func fetchParts(ofManifest digest: Digest, in group: HostedGroup) async {
         let parts = hosted.read { state -> [HostedBlob] in
             let repository = group.description
@@ -68,5 +69,8 @@ extension ReplicatedContent {
                 }
         }
         _ = await replicator.fetch(parts.filter { !hosted.holds($0.digest) }, of: group, preferring: nil)
+        // A blob counts as stored while its references are still being written.
+        await hosted.refresh(parts.map(\.digest))
+        if let repository = group.repository { await fetchReferrers(of: digest, in: repository) }
     }
 }

@@ -1,5 +1,7 @@
 import ChunkStore
 import GoModule
+import HostedLog
+import Replication
 import Support
 
 /// The cached files of a module's dependencies.
@@ -11,7 +13,7 @@ struct ModuleDependencies {
     /// The module's own requirements that cannot be exported.
     private(set) var missing: [ModuleIdentity] = []
 
-    init(of root: ModuleIdentity, in store: ChunkStore, includesPrivate: Bool) async throws {
+    init(of root: ModuleIdentity, in store: ChunkStore, hosted: ReplicatedContent?, includesPrivate: Bool) async throws {
         func object(_ module: ModuleIdentity, _ kind: ModuleFile.Kind) async throws -> StoredObject? {
             guard let file = try? ModuleFile(module, kind),
                 let reference = try await store.reference(file.name),
@@ -21,6 +23,10 @@ struct ModuleDependencies {
         }
         var (waiting, seen, cached, direct) = ([root], Set([root]), Set<ModuleIdentity>(), [ModuleIdentity]())
         while let module = waiting.popLast() {
+            if let hosted, hosted.tables.modules(of: HostedGroup(module)) != nil {
+                // An unavailable version is treated like one that is not cached.
+                try? await hosted.fetchModule(HostedGroup(module))
+            }
             guard let bytes = try await object(module, .mod)?.wholeBytes(atMost: 16 << 20) else { continue }
             cached.insert(module)
             let file = try? GoModFile(parsing: String(decoding: bytes, as: UTF8.self), isDependency: true)

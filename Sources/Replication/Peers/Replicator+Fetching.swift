@@ -113,7 +113,9 @@ extension Replicator {
             if !links.isEmpty { try await store.setReferences(links) }
             try await hosted.addUploads(unlisted, to: repository, isDurable: false)
         }
-        if !fetched.isEmpty { await hosted.refresh(fetched) }
+        // Another task may have stored a blob without writing its references yet.
+        let changed = fetched + blobs.map(\.digest).filter { !hosted.holds($0) }
+        if !changed.isEmpty { await hosted.refresh(changed) }
     }
 
     private func download(

@@ -273,6 +273,9 @@ package final class Replicator: Sendable {
                 return false
             }
             await hosted.merge(records, cursor: (name.text, reply.cursor))
+            // Merging changes nothing if another peer has sent the same records, but could not send their manifests.
+            let unnamed = manifests.map(\.1).filter { !hosted.holds($0) }
+            if !unnamed.isEmpty { await hosted.refresh(unnamed) }
             return true
         }
         guard isMerged else { return false }

@@ -3,6 +3,7 @@ import Foundation
 import HostedLog
 import Hosting
 import PeerExchange
+import PullThrough
 import Routing
 import ServerTesting
 import Support
@@ -330,6 +331,31 @@ struct ReplicatedRegistryTests {
             try await compare([fronts[1]])
             let referrers = try await fronts[1].ask("GET", "app/referrers/\(image.digest)")
             #expect(String(decoding: referrers.body, as: UTF8.self).contains("\(signature.digest)"))
+        }
+    }
+
+    @Test(arguments: [false, true])
+    func indexesTagWhenRecordsArriveBeforeManifest(isExport: Bool) async throws {
+        let image = TestImage("late", layerSizes: [3000])
+        try await nodes(2) { mesh, fronts in
+            mesh.change(2) { $0.isStopped = true }
+            try await fronts[0].push(image, to: "app", "1")
+            let (source, late) = (fronts[0].front.node.hosting.content, fronts[1].front.node.hosting.content)
+            await late.hosted.merge(source.hosted.read { Array($0.records) })
+            let tag = try ReferenceName("oci/site/app:1")
+            #expect(try await late.store.reference(tag) == nil)
+
+            if isExport {
+                // A concurrent read of another peer's log has stored the manifest, without references.
+                let object = try #require(try await source.store.object(image.digest))
+                let bytes = try #require(try await object.wholeBytes(atMost: 1 << 20))
+                try await late.store.keep(bytes, expecting: image.digest, references: [], sync: false)
+                await late.fetchParts(ofManifest: image.digest, in: .repository("site/app"))
+            } else {
+                mesh.change(2) { $0.isStopped = false }
+                await late.replicator.syncAll()
+            }
+            #expect(try await late.store.reference(tag)?.digest == image.digest)
         }
     }
 
