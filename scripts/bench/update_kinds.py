@@ -98,13 +98,8 @@ class Kinds(Updates):
             if site.get(f"/{module}/@v/{path.name}")[1] != digests[path]:
                 raise Failed(f"{path.name} has other bytes")
 
-        def is_stored(site: Node) -> bool:
-            """A node commits a download after it has sent the last byte."""
-            return b"\nedgenode_ingests_in_flight 0\n" in site.get("/metrics")[0]
-
         for in_cluster in True, False:
             with self.network() as network, inside(network.office), Program("module proxy", proxy).wait_for_port(MODULE_PORT):
                 _, site = network.start(["shop"], in_cluster, modules=f"http://127.0.0.1:{MODULE_PORT}")
                 download(site, old)
-                site.program.wait_until(partial(is_stored, site))
                 self.record(name, OURS if in_cluster else BY_URL, network, new.stat().st_size, partial(download, site, new))

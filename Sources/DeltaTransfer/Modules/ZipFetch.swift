@@ -37,6 +37,16 @@ final class ZipFetch: LayerTransfer {
 
     var isRebuilding: Bool { current.withLock { $0?.fetch.isRebuilding ?? false } }
 
+    private var hasParent: Bool { request.sources.contains { Self.parent($0.member) != nil } }
+
+    /// Includes the time to open the whole zip after `fetchTimeout`.
+    var firstByteTimeout: Duration { hasParent ? Self.fetchTimeout + .seconds(5) : .zero }
+
+    func waitsForCommit(of name: ReferenceName, size: Int64) -> Bool {
+        size >= ZipBases.smallest && ModuleFile(zip: name)?.module.path == zip.module.path
+            && (hasParent || context.peers?.members.contains { !$0.isNear } == true)
+    }
+
     func end() async { await current.withLock { $0.take() }?.fetch.end() }
 
     func fill(_ ingest: Ingest, digest: Digest?, size: Int64, isPublic: Bool, from peer: PeerName)

@@ -20,12 +20,28 @@ package struct PeerFetchRequest: Sendable {
 
 extension PeerClient {
     /// Chooses the source of a body, preferring its known holders until a transfer from peers has failed.
-    func choose(for wanted: PeerFetchRequest, having present: [Range<Int64>], localZoneFailed: Bool) async
+    /// - Parameter leaseTimeout: the least time to wait for a lease holder that has no bytes yet.
+    func choose(for wanted: PeerFetchRequest, having present: [Range<Int64>], localZoneFailed: Bool, leaseTimeout: Duration) async
         -> PeerChoice
     {
         for holder in wanted.holders where !localZoneFailed && present.isEmpty {
             if let body = await body(wanted.ask, at: holder) { return .peers(body, lease: nil) }
         }
-        return await choose(wanted.ask, having: present, localZoneFailed: localZoneFailed)
+        let deadline = ContinuousClock.now + leaseTimeout
+        while true {
+            let start = ContinuousClock.now
+            let choice = await choose(wanted.ask, having: present, localZoneFailed: localZoneFailed)
+            let end = ContinuousClock.now
+            guard choice.leavesZoneWithoutLease, end - start >= SourceSelection.timeout, end < deadline else { return choice }
+        }
+    }
+}
+
+extension PeerChoice {
+    fileprivate var leavesZoneWithoutLease: Bool {
+        switch self {
+        case .peers(let body, let lease): lease == nil && body.remoteHolder != nil
+        case .upstream(let lease, _): lease == nil
+        }
     }
 }

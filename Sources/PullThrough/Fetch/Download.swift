@@ -48,6 +48,8 @@ package final class Download: Sendable {
 
     /// How long a peer counts as a reader after its last request.
     static let peerTimeout = Duration.seconds(3)
+    /// How long a download waits for its delta bases to be committed.
+    private static let baseTimeout = Duration.seconds(10)
 
     let request: FetchRequest
     let coordinator: FetchCoordinator
@@ -124,6 +126,7 @@ package final class Download: Sendable {
                 head.fulfil(.success(.cached(reference, object)))
                 return
             }
+            await waitForBases()
             let feed = VerifierFeed(request.verifier(), expected: request.expected)
             let remains = await remains(feed)
             state.withLock { $0.ingest = remains }
@@ -133,6 +136,18 @@ package final class Download: Sendable {
             await fail(FetchFailure(error))
         }
         await layer?.end()
+    }
+
+    /// A client receives a body before it is committed, and may request the next version at once.
+    private func waitForBases() async {
+        guard let layer else { return }
+        let deadline = ContinuousClock.now + Self.baseTimeout
+        for other in coordinator.runningFlights {
+            guard case .success(let size)? = other.proven.current,
+                layer.waitsForCommit(of: other.request.name, size: size)
+            else { continue }
+            do { try await other.ended.value(within: max(.zero, deadline - .now)) } catch { return }
+        }
     }
 
     /// Returns the partial download of a digest-named body that an earlier transfer left before a restart or

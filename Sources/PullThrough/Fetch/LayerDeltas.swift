@@ -16,6 +16,12 @@ package protocol LayerTransfer: Sendable {
     /// Whether a delta supplies the bytes, or is about to.
     var isRebuilding: Bool { get }
 
+    /// How long a node may wait for its first byte on purpose. The peers in its zone wait at least as long for it.
+    var firstByteTimeout: Duration { get }
+
+    /// Whether to wait until a verified download is committed, because it may be a base.
+    func waitsForCommit(of name: ReferenceName, size: Int64) -> Bool
+
     /// Writes as much of the blob as a delta supplies, when a peer in another zone has it.
     /// - Throws: if the transfer was interrupted and should be resumed, instead of fetching the rest whole.
     func fill(_ ingest: Ingest, digest: Digest?, size: Int64, isPublic: Bool, from peer: PeerName)
@@ -23,6 +29,12 @@ package protocol LayerTransfer: Sendable {
 
     /// Stops all work.
     func end() async
+}
+
+extension LayerTransfer {
+    package var firstByteTimeout: Duration { .zero }
+
+    package func waitsForCommit(of name: ReferenceName, size: Int64) -> Bool { false }
 }
 
 /// The reason why a layer crossed the WAN whole.

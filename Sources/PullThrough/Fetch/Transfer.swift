@@ -103,7 +103,8 @@ struct Transfer {
             return .notOffered(isLeased: false)
         }
         let choice = await peers.choose(
-            for: wanted, having: ingest?.present ?? [], localZoneFailed: localZoneFailed)
+            for: wanted, having: ingest?.present ?? [], localZoneFailed: localZoneFailed,
+            leaseTimeout: download.layer?.firstByteTimeout ?? .zero)
         switch choice {
         case .peers(let body, let lease) where request.admits(body.metadata):
             (nodes, trafficSource, self.lease) = (body, body.peer.origin, lease)
