@@ -18,6 +18,11 @@ struct RolloutDeltas {
         tasks.updateValue(task, forKey: next.name)?.cancel()
     }
 
+    /// A delta that is being computed is still completed, because sites may be reading it.
+    mutating func cancel(_ name: String) { tasks.removeValue(forKey: name)?.cancel() }
+
+    mutating func cancelAll() { for name in tasks.keys { cancel(name) } }
+
     private static func compute(
         _ content: Rollout.Content, after old: Rollout.Content, _ environment: FleetEnvironment
     ) async throws {

@@ -417,7 +417,10 @@ actor RolloutPublisher {
         try await file.save(json: next)
         records = next
         if record == nil { refreshFailures[name] = nil }
+        if record == nil || record?.history.last?.restores != nil { deltas.cancel(name) }
     }
+
+    func cancelDeltas() { deltas.cancelAll() }
 
     // MARK: resolving
 

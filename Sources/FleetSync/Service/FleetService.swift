@@ -94,6 +94,7 @@ package final class FleetService: Sendable {
             group.addTask { await self.keepTableSaved() }
             group.addTask { await self.followSettings(apply) }
         }
+        await publisher.cancelDeltas()
     }
 
     private func followSettings(_ apply: ([String]) async throws -> Void) async {
