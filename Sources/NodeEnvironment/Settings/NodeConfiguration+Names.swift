@@ -13,6 +13,22 @@ extension NodeConfiguration {
         return (registry.hosted.map(\.host) + mirrored).filter(\.isShort)
     }
 
+    /// The reserved name with which a member of a site announces that it contacts unlisted registries.
+    private static let containerdMarker = "containerd-hosts.invalid"
+
+    /// The registry names that the node announces to its peers.
+    var announcedRegistries: [RegistryHost] {
+        guard siteProfile != nil, registry.takesOthers, registry.containerdHostsDirectory != nil,
+            let marker = try? RegistryHost(Self.containerdMarker)
+        else { return shortNames }
+        return [marker] + shortNames
+    }
+
+    /// Whether another member of the site may have images that it fetched with its clients' pull secrets.
+    package var peersContactUnlistedRegistries: Bool {
+        inherited.hashed.contains { $0.contains(registry: Self.containerdMarker) }
+    }
+
     /// The DNS names of the registries that this node and its parents host, as they appear in image names:
     /// `host:port`, or `host` for port 443.
     package var registryHosts: [String] { dnsNames.map(\.text) }
@@ -101,7 +117,7 @@ extension NodeConfiguration {
             var more = names
             if insert(&more), more.encoded.count <= byteLimit { names = more } else { omitted.append(text) }
         }
-        for host in shortNames {
+        for host in announcedRegistries {
             add(host.text) {
                 $0.insert(host)
                 return true
