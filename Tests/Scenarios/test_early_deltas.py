@@ -1,5 +1,6 @@
 """A sender does the work for a delta once, and before it is requested (docs/layer-deltas.md)."""
 
+import threading
 import time
 
 from harness import wait_until
@@ -46,6 +47,27 @@ class EarlyDeltas(RolloutScenario):
         shop.start()
         wait_until(lambda: metric(shop, "layer_deltas_total") == 1, "the site has the delta")
         self.assertEqual(self.computed(), 1)
+
+    def test_removing_a_rollout_cancels_its_deltas(self):
+        self.office(self.old)
+        self.pull(self.hq, "v1", self.old)
+        self.create()
+        requested, removed = threading.Event(), threading.Event()
+
+        def pause(request):
+            if request.command == "GET" and self.new.layer_digest in request.path:
+                requested.set()
+                removed.wait(30)
+
+        self.source.hook = pause
+        self.source.add("app", "v1", self.new)
+        self.create()
+        self.assertTrue(requested.wait(30))
+        self.hq.command("rollout", "remove", "till")
+        removed.set()
+        self.pull(self.hq, "v1", self.new)
+        time.sleep(1)
+        self.assertEqual((self.computed(), list(self.hq.folder.rglob("deltas/*"))), (0, []))
 
     def test_the_base_is_expanded_early_and_the_check_is_reused_after_a_restart(self):
         self.office(self.old, self.new, self.other, more=DEBUG)

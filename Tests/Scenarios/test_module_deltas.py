@@ -5,6 +5,8 @@ import functools
 import http.client
 import io
 import random
+import subprocess
+import time
 import zipfile
 from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import unquote
@@ -16,6 +18,18 @@ from upstreams import Server, digest_of
 
 LIB = "corp.example/lib"
 HOSTED = '[[go.hosted]]\nmodules = ["corp.example/*"]\npush = ["anyone"]\n'
+SLOW_DISK = r"""
+#include <stdlib.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+int fsync(int file) {
+    if (access(getenv("SLOW_IF_EXISTS"), F_OK) == 0) usleep(300000);
+    return syscall(SYS_fsync, file);
+}
+
+int fdatasync(int file) { return fsync(file); }
+"""
 
 
 def grant(who):
@@ -81,6 +95,42 @@ class ModuleDeltas(UpdateScenario):
             self.assertLess(self.share(version), 0.1, version)
         self.expect(self.shop.ask("GET", path("v1.7.0")), 404)
         self.assertEqual([target for _, target, _ in self.source.requests if "?" in target], [])
+
+    def test_a_version_that_is_being_committed_is_a_base(self):
+        office, shop = self.node(self.tables), self.node()
+        library = shop.folder / "slow.so"
+        subprocess.run(["gcc", "-shared", "-fPIC", "-o", library, shop.write("slow.c", SLOW_DISK)], check=True)
+        shop.environment.update(LD_PRELOAD=str(library), SLOW_IF_EXISTS=str(shop.folder / "slow"))
+        shop.configure(below(f"http://127.0.0.1:{office.port}") + self.rules)
+        shop.start()
+        self.get(office, "v1.0.0", added=300_000)
+        self.get(office, "v1.0.1")
+        shop.write("slow", "")
+        self.expect(shop.ask("GET", path("v1.0.0")), 200)
+        self.get(shop, "v1.0.1")
+        self.assert_delta(shop)
+
+    def test_a_zone_waits_for_one_delta_from_a_slow_parent(self):
+        office = self.node(self.public(f'upstreams = "{self.source.url}"'))
+        shops = self.cluster(2, below(f"http://127.0.0.1:{office.port}") + self.public())
+        for shop in shops:
+            self.get(shop, "v1.0.0")
+
+        def trickle(request):
+            body = release("v1.0.1")
+            request.send_response(200)
+            request.send_header("Content-Length", str(len(body)))
+            request.end_headers()
+            step = len(body) // 12 + 1
+            for offset in range(0, len(body), step):
+                time.sleep(1)
+                request.wfile.write(body[offset : offset + step])
+            raise ConnectionError
+
+        self.source.hook = trickle
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(lambda shop: self.get(shop, "v1.0.1"), shops))
+        self.assertEqual(sorted(metric(shop, "layer_deltas_total") for shop in shops), [0, 1])
 
     def test_a_toolchain_is_based_on_its_own_platform(self):
         self.start()

@@ -264,6 +264,20 @@ class OtherMachines(PrivateScenario):
             hq.stop()
             self.restart_offline(node)
 
+    def test_a_member_without_containerd_hosts_withholds_the_private_images_of_its_peers(self):
+        hq = self.head_office()
+        self.expect(hq.push("site/app", "1", IMAGES["report"], hq.ci), 201)
+        chart = self.enrolled_shop("oslo", more=self.containerd(f'server = "{self.registry.url}"\n'))
+        self.pull(chart, "till")
+        package = self.join(chart.token, "oslo-2")
+        self.wait_for_peers([chart, package])
+        wait_until(lambda: any(json.loads(path.read_text())["members"] for path in package.folder.rglob("names.json")), "the announcement is saved")
+        for _ in ("online", "offline"):
+            self.assertNotIn(200, [reply.status for reply in self.replies(package, "till", None)])
+            self.expect(package.ask("GET", "/v2/site/app/manifests/1"), 200)
+            hq.stop()
+            self.restart_offline(package)
+
     def test_a_new_login_of_the_node_is_not_sent_to_a_mirror(self):
         node = self.node()
         node.environment["HTTPS_PROXY"] = f"http://127.0.0.1:{free_port()}"

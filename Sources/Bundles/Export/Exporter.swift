@@ -55,7 +55,8 @@ package struct Exporter: Sendable {
         }
         for text in request.withDependencies ?? [] {
             let found = try await ModuleDependencies(
-                of: try Self.module(text), in: store, hosted: hosted, includesPrivate: request.includesPrivate)
+                of: try Self.module(text), in: store, hosted: hosted, includesPrivate: request.includesPrivate
+            )
             (modules, modFiles) = (modules + found.whole, modFiles + found.modFiles)
             guard let first = found.missing.first else { continue }
             plan.note(

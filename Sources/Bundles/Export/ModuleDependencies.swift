@@ -13,7 +13,9 @@ struct ModuleDependencies {
     /// The module's own requirements that cannot be exported.
     private(set) var missing: [ModuleIdentity] = []
 
-    init(of root: ModuleIdentity, in store: ChunkStore, hosted: ReplicatedContent?, includesPrivate: Bool) async throws {
+    init(of root: ModuleIdentity, in store: ChunkStore, hosted: ReplicatedContent?, includesPrivate: Bool)
+        async throws
+    {
         func object(_ module: ModuleIdentity, _ kind: ModuleFile.Kind) async throws -> StoredObject? {
             guard let file = try? ModuleFile(module, kind),
                 let reference = try await store.reference(file.name),

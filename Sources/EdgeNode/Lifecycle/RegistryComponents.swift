@@ -27,12 +27,15 @@ struct RegistryComponents: Sendable {
         hosting: HostingService, output: LogOutput
     ) throws(CommandFailure) {
         directory = try configuration.registryDirectory(secrets.registries)
-        if configuration.siteProfile != nil, directory.containerd != nil || configuration.peersContactUnlistedRegistries {
+        if configuration.siteProfile != nil,
+            directory.containerd != nil || configuration.peersContactUnlistedRegistries
+        {
             // The site's rule is meant for content from the head office, not for images fetched with pull secrets.
             let usedBeforeJoining = (accessControls.verifiedCredentials.store?.registriesAtStart ?? [])
                 .subtracting(configuration.inherited.registries.filter(\.isPrivate).map(\.host.text))
             accessControls.access.requireLogin { [directory] in
-                (directory.containerd == nil ? !$0.isShort && directory.upstream($0) == nil : directory.discovered($0) != nil)
+                (directory.containerd == nil
+                    ? !$0.isShort && directory.upstream($0) == nil : directory.discovered($0) != nil)
                     || usedBeforeJoining.contains($0.text) && directory.upstream($0)?.parents.isEmpty == false
             }
         }

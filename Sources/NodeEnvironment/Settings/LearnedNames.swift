@@ -73,7 +73,8 @@ package struct LearnedNames: Codable, Sendable, Equatable {
         }
         // Members with the same tables have nothing to learn from each other.
         let hashed = HashedNames.merged(tables.flatMap(\.hashed) + Array(members.values)).map {
-            $0.removing(registries: configuration.announcedRegistries, modules: configuration.go.private.patterns)
+            $0.removing(
+                registries: configuration.announcedRegistries, modules: configuration.go.private.patterns)
         }
         merged.hashed = hashed.filter { !$0.isEmpty }
         return merged

@@ -21,7 +21,10 @@ package struct PeerFetchRequest: Sendable {
 extension PeerClient {
     /// Chooses the source of a body, preferring its known holders until a transfer from peers has failed.
     /// - Parameter leaseTimeout: the least time to wait for a lease holder that has no bytes yet.
-    func choose(for wanted: PeerFetchRequest, having present: [Range<Int64>], localZoneFailed: Bool, leaseTimeout: Duration) async
+    func choose(
+        for wanted: PeerFetchRequest, having present: [Range<Int64>], localZoneFailed: Bool,
+        leaseTimeout: Duration
+    ) async
         -> PeerChoice
     {
         for holder in wanted.holders where !localZoneFailed && present.isEmpty {
@@ -32,7 +35,9 @@ extension PeerClient {
             let start = ContinuousClock.now
             let choice = await choose(wanted.ask, having: present, localZoneFailed: localZoneFailed)
             let end = ContinuousClock.now
-            guard choice.leavesZoneWithoutLease, end - start >= SourceSelection.timeout, end < deadline else { return choice }
+            guard choice.leavesZoneWithoutLease, end - start >= SourceSelection.timeout, end < deadline else {
+                return choice
+            }
         }
     }
 }

@@ -348,7 +348,7 @@ struct ReplicatedRegistryTests {
             if isExport {
                 // A concurrent read of another peer's log has stored the manifest, without references.
                 let object = try #require(try await source.store.object(image.digest))
-                let bytes = try #require(try await object.wholeBytes(atMost: 1 << 20))
+                let bytes = try await object.wholeBytes(atMost: 1 << 20)
                 try await late.store.keep(bytes, expecting: image.digest, references: [], sync: false)
                 await late.fetchParts(ofManifest: image.digest, in: .repository("site/app"))
             } else {
