@@ -114,12 +114,17 @@ package struct DeltaEncoder: Sendable {
     /// Leaves out the bases that cannot be read or decompressed.
     private func expandBases(isOpaque: Bool) async throws -> [(digest: Digest, base: ExpandedBase)] {
         var expanded: [(digest: Digest, base: ExpandedBase)] = []
-        for layer in bases {
+        var running: [Task<ExpandedBase, any Error>] = []
+        defer { for task in running { task.cancel() } }
+        for (number, layer) in bases.enumerated() {
+            // Two at a time, because each open decompressor takes memory.
+            running += bases.prefix(number + 2).dropFirst(running.count).map { layer in
+                let expansion = layer.expansion(format, isOpaque: isOpaque, in: resources.space)
+                return Task { try await resources.run { try expansion.expand(isCancelled: $0) } }
+            }
             do {
-                let base = try await resources.run {
-                    try layer.expansion(format, isOpaque: isOpaque, in: resources.space).expand(
-                        isCancelled: $0)
-                }
+                let task = running[number]
+                let base = try await withTaskCancellationHandler { try await task.value } onCancel: { task.cancel() }
                 expanded.append((layer.digest, base))
             } catch {
                 if error is CancellationError || error as? DeltaError == .noSpace && expanded.isEmpty {

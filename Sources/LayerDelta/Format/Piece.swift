@@ -96,6 +96,7 @@ extension [Piece] {
             return zstd
         }
         var (output, position, rebuilder) = ([UInt8](), start, RunRebuilder())
+        output.reserveCapacity(Swift.min(length, bytes.count))
         try bytes.withUnsafeBufferPointer { bytes in
             func part(before: Int = 0, _ count: Int) throws -> UnsafeBufferPointer<UInt8> {
                 guard position >= before, position + count <= bytes.count else { throw WireError.truncated }

@@ -23,10 +23,16 @@ enum Zstd {
         guard !bytes.isEmpty else { return }
         guard let context = ZSTD_createCCtx() else { throw DeltaError.failed("zstd: out of memory") }
         defer { ZSTD_freeCCtx(context) }
-        // The tables are capped because several workers compress at once.
+        // The tables are capped because several workers compress at once. Below the levels with optimal parsing,
+        // cache misses dominate, and short matches save more in a diff than a large table or a deep search.
+        let isFast = level < 13
+        let hashLog: Int32 = !isFast ? 21 : bytes.count > 1 << 20 ? 20 : 18
+        let searchLog: Int32 = isFast && bytes.count > 64 << 10 ? 4 : 0
+        // 0 selects the level's default.
         for (parameter, value) in [
-            (ZSTD_c_compressionLevel, level), (ZSTD_c_windowLog, 23), (ZSTD_c_hashLog, 21),
-            (ZSTD_c_chainLog, 22), (ZSTD_c_contentSizeFlag, 0),
+            (ZSTD_c_compressionLevel, level), (ZSTD_c_windowLog, 23), (ZSTD_c_hashLog, hashLog),
+            (ZSTD_c_chainLog, 22), (ZSTD_c_contentSizeFlag, 0), (ZSTD_c_searchLog, searchLog),
+            (ZSTD_c_minMatch, isFast ? 4 : 0),
         ] { try checked(ZSTD_CCtx_setParameter(context, parameter, value)) }
         let packed = try [UInt8](unsafeUninitializedCapacity: ZSTD_compressBound(bytes.count)) {
             output, count in

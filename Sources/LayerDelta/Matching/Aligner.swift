@@ -10,51 +10,22 @@ struct Aligner: ~Copyable {
         var length: Int
     }
 
-    /// The number of bytes that are hashed, and the distance between the indexed positions.
-    private static let (keyLength, stride) = (12, 4)
-    private static let entryMask: UInt32 = 1 << 22 - 1
-    private static let candidateLimit = 12
     /// A new run must match this many more bytes than the current one would.
-    private static let gain = 12
+    private static let gain = 9
+    private static let shortestRun = 16
+    /// While the current run matches most bytes, a better one is sought only at this interval.
+    private static let searchInterval = 64
+    /// The number of lookups before that interval applies, so that small changes are searched exhaustively.
+    private static let exhaustiveLookups = 50_000
 
     private let old: UnsafePointer<UInt8>
     private let oldCount: Int
-    private let hashBits: Int
-    /// The hash chains. An entry is a position divided by `stride`, plus 1, with more bits of its hash above
-    /// `entryMask`. Those spare most reads of the old bytes.
-    private let heads: UnsafeMutablePointer<UInt32>
-    private let links: UnsafeMutablePointer<UInt32>
+    private let table: MatchTable
 
     /// - Parameter old: less than 16 MiB, which must outlive the aligner.
-    init(old: UnsafePointer<UInt8>, count: Int) {
+    init(old: UnsafePointer<UInt8>, count: Int) throws {
+        table = try MatchTable(old: old, count: count)
         (self.old, oldCount) = (old, count)
-        let entries = count / Self.stride + 1
-        hashBits = min(20, Int.bitWidth - entries.leadingZeroBitCount)
-        heads = .allocate(capacity: 1 << hashBits)
-        heads.initialize(repeating: 0, count: 1 << hashBits)
-        links = .allocate(capacity: entries + 1)
-        var (position, entry) = (0, 1)
-        while position + Self.keyLength <= count {
-            let (slot, tag) = hash(old + position)
-            links[entry] = heads[slot]
-            heads[slot] = tag | UInt32(truncatingIfNeeded: entry)
-            (position, entry) = (position &+ Self.stride, entry &+ 1)
-        }
-    }
-
-    deinit {
-        heads.deallocate()
-        links.deallocate()
-    }
-
-    @inline(__always)
-    private func hash(_ bytes: UnsafeRawPointer) -> (slot: Int, tag: UInt32) {
-        let head = bytes.loadUnaligned(as: UInt64.self) &* 0x9e37_79b9_7f4a_7c15
-        let tail =
-            bytes.loadUnaligned(fromByteOffset: Self.keyLength - 8, as: UInt64.self) &* 0xc2b2_ae3d_27d4_eb4f
-        let hash = head &+ tail
-        let slot = Int(truncatingIfNeeded: hash &>> UInt64(truncatingIfNeeded: 64 - hashBits))
-        return (slot, UInt32(truncatingIfNeeded: hash >> 12) & ~Self.entryMask)
     }
 
     /// Returns the runs in order. They do not overlap in the new bytes.
@@ -62,8 +33,11 @@ struct Aligner: ~Copyable {
         var runs: [Run] = []
         /// The start of the open run, and the offset of the old bytes relative to the new ones.
         var current: (start: Int, shift: Int)?
-        var (position, misses) = (0, 0)
-        while position + Self.keyLength <= count {
+        var (position, misses, lookups) = (0, 0, 0)
+        /// The position from which `searchInterval` counts.
+        var searched = 0
+        defer { withExtendedLifetime(table) {} }
+        while position + MatchTable.keyLength <= count {
             if let shift = current?.shift, position + shift < oldCount {
                 let room = min(count - position, oldCount - position - shift)
                 let equal = MatchLength.of(old + position + shift, new + position, room)
@@ -71,12 +45,25 @@ struct Aligner: ~Copyable {
                     (position, misses) = (position + equal, 0)
                     continue
                 }
+                // Most differences are isolated. A better run that is found late is extended backward.
+                if lookups > Self.exhaustiveLookups, misses < 8, room >= 32, position >= searched + MatchTable.stride,
+                    Word.equalCount(old + position + shift, new + position, 32) >= 22
+                {
+                    guard position >= searched + Self.searchInterval else {
+                        (position, misses) = (position + 16, 0)
+                        continue
+                    }
+                    searched = position
+                }
             }
-            let match = longestMatch(new + position, room: count - position)
-            guard match.length >= Self.keyLength + 2 else {
-                // New data is sampled, at a distance that has no common factor with the stride.
+            // New data is sampled, at a distance that has no common factor with the stride.
+            let step = misses > 512 ? 7 : misses > 256 ? 3 : 1
+            table.prefetch(new + min(position + 6 * step, count - MatchTable.keyLength))
+            lookups += 1
+            let match = table.longestMatch(new + position, room: count - position)
+            guard match.length >= MatchTable.keyLength + 2 else {
                 misses += 1
-                position += misses > 512 ? 7 : 1
+                position += step
                 continue
             }
             misses = 0
@@ -84,7 +71,7 @@ struct Aligner: ~Copyable {
                 current.map { equalCount(new, position..<position + match.length, shift: $0.shift) } ?? 0
             guard match.length >= kept + Self.gain else {
                 // Any better match that begins inside this one is still found at its end.
-                position += max(3, match.length - 2 * Self.keyLength)
+                position += max(3, match.length - 2 * MatchTable.keyLength)
                 continue
             }
             let shift = match.old - position
@@ -105,46 +92,30 @@ struct Aligner: ~Copyable {
             let end = extendForward(new, from: start, to: count, shift: shift)
             runs.append(Run(new: start, old: start + shift, length: end - start))
         }
-        return runs.filter { $0.length >= Self.keyLength }
-    }
-
-    @inline(__always)
-    private func longestMatch(_ new: UnsafePointer<UInt8>, room: Int) -> (old: Int, length: Int) {
-        let (slot, tag) = hash(new)
-        var (best, link) = ((old: 0, length: 0), heads[slot])
-        for _ in 0..<Self.candidateLimit {
-            guard link != 0, best.length < 4096 else { break }
-            let entry = Int(link & Self.entryMask)
-            if link & ~Self.entryMask == tag {
-                let position = (entry - 1) * Self.stride
-                let length = MatchLength.of(old + position, new, min(room, oldCount - position))
-                if length > best.length { best = (position, length) }
-            }
-            link = links[entry]
-        }
-        return best
+        return runs.filter { $0.length >= Self.shortestRun }
     }
 
     private func equalCount(_ new: UnsafePointer<UInt8>, _ range: Range<Int>, shift: Int) -> Int {
-        var count = 0
-        for position in range.clamped(to: -shift..<oldCount - shift) {
-            count &+= new[position] == old[position + shift] ? 1 : 0
-        }
-        return count
+        let range = range.clamped(to: -shift..<oldCount - shift)
+        return Word.equalCount(new + range.lowerBound, old + (range.lowerBound + shift), range.count)
     }
 
     /// Returns the end of a run at which its equal bytes outnumber the differing ones the most.
     private func extendForward(_ new: UnsafePointer<UInt8>, from start: Int, to limit: Int, shift: Int) -> Int
     {
-        var (end, score, best, position) = (start, 0, 0, start)
-        let limit = min(limit, oldCount - shift)
-        while position < limit {
-            let equal = MatchLength.of(old + position + shift, new + position, limit - position)
-            (score, position) = (score + equal, position + equal)
-            if score > best { (best, end) = (score, position) }
-            (score, position) = (score - 1, position + 1)
+        @inline(__always)
+        func bestEnd(from start: Int, to limit: Int, step: Int) -> Int {
+            var (end, score, best, position) = (start, 0, 0, start)
+            while position &+ step <= limit {
+                score &+= 2 &* Word.equalCount(new + position, old + (position &+ shift), step) &- step
+                position &+= step
+                if score > best { (best, end) = (score, position) }
+            }
+            return end
         }
-        return end
+        let limit = min(limit, oldCount - shift)
+        let rough = bestEnd(from: start, to: limit, step: 8)
+        return bestEnd(from: max(start, rough - 8), to: min(limit, rough + 16), step: 1)
     }
 
     private func extendBackward(_ new: UnsafePointer<UInt8>, from end: Int, to limit: Int, shift: Int) -> Int
@@ -152,7 +123,7 @@ struct Aligner: ~Copyable {
         var (start, score, best) = (end, 0, 0)
         for position in (min(end, max(limit, -shift))..<end).reversed() {
             score &+= new[position] == old[position + shift] ? 1 : -1
-            if score > best { (best, start) = (score, position) } else if score < best - 256 { break }
+            if score > best { (best, start) = (score, position) } else if score < best - 32 { break }
         }
         return start
     }
@@ -163,8 +134,8 @@ struct Aligner: ~Copyable {
     {
         var (boundary, score, best) = (overlap.lowerBound, 0, 0)
         for position in overlap {
-            if new[position] == old[position + first] { score += 1 }
-            if new[position] == old[position + second] { score -= 1 }
+            score &+= new[position] == old[position &+ first] ? 1 : 0
+            score &-= new[position] == old[position &+ second] ? 1 : 0
             if score > best { (best, boundary) = (score, position + 1) }
         }
         return boundary

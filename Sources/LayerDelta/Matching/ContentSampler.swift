@@ -15,8 +15,9 @@ struct ContentSampler: Sendable {
     init(spacing: Int) { threshold = .max / UInt64(spacing) }
 
     /// Passes the samples to `body` in order.
+    /// - Parameter prefetch: gets most keys a little earlier.
     @inline(__always)
-    func forEach(in bytes: UnsafeBufferPointer<UInt8>, _ body: (Sample) throws -> Void) rethrows {
+    func forEach(in bytes: UnsafeBufferPointer<UInt8>, prefetch: (UInt64) -> Void = { _ in }, _ body: (Sample) throws -> Void) rethrows {
         // Collecting a batch first avoids a mispredicted branch for each sample, and lets table lookups overlap.
         let batch = UnsafeMutableBufferPointer<Sample>.allocate(capacity: 8192)
         defer { batch.deallocate() }
@@ -25,10 +26,16 @@ struct ContentSampler: Sendable {
             let count = collect(bytes, start..<min(bytes.count, start + batch.count), &hash, into: batch)
             for number in 0..<count where batch[number].key != last {
                 last = batch[number].key
-                let key = last &* 0x9e37_79b9_7f4a_7c15
-                try body((batch[number].offset, key ^ key >> 29))
+                prefetch(Self.mix(batch[min(number &+ 16, count &- 1)].key))
+                try body((batch[number].offset, Self.mix(last)))
             }
         }
+    }
+
+    @inline(__always)
+    private static func mix(_ hash: UInt64) -> UInt64 {
+        let key = hash &* 0x9e37_79b9_7f4a_7c15
+        return key ^ key >> 29
     }
 
     @inline(never)
@@ -38,12 +45,16 @@ struct ContentSampler: Sendable {
     ) -> Int {
         Self.gear.withUnsafeBufferPointer { gear in
             var (hash, count, offset) = (state, 0, range.lowerBound)
-            while offset < range.upperBound {
+            @inline(__always)
+            func step() {
                 hash = hash &<< 2 &+ gear[Int(bytes[offset])]
                 batch[count] = (offset, hash)
                 count &+= hash < threshold ? 1 : 0
                 offset &+= 1
             }
+            // The compiler does not unroll this loop.
+            while offset &+ 4 <= range.upperBound { _ = (step(), step(), step(), step()) }
+            while offset < range.upperBound { step() }
             state = hash
             return count
         }

@@ -25,9 +25,10 @@ struct Diff: Sendable {
         let excerpt = try index.excerpt(resembling: new, limit: Self.excerptLimit)
         var (position, address) = (0, 0)
         var (unchanged, groupStart) = (0, 0)
-        excerpt.bytes.withUnsafeBufferPointer { old in
-            guard !old.isEmpty, let old = old.baseAddress, let bytes = new.baseAddress else { return }
-            for var run in Aligner(old: old, count: excerpt.bytes.count).runs(in: bytes, count: new.count) {
+        try withExtendedLifetime(excerpt) {
+            guard excerpt.count > 0, let bytes = new.baseAddress else { return }
+            let old = UnsafePointer(excerpt.memory.start.bindMemory(to: UInt8.self, capacity: excerpt.count))
+            for var run in try Aligner(old: old, count: excerpt.count).runs(in: bytes, count: new.count) {
                 while run.length > 0 {
                     let next = excerpt.parts.partitioningIndex { $0.start > run.old }
                     let count = min(

@@ -33,7 +33,7 @@ struct SectionHistory: Sendable {
         }
         guard !rest.isEmpty else { return }
         prefixes[kind] = Array(prefixes[kind].suffix(max(0, Self.prefixLimit - rest.count)))
-        prefixes[kind] += rest.suffix(Self.prefixLimit)
+        prefixes[kind] += rest[max(0, rest.count - Self.prefixLimit)...]
     }
 
     /// Blocks.
