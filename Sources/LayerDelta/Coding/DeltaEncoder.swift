@@ -124,7 +124,11 @@ package struct DeltaEncoder: Sendable {
             }
             do {
                 let task = running[number]
-                let base = try await withTaskCancellationHandler { try await task.value } onCancel: { task.cancel() }
+                let base = try await withTaskCancellationHandler {
+                    try await task.value
+                } onCancel: {
+                    task.cancel()
+                }
                 expanded.append((layer.digest, base))
             } catch {
                 if error is CancellationError || error as? DeltaError == .noSpace && expanded.isEmpty {

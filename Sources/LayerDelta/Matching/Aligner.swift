@@ -46,7 +46,8 @@ struct Aligner: ~Copyable {
                     continue
                 }
                 // Most differences are isolated. A better run that is found late is extended backward.
-                if lookups > Self.exhaustiveLookups, misses < 8, room >= 32, position >= searched + MatchTable.stride,
+                if lookups > Self.exhaustiveLookups, misses < 8, room >= 32,
+                    position >= searched + MatchTable.stride,
                     Word.equalCount(old + position + shift, new + position, 32) >= 22
                 {
                     guard position >= searched + Self.searchInterval else {

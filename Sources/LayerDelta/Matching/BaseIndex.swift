@@ -22,7 +22,8 @@ struct BaseIndex: Sendable {
         while count < min(Self.slotLimit, 2 * size / spacing) { count *= 2 }
         (self.areas, sampler) = (areas, ContentSampler(spacing: spacing))
         memory = try MappedMemory(count: 8 * count)
-        slots = .init(start: memory.start.initializeMemory(as: UInt64.self, repeating: 0, count: count), count: count)
+        slots = .init(
+            start: memory.start.initializeMemory(as: UInt64.self, repeating: 0, count: count), count: count)
         let buffer = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: 256 << 10)
         defer { buffer.deallocate() }
         for (number, area) in areas.enumerated() {
@@ -103,7 +104,8 @@ struct BaseIndex: Sendable {
         for (part, end) in zip(excerpt.parts, excerpt.parts.dropFirst().map(\.start) + [size]) {
             let (number, offset) = part.address.quotientAndRemainder(dividingBy: 1 << ExpandedBase.areaShift)
             try areas[number].file.read(
-                into: .init(start: excerpt.memory.start + part.start, count: end - part.start), at: Int64(offset))
+                into: .init(start: excerpt.memory.start + part.start, count: end - part.start),
+                at: Int64(offset))
         }
         excerpt.count = size
         return excerpt

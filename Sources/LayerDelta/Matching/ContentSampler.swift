@@ -17,7 +17,10 @@ struct ContentSampler: Sendable {
     /// Passes the samples to `body` in order.
     /// - Parameter prefetch: gets most keys a little earlier.
     @inline(__always)
-    func forEach(in bytes: UnsafeBufferPointer<UInt8>, prefetch: (UInt64) -> Void = { _ in }, _ body: (Sample) throws -> Void) rethrows {
+    func forEach(
+        in bytes: UnsafeBufferPointer<UInt8>, prefetch: (UInt64) -> Void = { _ in },
+        _ body: (Sample) throws -> Void
+    ) rethrows {
         // Collecting a batch first avoids a mispredicted branch for each sample, and lets table lookups overlap.
         let batch = UnsafeMutableBufferPointer<Sample>.allocate(capacity: 8192)
         defer { batch.deallocate() }

@@ -9,7 +9,6 @@ import Support
 struct Diff: Sendable {
     static let sectionCount = 4
     static let lengthLimit = 8 << 20
-    private static let excerptLimit = 8 << 20
 
     private(set) var length = 0
     /// For each copy: the number of literals before it, its length and its address.
@@ -22,7 +21,8 @@ struct Diff: Sendable {
     /// Blocks.
     init(of new: UnsafeBufferPointer<UInt8>, against index: BaseIndex) throws {
         length = new.count
-        let excerpt = try index.excerpt(resembling: new, limit: Self.excerptLimit)
+        // The similar old bytes are scattered, so the excerpt must be larger than the new ones.
+        let excerpt = try index.excerpt(resembling: new, limit: max(8 << 20, new.count * 5 / 4))
         var (position, address) = (0, 0)
         var (unchanged, groupStart) = (0, 0)
         try withExtendedLifetime(excerpt) {

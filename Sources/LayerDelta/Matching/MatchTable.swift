@@ -65,7 +65,8 @@ struct MatchTable {
         while hits != 0, best.length < 4096 {
             // The load begins one byte before the position. An unused entry yields position 0.
             let offset = 7 &+ 3 &* (hits.trailingZeroBitCount >> 3)
-            let position = Int(UnsafeRawPointer(bucket).loadUnaligned(fromByteOffset: offset, as: UInt32.self) >> 8)
+            let position = Int(
+                UnsafeRawPointer(bucket).loadUnaligned(fromByteOffset: offset, as: UInt32.self) >> 8)
             let length = MatchLength.of(old + position, new, min(room, oldCount &- position))
             if length > best.length { best = (position, length) }
             hits &= hits &- 1
@@ -79,7 +80,9 @@ enum Word {
     static var ones: UInt64 { 0x0101_0101_0101_0101 }
 
     @inline(__always)
-    static func load(_ bytes: UnsafePointer<UInt8>) -> UInt64 { UnsafeRawPointer(bytes).loadUnaligned(as: UInt64.self) }
+    static func load(_ bytes: UnsafePointer<UInt8>) -> UInt64 {
+        UnsafeRawPointer(bytes).loadUnaligned(as: UInt64.self)
+    }
 
     /// Returns a word with 1 in each byte that is equal in both, and 0 in the others.
     @inline(__always)
