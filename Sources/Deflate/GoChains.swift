@@ -97,6 +97,16 @@ final class GoChains {
         var (isPending, tokens) = (state.isPending, buffer)
         let (positions, effort) = (positions, effort)
         repeat {
+            if length == 3, isPending {
+                // Passes over a run of literals, and leaves a position and a token for the full search.
+                let end = min(stop &- 4, position &+ Self.blockTokens &- tokens.count &- 1)
+                while position < end,
+                    !positions.mayMatch(bytes, at: position, lowest: max(floor, position &- MatchLimits.farthest))
+                {
+                    tokens.append(DeflateToken(literal: bytes[position &- 1]))
+                    position &+= 1
+                }
+            }
             let room = min(total &- position, Self.longest)
             var next = (length: 3, distance: 0)
             if length < min(room, effort.lazy) {

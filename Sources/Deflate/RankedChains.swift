@@ -48,6 +48,16 @@ struct RankedChains<Hash: PositionHash> {
     @inline(__always)
     func before(_ position: Int) -> Int { position &- Int(links[position & Self.mask]) }
 
+    /// Returns false if an inserted position has no candidate, or only one with other bytes. It has no branches,
+    /// because hash collisions are unpredictable.
+    @inline(__always)
+    func mayMatch(_ bytes: UnsafePointer<UInt8>, at position: Int, lowest: Int) -> Bool {
+        let first = before(position)
+        let candidate = max(first, lowest)
+        let differs = Hash.word(bytes + candidate) == Hash.word(bytes + position) ? 0 : -1
+        return (first &- lowest) | (differs & (before(candidate) &- lowest)) >= 0
+    }
+
     /// Finds the longest match among the first `tries` candidates. Ties go to the nearest.
     /// - Parameters:
     ///   - shortest: At least `Hash.width - 1`, and less than `room` and `nice`.
