@@ -101,7 +101,8 @@ final class GoChains {
                 // Passes over a run of literals, and leaves a position and a token for the full search.
                 let end = min(stop &- 4, position &+ Self.blockTokens &- tokens.count &- 1)
                 while position < end,
-                    !positions.mayMatch(bytes, at: position, lowest: max(floor, position &- MatchLimits.farthest))
+                    !positions.mayMatch(
+                        bytes, at: position, lowest: max(floor, position &- MatchLimits.farthest))
                 {
                     tokens.append(DeflateToken(literal: bytes[position &- 1]))
                     position &+= 1

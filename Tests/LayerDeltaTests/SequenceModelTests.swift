@@ -80,9 +80,11 @@ struct SequenceModelTests {
 
     /// The sizes are exact because stored deltas depend on every decision of a predictor.
     @Test(arguments: [
-        (1, SequenceProfile.goFastest, 4), (3, .goDefault, 4), (9, .ranked, 5056), (19, .ranked, 2401),
+        ("1", SequenceProfile.goFastest, 4), ("3", .goDefault, 4), ("9", .ranked, 5056),
+        ("19", .ranked, 2401), ("9", .goBetter, 4), ("9-old", .goBetterOld, 4),
     ])
-    func correctionsForGoEncodersAreSmallAndStable(level: Int, profile: SequenceProfile, size: Int) throws {
+    func correctionsForGoEncodersAreSmallAndStable(level: String, profile: SequenceProfile, size: Int) throws
+    {
         let file = Samples.tests.appendingPathComponent("Data/zstd-levels/\(level).zst")
         let reader = try Zstd.reader(of: MemoryBlobSource(Array(try Data(contentsOf: file))))
         let model = SequenceModel(profile: profile)

@@ -1,81 +1,150 @@
-/// Finds the matches at a position and ranks them by the bits that they would save.
-struct CandidateFinder: ~Copyable {
-    struct Candidate {
-        var distance = 0
-        /// At most `lengthLimit`, or 0 if there is no match.
-        var length = 0
-        var offsetValue: UInt32 = 1
-        /// The lookup that found the match, below 12.
-        var source = 0
+import CZstd
 
-        var offsetBits: Int { 31 &- offsetValue.leadingZeroBitCount }
-        var score: Int { length &* 4 &- offsetBits }
+/// Finds the matches at a position and ranks them by the bits that they would save.
+///
+/// Its time goes to cache misses and mispredicted branches. It therefore lists candidates before it reads any of them,
+/// and sorts only as many as the predictor asks for.
+struct CandidateFinder: ~Copyable {
+    /// A match packed into a number that is higher for a better match, and 0 for none.
+    struct Candidate {
+        /// From the top: the score plus 16, 255 minus the index in the list, the length, the source and the distance.
+        fileprivate var key = 0
+
+        var distance: Int { key & 0xff_ffff }
+        /// The lookup that found the match, below 12. The first three are the repeated offsets.
+        var source: Int { key >> 24 & 15 }
+        /// At most `lengthLimit`, or 0 if there is no match.
+        var length: Int { key >> 28 & 0xfff }
+        var offsetValue: UInt32 { UInt32(truncatingIfNeeded: source < 3 ? source &+ 1 : distance &+ 3) }
+        var offsetBits: Int { length &* 4 &- score }
+        var score: Int { key == 0 ? 0 : key >> 48 &- 16 }
     }
 
     /// Maps a string to its last positions, newest first. An entry is 8 bits of the hash and 24 bits of the position.
     private struct Table {
         static var depth: Int { 8 }
 
-        let entries: UnsafeMutablePointer<UInt32>
-        let multiplier: UInt64
-        let shift: UInt64
-
-        init(rowBits: Int, stringLength: Int) {
-            let count = Self.depth << rowBits
-            entries = UnsafeMutableRawPointer.allocate(byteCount: count * 4, alignment: 64)
-                .initializeMemory(as: UInt32.self, repeating: 0, count: count)
-            // Fibonacci hashing: 2^64 divided by the golden ratio.
-            multiplier = 0x9e37_79b9_7f4a_7c15 << UInt64(64 - 8 * stringLength)
-            shift = UInt64(56 - rowBits)
-        }
+        let rows: UnsafeMutablePointer<SIMD8<UInt32>>
+        let rowBits: Int
+        let stringLength: Int
 
         /// The row of the string that `word` begins with, and the entry that it has at `position`.
         @inline(__always)
-        func locate(_ word: UInt64, at position: Int) -> (row: UnsafeMutablePointer<UInt32>, entry: UInt32) {
-            let hash = Int(truncatingIfNeeded: (word &* multiplier) &>> shift)
-            return (
-                entries + (hash >> 8) &* Self.depth,
-                UInt32(truncatingIfNeeded: hash << 24 | position & 0xff_ffff)
-            )
+        func locate(_ word: UInt64, at position: Int) -> (
+            row: UnsafeMutablePointer<SIMD8<UInt32>>, entry: UInt32
+        ) {
+            // Fibonacci hashing: 2^64 divided by the golden ratio.
+            let product = (word &* 0x9e37_79b9_7f4a_7c15) &<< (64 - 8 * stringLength)
+            let hash = Int(truncatingIfNeeded: product &>> (56 - rowBits))
+            return (rows + hash >> 8, UInt32(truncatingIfNeeded: hash << 24 | position & 0xff_ffff))
         }
 
         @inline(__always)
         func insert(_ word: UInt64, at position: Int) {
             let (row, entry) = locate(word, at: position)
-            UnsafeMutableRawPointer(row + 1).copyMemory(from: row, byteCount: (Self.depth - 1) * 4)
-            row.pointee = entry
+            let old = row.pointee
+            row.pointee = SIMD8(entry, old[0], old[1], old[2], old[3], old[4], old[5], old[6])
         }
     }
 
-    private static let lengthLimit = 256
-    private static let tailLookups = 2
+    /// The candidates at one position.
+    private struct Search {
+        let keys: UnsafeMutablePointer<Int>
+        let position: Int
+        let here: UnsafeRawPointer
+        let farthest: Int
+        let longest: Int
+        var (count, measured, best, second) = (0, 0, 0, 0)
 
-    private let short = Table(rowBits: 16, stringLength: 4)
-    private let long = Table(rowBits: 18, stringLength: 8)
-    private let ranking = UnsafeMutablePointer<Candidate>.allocate(
-        capacity: 3 + (2 + tailLookups) * Table.depth)
-    private(set) var count = 0
-    private var indexedEnd = 0
-    private var prefetchedEnd = 0
-    /// Keeps the optimizer from removing the reads that prefetch rows.
-    private var prefetchedSum: UInt32 = 0
+        /// Starts the list with the repeated offsets.
+        @inline(__always)
+        init(at position: Int, in parse: BlockParse, keys: UnsafeMutablePointer<Int>) {
+            let window = parse.window
+            (self.keys, self.position, here) = (keys, position, window.address(of: position))
+            farthest = max(0, min(window.size &- 1, position &- window.frameStart))
+            longest = min(lengthLimit, window.end &- position)
+            for source in 0..<3 {
+                let recent = parse.recent.distance(
+                    offsetValue: UInt32(source + 1), afterLiterals: position > parse.anchor)
+                let distance = recent & (0 &- reaches(recent))
+                let matches =
+                    here.loadUnaligned(as: UInt32.self) == (here - distance).loadUnaligned(as: UInt32.self)
+                keys[count] = source << 24 | distance
+                count &+= reaches(recent) & (matches ? 1 : 0)
+            }
+        }
 
-    deinit {
-        short.entries.deallocate()
-        long.entries.deallocate()
-        ranking.deallocate()
+        /// Returns 1 or 0.
+        @inline(__always)
+        private func reaches(_ distance: Int) -> Int {
+            UInt(bitPattern: distance &- 1) < UInt(bitPattern: farthest) ? 1 : 0
+        }
+
+        /// Lists the newest `depth` entries for the string `ahead` bytes further on.
+        @inline(__always)
+        mutating func list(_ table: Table, ahead: Int = 0, depth: Int, source: Int) {
+            let word = (here + ahead).loadUnaligned(as: UInt64.self).littleEndian
+            let (row, entry) = table.locate(word, at: position &+ ahead)
+            var hits = 0
+            for age in 0..<depth {
+                let old = UnsafeRawPointer(row).load(fromByteOffset: 4 &* age, as: UInt32.self)
+                let hit = (old ^ entry) &- 1 < 0xff_ffff ? 1 : 0
+                let distance = Int((entry &- old) & 0xff_ffff) & (0 &- hit)
+                edgenode_prefetch(here - distance)
+                keys[count] = (source &+ min(hits, 2)) << 24 | distance
+                count &+= reaches(distance)
+                hits &+= hit
+            }
+        }
+
+        /// Completes the keys of the new candidates. Of several with one distance, the first has the highest key.
+        @inline(__always)
+        mutating func measure() {
+            while measured < count {
+                let listed = Candidate(key: keys[measured])
+                let isNew = listed.distance != Candidate(key: best).distance ? -1 : 0
+                let there = here - listed.distance
+                var length = edgenode_common_prefix16(here, there) & isNew
+                if length == 16 { length = commonPrefix(here, there, from: 16, limit: longest) }
+                length = min(length, longest)
+                let score = length &* 4 &- floorLog2(Int(listed.offsetValue) | 1)
+                let fields = (score &+ 16) << 48 | (255 &- measured) << 40 | length << 28 | listed.key
+                let key = fields & ((3 &- length) >> 63)
+                keys[measured] = key
+                (best, second) = (max(best, key), max(second, min(best, key)))
+                measured &+= 1
+            }
+        }
     }
 
-    /// A result of the last `rankAll`.
-    subscript(rank: Int) -> Candidate { ranking[rank] }
+    private static var lengthLimit: Int { 256 }
+    private static var tailLookups: Int { 2 }
+    private static var rowCount: Int { 1 << 16 + 1 << 18 }
+
+    private let rows = UnsafeMutableRawPointer.allocateHugePages(byteCount: rowCount * 32)
+        .initializeMemory(as: SIMD8<UInt32>.self, repeating: .zero, count: rowCount)
+    private var short: Table { Table(rows: rows, rowBits: 16, stringLength: 4) }
+    private var long: Table { Table(rows: rows + 1 << 16, rowBits: 18, stringLength: 8) }
+    private let keys = UnsafeMutablePointer<Int>.allocate(capacity: 3 + (2 + tailLookups) * Table.depth)
+    private var count = 0
+    private var indexedEnd = 0
+
+    deinit {
+        rows.deallocate()
+        keys.deallocate()
+    }
 
     /// Indexes the block's positions before `end`.
     @inline(__always)
     mutating func index(upTo end: Int, in window: MatchWindow) {
+        let (short, long) = (short, long)
         var position = max(indexedEnd, window.start)
         while position < end {
-            if position &+ 8 >= prefetchedEnd { prefetch(in: window) }
-            let word = window.word(at: position)
+            let (word, later) = (
+                window.word(at: position), window.word(at: position &+ MatchWindow.prefetchDistance)
+            )
+            edgenode_prefetch(short.locate(later, at: 0).row)
+            edgenode_prefetch(long.locate(later, at: 0).row)
             short.insert(word, at: position)
             long.insert(word, at: position)
             position &+= 1
@@ -86,82 +155,43 @@ struct CandidateFinder: ~Copyable {
     /// The best of the repeated offsets and the newest table entries.
     @inline(__always)
     mutating func estimateBest(at position: Int, in parse: BlockParse) -> Candidate {
-        rank(at: position, in: parse, depth: 2)
-        return count > 0 ? ranking[0] : Candidate()
+        Candidate(key: search(at: position, in: parse, depth: 2).best)
     }
 
-    /// Ranks all matches that the tables have for `position`.
+    /// Returns the best two of all matches that the tables have for `position`.
     @inline(__always)
-    mutating func rankAll(at position: Int, in parse: BlockParse) {
-        rank(at: position, in: parse, depth: Table.depth)
+    mutating func rankAll(at position: Int, in parse: BlockParse) -> (Candidate, Candidate) {
+        var search = search(at: position, in: parse, depth: Table.depth)
         // A longer match than the best one includes the string that ends one byte after it.
         var length = 7
-        for _ in 0..<Self.tailLookups where count > 0 && ranking[0].length > length {
-            length = ranking[0].length
-            search(long, at: position, ahead: length - 7, depth: Table.depth, source: 9, in: parse.window)
+        for _ in 0..<Self.tailLookups where Candidate(key: search.best).length > length {
+            length = Candidate(key: search.best).length
+            search.list(long, ahead: length &- 7, depth: Table.depth, source: 9)
+            search.measure()
         }
+        count = search.count
+        return (Candidate(key: search.best), Candidate(key: search.second))
+    }
+
+    /// Continues the ranking of `rankAll` after its last two results.
+    @inline(__always)
+    func candidate(after one: Candidate, _ other: Candidate) -> Candidate {
+        var best = 0
+        for index in 0..<count {
+            let distance = Candidate(key: keys[index]).distance
+            keys[index] &= (distance == one.distance ? 0 : -1) & (distance == other.distance ? 0 : -1)
+            best = max(best, keys[index])
+        }
+        return Candidate(key: best)
     }
 
     @inline(__always)
-    private mutating func rank(at position: Int, in parse: BlockParse, depth: Int) {
-        let window = parse.window
-        index(upTo: position, in: window)
-        count = 0
-        for source in 0..<3 {
-            let offsetValue = UInt32(source + 1)
-            let distance = parse.recent.distance(
-                offsetValue: offsetValue, afterLiterals: position > parse.anchor)
-            guard window.matches(at: position, distance: distance) else { continue }
-            add(
-                Candidate(distance: distance, offsetValue: offsetValue, source: source), at: position,
-                in: window)
-        }
-        search(long, at: position, depth: depth, source: 3, in: window)
-        search(short, at: position, depth: depth, source: 6, in: window)
-    }
-
-    @inline(__always)
-    private mutating func search(
-        _ table: Table, at position: Int, ahead: Int = 0, depth: Int, source: Int, in window: MatchWindow
-    ) {
-        let (row, entry) = table.locate(window.word(at: position &+ ahead), at: position &+ ahead)
-        var hits = 0
-        for age in 0..<depth where (row[age] ^ entry) >> 24 == 0 && row[age] != entry {
-            let distance = (entry &- row[age]) & 0xff_ffff
-            let candidate = Candidate(
-                distance: Int(distance), offsetValue: distance &+ 3, source: source &+ min(hits, 2))
-            add(candidate, at: position, in: window)
-            hits &+= 1
-        }
-    }
-
-    @inline(__always)
-    private mutating func add(_ unmeasured: Candidate, at position: Int, in window: MatchWindow) {
-        for rank in 0..<count where ranking[rank].distance == unmeasured.distance { return }
-        var candidate = unmeasured
-        candidate.length = window.matchLength(
-            at: position, distance: candidate.distance, limit: Self.lengthLimit)
-        guard candidate.length >= 4 else { return }
-        var rank = count
-        while rank > 0, ranking[rank &- 1].score < candidate.score {
-            ranking[rank] = ranking[rank &- 1]
-            rank &-= 1
-        }
-        ranking[rank] = candidate
-        count &+= 1
-    }
-
-    /// Reads the rows of the next positions in one loop, so that their cache misses overlap.
-    @inline(never)
-    private mutating func prefetch(in window: MatchWindow) {
-        let start = max(prefetchedEnd, window.start)
-        prefetchedEnd = min(start + 64, window.end)
-        var sum = prefetchedSum
-        for position in start..<prefetchedEnd {
-            let word = window.word(at: position)
-            sum &+=
-                short.locate(word, at: position).row.pointee &+ long.locate(word, at: position).row.pointee
-        }
-        prefetchedSum = sum
+    private mutating func search(at position: Int, in parse: BlockParse, depth: Int) -> Search {
+        index(upTo: position, in: parse.window)
+        var search = Search(at: position, in: parse, keys: keys)
+        search.list(long, depth: depth, source: 3)
+        search.list(short, depth: depth, source: 6)
+        search.measure()
+        return search
     }
 }

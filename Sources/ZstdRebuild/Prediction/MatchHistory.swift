@@ -1,13 +1,15 @@
+import CZstd
+
 /// The recent content of the current frame. Positions keep growing across frames, so hash tables need no reset.
 final class MatchHistory {
     static let blockLimit = 128 << 10
     /// Matches at this distance or more are not predicted.
     static let windowLimit = 1 << 24
-    /// The number of zeros after a block, which lets a word be read at any of its positions.
-    private static let padding = 16
+    /// The number of zeros after a block, which lets vector loads and prefetching read past its end.
+    private static let padding = MatchWindow.prefetchDistance + 16
 
-    private let buffer = UnsafeMutableRawPointer.allocate(
-        byteCount: windowLimit * 5 / 4 + blockLimit + padding, alignment: 16)
+    private let buffer = UnsafeMutableRawPointer.allocateHugePages(
+        byteCount: windowLimit * 5 / 4 + blockLimit + padding)
     private var window = 0
     // Position 0 is the value of an empty table entry.
     private var frameStart = 1
@@ -38,6 +40,9 @@ final class MatchHistory {
 
 /// A block and the content before it that its matches can refer to.
 struct MatchWindow {
+    /// How many positions ahead the slots of large hash tables are prefetched.
+    static var prefetchDistance: Int { 32 }
+
     let block: UnsafeRawPointer
     let start: Int
     let end: Int
@@ -45,8 +50,11 @@ struct MatchWindow {
     let size: Int
 
     @inline(__always)
+    func address(of position: Int) -> UnsafeRawPointer { block + (position &- start) }
+
+    @inline(__always)
     func word(at position: Int) -> UInt64 {
-        UInt64(littleEndian: (block + (position &- start)).loadUnaligned(as: UInt64.self))
+        UInt64(littleEndian: address(of: position).loadUnaligned(as: UInt64.self))
     }
 
     @inline(__always)
@@ -71,13 +79,19 @@ struct MatchWindow {
     @inline(__always)
     func matchLength(at position: Int, distance: Int, limit: Int = .max) -> Int {
         guard reaches(distance, from: position) else { return 0 }
-        let limit = min(limit, end &- position)
-        var length = 0
-        while length < limit {
-            let difference = word(at: position &+ length) ^ word(at: position &+ length &- distance)
-            if difference != 0 { return min(limit, length &+ difference.trailingZeroBitCount >> 3) }
-            length &+= 8
-        }
-        return limit
+        let here = address(of: position)
+        return commonPrefix(here, here - distance, from: 0, limit: min(limit, end &- position))
     }
+}
+
+/// Counts equal bytes up to `limit`, given that the first `known` are equal. It reads up to 15 bytes past the limit.
+@inline(__always)
+func commonPrefix(_ one: UnsafeRawPointer, _ other: UnsafeRawPointer, from known: Int, limit: Int) -> Int {
+    var length = known
+    while length < limit {
+        let equal = edgenode_common_prefix16(one + length, other + length)
+        if equal < 16 { return min(limit, length &+ equal) }
+        length &+= 16
+    }
+    return limit
 }

@@ -27,8 +27,7 @@ final class RankPredictor: SequencePredictor {
         while true {
             let actual = parse.upcoming
             guard let start = codeStart(actual.start, parse, &finder, &coder) else { return }
-            finder.rankAll(at: start, in: parse)
-            let ranked = codeRank(of: actual, at: start, parse, finder, &coder)
+            let ranked = codeRank(of: actual, at: start, parse, &finder, &coder)
             let offsetValue = ranked ?? coder.code(actual.sequence.offsetValue, as: .offset)
             let context = Context.fullLength + (ranked == nil ? 1 : 0)
             try parse.codeLength(
@@ -51,7 +50,7 @@ final class RankPredictor: SequencePredictor {
             let gainByWaiting =
                 next.distance == here.distance ? 1 : max(2, (next.score &- here.score &+ 16) / 4)
             context.add(next.length == 0 ? 0 : gainByWaiting, of: 8)
-            context.add(here.offsetValue <= 3 ? here.source : max(3, here.offsetBits / 2 &- 3), of: 8)
+            context.add(here.source < 3 ? here.source : max(3, here.offsetBits / 2 &- 3), of: 8)
             context.add(bucket(literals, 1, 3, 32), of: 4)
             context.add(literals > 0 && parse.window.extendsBackward(at: position, distance: here.distance))
             if coder.code(position == actual, context: Context.starts &+ context.index) { return position }
@@ -63,27 +62,31 @@ final class RankPredictor: SequencePredictor {
     /// Returns the offset value of the match, or nil if it has to be coded in full.
     @inline(__always)
     private static func codeRank(
-        of actual: BlockParse.Match, at start: Int, _ parse: BlockParse, _ finder: borrowing CandidateFinder,
+        of actual: BlockParse.Match, at start: Int, _ parse: BlockParse, _ finder: inout CandidateFinder,
         _ coder: inout DecisionCoder
     ) -> UInt32? {
         let afterLiterals = start > parse.anchor
         let actualValue = actual.sequence.offsetValue
-        for rank in 0..<finder.count {
-            let candidate = finder[rank]
+        var (candidate, next) = finder.rankAll(at: start, in: parse)
+        var (rank, previousLength) = (0, 0)
+        while candidate.length > 0 {
             var context = Features()
             context.add(rank, of: 4)
             context.add(candidate.source, of: 12)
             context.add(bucket(candidate.length, 5, 8, 16), of: 4)
             context.add(
-                rank + 1 == finder.count ? 0 : finder[rank + 1].length < candidate.length ? 1 : 2, of: 3)
+                next.length == 0 ? 0 : next.length < candidate.length ? 1 : 2, of: 3)
             context.add(candidate.offsetBits / 2 - 7, of: 4)
-            let previousLength = rank > 0 ? finder[rank - 1].length : 0
             context.add(previousLength == candidate.length)
             context.add(
                 afterLiterals && parse.window.extendsBackward(at: start, distance: candidate.distance))
             let explicitValue = UInt32(candidate.distance + 3)
             let isActual = actualValue == candidate.offsetValue || actualValue == explicitValue
-            guard coder.code(isActual, context: Context.taken + context.index) else { continue }
+            guard coder.code(isActual, context: Context.taken + context.index) else {
+                (rank, previousLength) = (rank + 1, candidate.length)
+                (candidate, next) = (next, finder.candidate(after: candidate, next))
+                continue
+            }
             if candidate.offsetValue > 3 { return explicitValue }
             // Encoders do not always notice that a distance is a repeated one.
             let form = Context.sameOffsetValue + candidate.source * 2 + (afterLiterals ? 1 : 0)
@@ -95,7 +98,7 @@ final class RankPredictor: SequencePredictor {
     /// The number of thresholds that `value` reaches.
     @inline(__always)
     private static func bucket(_ value: Int, _ first: Int, _ second: Int, _ third: Int) -> Int {
-        value < second ? (value < first ? 0 : 1) : (value < third ? 2 : 3)
+        (value < first ? 0 : 1) &+ (value < second ? 0 : 1) &+ (value < third ? 0 : 1)
     }
 }
 

@@ -1,6 +1,6 @@
 import Support
 
-/// Predicts a greedy encoder whose hash tables have one entry for each slot.
+/// Predicts a greedy encoder whose hash tables have one or two entries for each slot.
 ///
 /// It visits the positions that the encoder visits and codes, for each match there, whether the encoder took it. The
 /// coder learns when the encoder declines a kind of match. A sequence that is not proposed is coded in full, and the
@@ -17,11 +17,23 @@ final class ScanPredictor: SequencePredictor {
         let skipShift: Int
         /// The number of positions at the end of a block that are not visited.
         let margin: Int
+        var shortBits = 15
+        /// Whether a `TwoWayMatcher` replaces the table of 8-byte strings.
+        var isTwoWay = false
+        /// With a two-way table: whether a match from a table is indexed from its start or from the visited position.
+        var indexesFromStart = false
 
         static let goDefault = Parameters(
             shortMultiplier: 0xcf_1bbc_dcbb << 24, hasLongTable: true, step: 1, skipShift: 7, margin: 10)
         static let goFastest = Parameters(
             shortMultiplier: 0xcf1b_bcdc_bf9b << 16, hasLongTable: false, step: 2, skipShift: 5, margin: 8)
+
+        static func goBetter(indexesFromStart: Bool) -> Parameters {
+            Parameters(
+                shortMultiplier: goDefault.shortMultiplier, hasLongTable: true, step: 1, skipShift: 8,
+                margin: 10,
+                shortBits: 13, isTwoWay: true, indexesFromStart: indexesFromStart)
+        }
     }
 
     /// Where a proposed match comes from. The first two are repeated offsets, without and with literals before them.
@@ -31,6 +43,8 @@ final class ScanPredictor: SequencePredictor {
         let source: Source
         let position: Int
         let distance: Int
+        /// The position of the scan that led to the match.
+        var visited: Int?
     }
 
     private enum Context {
@@ -74,19 +88,24 @@ final class ScanPredictor: SequencePredictor {
         }
     }
 
+    static var longMultiplier: UInt64 { 0xcf1b_bcdc_b7a5_6463 }
+
     let contextCount = Context.taken + 5 * 3 * 3
     private let parameters: Parameters
     private let short: Table
-    private let long = Table(bits: 17, multiplier: 0xcf1b_bcdc_b7a5_6463)
+    private let long = Table(bits: 17, multiplier: longMultiplier)
+    private let twoWay: TwoWayMatcher?
 
     init(_ parameters: Parameters) {
         self.parameters = parameters
-        short = Table(bits: 15, multiplier: parameters.shortMultiplier)
+        short = Table(bits: parameters.shortBits, multiplier: parameters.shortMultiplier)
+        twoWay = parameters.isTwoWay ? TwoWayMatcher() : nil
     }
 
     deinit {
         short.entries.deallocate()
         long.entries.deallocate()
+        twoWay?.free()
     }
 
     func code(_ parse: inout BlockParse, with coder: inout DecisionCoder) throws(WireError) {
@@ -98,7 +117,12 @@ final class ScanPredictor: SequencePredictor {
             let actual = parse.upcoming
             let context = Context.taken + (min(parse.sequences.count, 4) * 3 + previous.rawValue) * 3
             let start: Int
-            if let found = scan(parse, for: actual, coder: &coder, context: context, budget: &budget) {
+            // Two calls, so that each kind of table gets its own inlined loop.
+            let found =
+                if let twoWay {
+                    scan(parse, twoWay, for: actual, coder: &coder, context: context, budget: &budget)
+                } else { scan(parse, nil, for: actual, coder: &coder, context: context, budget: &budget) }
+            if let found {
                 start = Self.earliestStart(of: found, in: parse)
                 let end = found.position + window.matchLength(at: found.position, distance: found.distance)
                 let offsetValue = found.source == .table ? UInt32(found.distance + 3) : 1
@@ -115,57 +139,71 @@ final class ScanPredictor: SequencePredictor {
                     of: actual, start: start, offsetValue: offsetValue, coder: &coder,
                     context: Context.fullLength)
             }
-            index(start..<parse.anchor, from: previous, in: window)
+            if let twoWay {
+                let first =
+                    previous == .table && parameters.indexesFromStart ? start : found?.visited ?? start
+                index(first..<parse.anchor, from: previous, in: window, twoWay)
+            } else {
+                index(start..<parse.anchor, from: previous, in: window)
+            }
         }
     }
 
     /// Proposes matches until one is taken. Returns nil at the end of the block, or if the actual match was passed.
     @inline(__always)
     private func scan(
-        _ parse: BlockParse, for actual: BlockParse.Match, coder: inout DecisionCoder, context: Int,
+        _ parse: BlockParse, _ twoWay: TwoWayMatcher?, for actual: BlockParse.Match,
+        coder: inout DecisionCoder, context: Int,
         budget: inout Int
     ) -> Proposal? {
         let (window, anchor, recent) = (parse.window, parse.anchor, parse.recent)
         let (parameters, short, long) = (parameters, short, long)
         let limit = window.end - parameters.margin
         let actualSource = Self.proposableSource(of: actual, in: parse)
-        var declined = false
+        var (position, declined) = (anchor, false)
 
         @inline(__always)
-        func propose(_ source: Source, _ position: Int, _ distance: Int) -> Proposal? {
-            guard window.matches(at: position, distance: distance) else { return nil }
+        func propose(_ source: Source, _ start: Int, _ distance: Int) -> Proposal? {
+            guard window.matches(at: start, distance: distance) else { return nil }
             let isActual =
-                source == actualSource && distance == actual.distance && position >= actual.start
-                && position &- actual.start < Int(actual.sequence.matchLength)
+                source == actualSource && distance == actual.distance && start >= actual.start
+                && start &- actual.start < Int(actual.sequence.matchLength)
             if coder.code(isActual, context: context &+ source.rawValue) {
-                return Proposal(source: source, position: position, distance: distance)
+                return Proposal(source: source, position: start, distance: distance, visited: position)
             }
             if source == .table { declined = true }
             return nil
         }
 
         if anchor < limit, let found = propose(.adjacentRepeat, anchor, recent.second) { return found }
-        var position = anchor
         while position < limit, budget > 0 {
             let next = position &+ 1
             let (other, otherPosition) = parameters.hasLongTable ? (long, position) : (short, next)
             let shortDistance = short.distance(at: position, in: window)
-            let otherDistance = other.distance(at: otherPosition, in: window)
+            let distances: (newer: Int, older: Int) =
+                twoWay?.insert(position, in: window) ?? (other.distance(at: otherPosition, in: window), 0)
             short.insert(position, in: window)
-            other.insert(otherPosition, in: window)
+            if twoWay == nil { other.insert(otherPosition, in: window) }
             budget &-= 1
 
             if let found = propose(.laterRepeat, position &+ parameters.step, recent.first) { return found }
-            if parameters.hasLongTable {
-                if let found = propose(.table, position, otherDistance) { return found }
+            if let twoWay {
+                let best = twoWay.longest(
+                    at: position, long: distances, short: shortDistance, limit: limit, in: window)
+                budget &-= best.length >> 3
+                if let found = propose(.table, best.position, best.distance) { return found }
+            } else if parameters.hasLongTable {
+                if let found = propose(.table, position, distances.newer) { return found }
                 if window.reaches(shortDistance, from: position) {
                     let nextDistance = long.distance(at: next, in: window)
                     long.insert(next, in: window)
                     if let found = propose(.table, next, nextDistance) { return found }
+                    if let found = propose(.table, position, shortDistance) { return found }
                 }
+            } else {
+                if let found = propose(.table, position, shortDistance) { return found }
+                if let found = propose(.table, next, distances.newer) { return found }
             }
-            if let found = propose(.table, position, shortDistance) { return found }
-            if !parameters.hasLongTable, let found = propose(.table, next, otherDistance) { return found }
             if declined, !coder.code(position < actual.start, context: Context.keepScanning) { return nil }
             declined = false
             position &+= parameters.step &+ (position &- anchor) &>> parameters.skipShift
@@ -185,6 +223,26 @@ final class ScanPredictor: SequencePredictor {
             short.insert(match.lowerBound + 2, in: window)
             long.insert(match.upperBound - 2, in: window)
             short.insert(match.upperBound - 1, in: window)
+        }
+    }
+
+    /// With a two-way table, the positions within a match alternate between the two tables.
+    @inline(__always)
+    private func index(
+        _ match: Range<Int>, from source: Source, in window: MatchWindow, _ long: TwoWayMatcher
+    ) {
+        let short = short
+        if source == .adjacentRepeat {
+            short.insert(match.lowerBound, in: window)
+            long.insert(match.lowerBound, in: window)
+        } else if match.upperBound < window.end - parameters.margin {
+            var position = match.lowerBound &+ 1
+            while position < match.upperBound &- 1 {
+                long.insert(position, in: window)
+                short.insert(position &+ 1, in: window)
+                long.prefetch(after: position &+ 1, in: window)
+                position &+= 2
+            }
         }
     }
 

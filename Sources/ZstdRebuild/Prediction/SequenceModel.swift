@@ -9,6 +9,10 @@ enum SequenceProfile: UInt8, CaseIterable {
     case goFastest
     /// Any other encoder.
     case ranked
+    /// Go's zstd at its "better" level, as in klauspost/compress 1.18.
+    case goBetter
+    /// The same in klauspost/compress 1.15.
+    case goBetterOld
 }
 
 /// Codes the sequences of zstd blocks, given the blocks' content.
@@ -25,6 +29,8 @@ final class SequenceModel {
         switch profile {
         case .goDefault: predictor = ScanPredictor(.goDefault)
         case .goFastest: predictor = ScanPredictor(.goFastest)
+        case .goBetter: predictor = ScanPredictor(.goBetter(indexesFromStart: false))
+        case .goBetterOld: predictor = ScanPredictor(.goBetter(indexesFromStart: true))
         case .ranked: predictor = RankPredictor()
         }
         coder = DecisionCoder(contextCount: predictor.contextCount)

@@ -26,17 +26,17 @@ package final class ZstdRunFinder {
         (self.reader, self.sample, coder) = (reader, sample[...], RunCoder(profile))
     }
 
-    /// Returns the first profile that is nearly exact, or else the best one.
+    /// Returns the best profile. The slow `ranked` is tried only if no other is nearly exact.
     private static func profile(for sample: [ZstdReader.Element], sequenceCount: Int) -> SequenceProfile? {
         // Unchanged frames are also found in compressed form, so recipes for several frames must save more.
         let quarters = sample.count { $0.kind == .header } > 1 ? 1 : 3
         let packed = sample.reduce(0) { $0 + $1.packed.count }
         var best: (profile: SequenceProfile?, cost: Int) = (nil, packed * quarters / 4)
-        for profile in SequenceProfile.allCases {
+        for profile in SequenceProfile.allCases.filter({ $0 != .ranked }) + [.ranked] {
+            if best.profile != nil, best.cost <= sequenceCount / (profile == .ranked ? 32 : 512) { break }
             guard let cost = try? cost(of: sample, profile, limit: best.cost), cost < best.cost else {
                 continue
             }
-            if cost <= sequenceCount / 32 { return profile }
             best = (profile, cost)
         }
         return best.profile
