@@ -129,7 +129,9 @@ struct BadDeltaTests {
         await #expect(throws: DeltaError.noSpace) { try await encoder.run { _ in } }
     }
 
-    @Test(arguments: ["repeats", "chunked", "zstd-1", "zstd-3", "zstd-9", "zstd-19"])
+    @Test(arguments: [
+        "repeats", "chunked", "zstd-1", "zstd-3", "zstd-9", "zstd-19", "zstd-better-1.15", "zstd-better-1.18",
+    ])
     func formatTwoStaysReadable(name: String) async throws {
         let folder = Samples.tests.appendingPathComponent("Data/releases/layer-delta-2")
         let files = try ["\(name).delta", "base.zst"].map {
