@@ -67,7 +67,7 @@ class BenchmarksPageTests(unittest.TestCase):
 class HitPathPageTests(unittest.TestCase):
     def test_each_row_matches_the_recorded_samples(self) -> None:
         recorded = json.loads((DOCS / "benchmarks/hit-path.json").read_text())
-        rows = rows_with("variant ÷ baseline", "hit-path.md")
+        rows = rows_with("variant ÷ baseline", "internals/hit-path.md")
         self.assertTrue(rows)
         for row in rows:
             with self.subTest(case=row["case"], variant=row["variant"]):
