@@ -20,7 +20,7 @@ from kubernetes_images import (
 from machines import recipe
 
 MANUAL = "docs/kubernetes.md"
-NODE_IMAGE, NEXT_IMAGE = "registry.corp.example/edgenode:0.3.0", "registry.corp.example/edgenode:next"
+NODE_IMAGE, NEXT_IMAGE = "registry.corp.example/edgenode:0.4.0", "registry.corp.example/edgenode:next"
 PUBLIC, PRIVATE = "docker.io/shop/till:1", f"{PRIVATE_REGISTRY}/shop/payments:1"
 
 

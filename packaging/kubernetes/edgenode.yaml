@@ -164,7 +164,7 @@ spec:
       initContainers:
         # The kubelet creates the data directory owned by root.
         - name: folder
-          image: localhost/edgenode:0.3.0
+          image: localhost/edgenode:0.4.0
           imagePullPolicy: IfNotPresent
           args: [data-folder, --owner, "65532"]
           securityContext:
@@ -176,7 +176,7 @@ spec:
             - {name: data, mountPath: /var/lib/edgenode}
       containers:
         - name: edgenode
-          image: localhost/edgenode:0.3.0
+          image: localhost/edgenode:0.4.0
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           env:

@@ -1,5 +1,5 @@
 # The image built by `make image`, or its name in your registry.
-image: localhost/edgenode:0.3.0
+image: localhost/edgenode:0.4.0
 # Pull secrets for that image, such as [{name: corp}]. They also count as pullSecrets.
 imagePullSecrets: []
 
