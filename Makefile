@@ -30,8 +30,8 @@ soak: ## Run all tests including the long ones and those beside an older node, t
 	@EDGENODE_SOAK=1 scripts/test.sh '$(value only)'
 	@[ -n '$(value only)' ] || scripts/fuzz.sh
 
-bench: ## Compare edgenode with nginx, Varnish, docker-registry and others (sections="hot-small cluster", quick=1)
-	@scripts/bench.sh $(if $(quick),--quick) $(sections)
+bench: ## Compare edgenode with nginx, Varnish, docker-registry and others (sections="hot-small cluster", quick=1, long=1)
+	@scripts/bench.sh $(if $(quick),--quick) $(if $(long),--long) $(sections)
 
 format: ## Format the Swift sources
 	swift format format --in-place --parallel --recursive Package.swift Sources Tests Fuzz/Package.swift Fuzz/Sources/Fuzz* scripts/*.swift

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Measures the node beside what people use instead and writes docs/benchmarks.md, which says what and how.
 #
-#   bench.sh [--quick] [SECTION...]      hot-small hot-large cold clients rush ingest hosted-push cluster dedup gossip scale updates
+#   bench.sh [--quick|--long] [SECTION...]      hot-small hot-large cold clients rush ingest hosted-push cluster dedup gossip scale updates
 #                                        update-kinds update-links fleet enrollment security bucket kubernetes
 #
 # Installs the programs to compare with from Debian; what cannot be had is left out of the comparison. Sections that

@@ -1,4 +1,4 @@
-"""python3 -m bench [--quick] [--docs FOLDER] [SECTION...]: runs the sections and writes the page. See scripts/bench.sh.
+"""python3 -m bench [--quick|--long] [--docs FOLDER] [SECTION...]: runs the sections and writes the page. See scripts/bench.sh.
 
 `--page` only writes the page, from the results that are kept."""
 
@@ -26,11 +26,11 @@ SECTIONS = {
 class Bench:
     """What a section is given: how much to do, and where."""
 
-    def __init__(self, quick, root, folder):
-        self.quick, self.root, self.folder = quick, root, folder
+    def __init__(self, quick, root, folder, long=False):
+        self.quick, self.root, self.folder, self.long = quick, root, folder, long
 
-    def choose(self, full, quick):
-        return quick if self.quick else full
+    def choose(self, full, quick, long=None):
+        return quick if self.quick else long if self.long and long is not None else full
 
     def say(self, text):
         print(f"  {text}", file=sys.stderr, flush=True)
@@ -38,7 +38,9 @@ class Bench:
 
 def main():
     parser = argparse.ArgumentParser(prog="bench")
-    parser.add_argument("--quick", action="store_true")
+    length = parser.add_mutually_exclusive_group()
+    length.add_argument("--quick", action="store_true")
+    length.add_argument("--long", action="store_true")
     parser.add_argument("--page", action="store_true")
     parser.add_argument("--docs")
     parser.add_argument("sections", nargs="*", metavar="SECTION", help=", ".join(SECTIONS))
@@ -53,12 +55,12 @@ def main():
     if words.page:
         report.write(results.load(kept), docs)
     for name in [] if words.page else words.sections or SECTIONS:
-        measure(name, words.quick, root, kept)
+        measure(name, words.quick, root, kept, words.long)
         report.write(results.load(kept), docs)
     print(f"{docs}/benchmarks.md", file=sys.stderr)
 
 
-def measure(name, quick, root, kept):
+def measure(name, quick, root, kept, long):
     """One section, in a folder of its own; a section that cannot run is named and left out."""
     print(f"{name} ...", file=sys.stderr, flush=True)
     folder = tempfile.mkdtemp(prefix="edgenode-bench-", dir=os.environ.get("TMPDIR", "/tmp"))
@@ -66,7 +68,7 @@ def measure(name, quick, root, kept):
     start, about = time.monotonic(), machine.describe()
     try:
         section = importlib.import_module(f".{SECTIONS[name]}", __package__)
-        found = section.measure(Bench(quick, root, folder))
+        found = section.measure(Bench(quick, root, folder, long))
         results.save(kept, name, found.data(quick, about, time.monotonic() - start))
         for reason in found.missing:
             print(f"  not measured: {reason}", file=sys.stderr)
