@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Checks Python files with ruff, those outside Tests also with mypy, and shell files with shellcheck, and the GitHub
 # workflow with actionlint. Files listed in lint-exempt.txt are left out. The tools are installed in .cache/lint.
+# Also checks the links in the documentation.
 # shellcheck source=common.sh
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 cd "$root" || exit
@@ -68,4 +69,5 @@ PYTHONPATH=$tools/python python3 -m mypy --strict --follow-imports silent --scri
     --cache-dir "$tools/mypy-cache" "${typed_files[@]}" || status=1
 "$tools/shellcheck/usr/bin/shellcheck" --external-sources --source-path SCRIPTDIR "${shell_files[@]}" || status=1
 lint_workflows || status=1
+python3 scripts/check_links.py || status=1
 exit "$status"

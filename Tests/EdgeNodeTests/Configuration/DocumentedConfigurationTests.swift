@@ -5,16 +5,14 @@ import Testing
 
 @Suite("Configuration examples in the documentation")
 struct DocumentedConfigurationTests {
-    @Test(arguments: [
-        "README.md", "docs/access.md", "docs/cluster.md", "docs/go-modules.md", "docs/hosting.md",
-        "docs/bandwidth.md", "docs/offline.md", "docs/operations.md", "docs/registry.md",
-        "docs/webhooks.md", "docs/identity.md", "docs/signatures.md", "docs/vulnerabilities.md",
-        "docs/object-storage.md",
-    ])
-    func acceptsEveryDocumentedConfiguration(name: String) throws {
-        let page = try String(contentsOfFile: PackagingTests.root + "/" + name, encoding: .utf8)
-        let blocks = page.components(separatedBy: "```toml\n").dropFirst().compactMap {
-            $0.components(separatedBy: "```").first
+    @Test func acceptsEveryDocumentedConfiguration() throws {
+        let manual = try FileManager.default.subpathsOfDirectory(atPath: PackagingTests.root + "/docs")
+        let names = ["README.md"] + manual.filter { $0.hasSuffix(".md") }.map { "docs/" + $0 }
+        let blocks = try names.flatMap { name in
+            let page = try String(contentsOfFile: PackagingTests.root + "/" + name, encoding: .utf8)
+            return page.components(separatedBy: "```toml\n").dropFirst().compactMap {
+                $0.components(separatedBy: "```").first
+            }
         }
         #expect(!blocks.isEmpty)
         for block in blocks {

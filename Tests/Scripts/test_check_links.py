@@ -1,0 +1,38 @@
+"""scripts/check_links.py reports broken links, broken citations and unlisted pages."""
+
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+SCRIPT = Path(__file__).resolve().parents[2] / "scripts/check_links.py"
+VALID = {
+    "README.md": "[a](docs/how-to/a.md#run-edgenode-gc) [web](https://example.com/x) `[code](none.md)`",
+    "docs/README.md": "[a](how-to/a.md)",
+    "docs/how-to/a.md": "# Run `edgenode gc`\n```\n# comment\n```\n## Limits\n## Limits\n[second](#limits-1)",
+    "Sources/A.swift": '/// See docs/how-to/a.md,\n/// "Limits".',
+}
+
+
+class CheckLinks(unittest.TestCase):
+    def check(self, changes):
+        with tempfile.TemporaryDirectory() as root:
+            for name, text in (VALID | changes).items():
+                Path(root, name).parent.mkdir(parents=True, exist_ok=True)
+                Path(root, name).write_text(text)
+            result = subprocess.run([sys.executable, SCRIPT, root], capture_output=True, text=True, check=False)
+        return result.returncode, result.stderr.strip()
+
+    def test_valid_pages_pass(self):
+        self.assertEqual(self.check({}), (0, ""))
+
+    def test_each_problem_is_reported(self):
+        for name, text, message in [
+            ("README.md", "[b](docs/b.md)", "broken link docs/b.md"),
+            ("README.md", "[a](docs/how-to/a.md#comment)", "broken link docs/how-to/a.md#comment"),
+            ("docs/b.md", "# B", "not listed in docs/README.md"),
+            ("Sources/A.swift", '// docs/how-to/a.md,\n// "Gone"', 'broken citation docs/how-to/a.md, "Gone"'),
+        ]:
+            with self.subTest(message):
+                self.assertEqual(self.check({name: text}), (1, f"{name}: {message}"))

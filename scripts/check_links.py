@@ -1,0 +1,63 @@
+#!/usr/bin/env python3
+"""Checks the links between Markdown pages, the pages and headings that other files cite, and the manual's index."""
+
+import re
+import sys
+from collections import Counter
+from collections.abc import Iterator
+from functools import cache
+from pathlib import Path
+
+CODE_BLOCK = re.compile(r"^ *```.*?^ *```", re.MULTILINE | re.DOTALL)
+LINK = re.compile(r"\]\(([^)\s]+)\)")
+# A page's path from the root, optionally followed by an anchor, or by a comma and a quoted heading.
+CITATION = re.compile(r'\b(docs/[a-z0-9/-]+\.md)(?:#([\w-]+)|, \\?"([^"\\]+)\\?")?')
+COMMENT_BREAK = re.compile(r"\s*\n\s*(?:///?|#)?\s*")
+CITING_FILES = ["Sources/**/*", "Tests/*Tests/**/*.swift", "Tests/Scenarios/*.py", "packaging/**/*", "scripts/**/*", "*.toml"]
+
+
+def prose(page: Path) -> str:
+    return CODE_BLOCK.sub("", page.read_text())
+
+
+def anchor(heading: str) -> str:
+    """Returns the anchor that GitHub gives a heading."""
+    return re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
+
+
+@cache
+def anchors(page: Path) -> set[str]:
+    counts = Counter(anchor(heading) for heading in re.findall(r"^#+ (.*)", prose(page), re.MULTILINE))
+    return {f"{name}-{number}" if number else name for name, count in counts.items() for number in range(count)}
+
+
+def exists(target: Path, fragment: str) -> bool:
+    return target.exists() and (not fragment or target.suffix != ".md" or fragment in anchors(target))
+
+
+def links(page: Path) -> Iterator[tuple[str, Path, str]]:
+    """Yields each relative link as written, with its file and anchor."""
+    for link in LINK.findall(re.sub(r"`[^`\n]*`", "", prose(page))):
+        path, _, fragment = link.partition("#")
+        if ":" not in path:
+            yield link, (page.parent / path).resolve() if path else page, fragment
+
+
+def problems(root: Path) -> Iterator[str]:
+    manual, index = sorted(root.glob("docs/**/*.md")), root / "docs/README.md"
+    for page in [*root.glob("*.md"), *root.glob("packaging/**/*.md"), *manual]:
+        for link, target, fragment in links(page):
+            if not exists(target, fragment):
+                yield f"{page.relative_to(root)}: broken link {link}"
+    listed = {index, *(target for _, target, _ in links(index))}
+    yield from (f"{page.relative_to(root)}: not listed in docs/README.md" for page in manual if page not in listed)
+    for file in (file for pattern in CITING_FILES for file in root.glob(pattern) if file.is_file() and file.suffix != ".pyc"):
+        text = file.read_text(errors="replace")
+        for citation in CITATION.finditer(COMMENT_BREAK.sub(" ", text) if "docs/" in text else ""):
+            if not exists(root / citation[1], citation[2] or anchor(citation[3] or "")):
+                yield f"{file.relative_to(root)}: broken citation {citation[0]}"
+
+
+if __name__ == "__main__":
+    checkout = Path(sys.argv[1]) if sys.argv[1:] else Path(__file__).parent.parent
+    sys.exit("\n".join(problems(checkout.resolve())) or None)
