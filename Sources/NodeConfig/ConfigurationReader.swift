@@ -12,8 +12,8 @@ final class ConfigurationReader {
     private(set) var issues: [ConfigurationIssue] = []
     /// Settings that are accepted but are probably mistakes.
     private(set) var warnings: [ConfigurationIssue] = []
-    /// The full standard name of every key that was read, in order, such as `store.capacity`.
-    private(set) var keys: [String] = []
+    /// Every key and table that the parser looked for, in order.
+    private(set) var names: [SettingNames] = []
     /// Every environment variable that overrides a key.
     private(set) var variables: [String] = []
 
@@ -48,6 +48,7 @@ final class ConfigurationReader {
     /// A top-level node and its name as written in the document.
     private func find(_ name: String, alias: String?) -> (name: String, node: TOMLNode?) {
         sections.add(name, alias: alias)
+        note(SettingNames(name: name, alias: alias, isTable: true))
         guard let alias, let aliased = root[alias] else { return (name, root[name]) }
         guard let node = root[name] else { return (alias, aliased) }
         report(
@@ -83,8 +84,8 @@ final class ConfigurationReader {
         warnings.append(ConfigurationIssue(source, key: key, message))
     }
 
-    func note(_ key: String) {
-        if !keys.contains(key) { keys.append(key) }
+    func note(_ setting: SettingNames) {
+        if !names.contains(where: { $0.name == setting.name }) { names.append(setting) }
     }
 
     func variable(_ name: String) -> String? {

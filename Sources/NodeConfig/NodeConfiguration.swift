@@ -64,8 +64,10 @@ extension NodeConfiguration {
     /// The result of parsing: the configuration, and the settings that exist.
     package struct Parsed: Sendable {
         package var configuration: NodeConfiguration
-        /// The full standard name of every key that the parser looked for, in the order of the sections.
-        package var keys: [String]
+        /// Every key and table that the parser looked for, in the order of the sections.
+        package var names: [SettingNames]
+        /// The full standard name of every key in `names`.
+        package var keys: [String] { names.filter { !$0.isTable }.map(\.name) }
         /// Every environment variable that overrides a key, including aliases.
         package var variables: [String]
         /// Settings that are accepted but are probably mistakes.
@@ -125,7 +127,7 @@ extension NodeConfiguration {
         }
         let variables = reader.variables
         return Parsed(
-            configuration: configuration, keys: reader.keys, variables: reader.variables,
+            configuration: configuration, names: reader.names, variables: reader.variables,
             warnings: reader.warnings.map(document.locate),
             text: { [document] in
                 document.lines(file: file ?? "", overrides: environment.filter { variables.contains($0.key) })

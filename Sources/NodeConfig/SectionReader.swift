@@ -42,8 +42,9 @@ final class SectionReader {
         -> Value
     {
         known.add(key, alias: alias)
-        reader.note("\(standardName).\(key)")
         let spellings = [key] + (alias.map { [$0] } ?? [])
+        let variables = variableSections.flatMap { section in spellings.map { Self.variable(section, $0) } }
+        reader.note(SettingNames(name: "\(standardName).\(key)", alias: alias, variables: variables))
         let written = takeFromDocument(spellings)
         let override = findInEnvironment(spellings).map { (origin: $0.origin, value: kind.node($0.text)) }
         guard let (origin, value) = override ?? written else { return fallback }
@@ -72,11 +73,15 @@ final class SectionReader {
         return found
     }
 
+    private static func variable(_ section: String, _ key: String) -> String {
+        ConfigurationReader.prefix + "\(section)_\(key)".uppercased()
+    }
+
     private func findInEnvironment(_ spellings: [String]) -> (origin: Origin, text: String)? {
         var found: (variable: String, origin: Origin, text: String)?
         for section in variableSections {
             for spelling in spellings {
-                let variable = ConfigurationReader.prefix + "\(section)_\(spelling)".uppercased()
+                let variable = Self.variable(section, spelling)
                 guard let text = reader.variable(variable) else { continue }
                 let origin = Origin(source: .environment(variable), key: "\(section).\(spelling)")
                 if let found {
@@ -97,6 +102,7 @@ final class SectionReader {
     /// The tables of a nested array of tables, such as `[[go.upstream]]`.
     func list(_ key: String) -> [SectionReader] {
         known.add(key)
+        reader.note(SettingNames(name: "\(standardName).\(key)", isTable: true))
         guard let node = unread.removeValue(forKey: key) else { return [] }
         return reader.tables(in: node, key: "\(name).\(key)")
     }
@@ -107,7 +113,7 @@ final class SectionReader {
         _ key: String, such example: String = "{ \"go/*\" = \"90d\" }"
     ) -> [(key: String, node: TOMLNode)] {
         known.add(key)
-        reader.note("\(standardName).\(key)")
+        reader.note(SettingNames(name: "\(standardName).\(key)"))
         guard let node = unread.removeValue(forKey: key) else { return [] }
         guard case .table(let table) = node.value else {
             reader.report(node, "\(name).\(key)", "must be a table, such as \(example)")

@@ -31,7 +31,7 @@ struct BackupCommand: AsyncParsableCommand {
     var path: String
     @Option(
         help: ArgumentHelp(
-            "After a complete backup, delete all but the newest snapshots.", valueName: "count"))
+            "After a complete backup, keep only this many of the newest snapshots.", valueName: "count"))
     var keep: Int?
     @Flag(
         help: "In a bucket, download and verify the blobs of earlier backups. A directory is always verified."

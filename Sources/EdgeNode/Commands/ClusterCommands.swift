@@ -100,7 +100,7 @@ struct ClusterInviteCommand: AsyncParsableCommand {
 
             With --reusable, the token admits any number of nodes and must stay secret until it expires \
             (--valid). Use this for machine images and DaemonSets, whose nodes join automatically \
-            (cluster.join_token_file). Every member must run this release or later. Revoking the token \
+            (cluster.join_token_file). Every member must run version 0.2.0 or later. Revoking the token \
             revokes all nodes that joined with it.
 
             EXAMPLES

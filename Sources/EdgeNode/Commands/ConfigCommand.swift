@@ -9,7 +9,7 @@ import Warming
 
 struct ConfigCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "config", abstract: "Inspect the configuration.",
+        commandName: "config", abstract: "Check or show the configuration.",
         subcommands: [Check.self, Show.self, Variables.self])
 
     struct Check: ParsableCommand {

@@ -12,33 +12,14 @@ struct EdgeNodeCommand: AsyncParsableCommand {
         abstract:
             "A peer-to-peer cache for Go modules and container images that keeps serving when upstreams are down.",
         discussion: """
-            EXAMPLES
-              edgenode run                         serve on 127.0.0.1:4890
-              eval "$(edgenode client-config go)"  use the node for go in this shell
-              edgenode client-config podman        show settings for podman (or docker, containerd, k3s, ...)
-              edgenode warm go.sum nginx:1.27      prefetch a program's modules and an image
-              edgenode status                      show cache usage and upstream health
-
             All commands use the first configuration found in this order: --config, EDGENODE_CONFIG, \
             ~/.config/edgenode/cluster.toml, /etc/edgenode/cluster.toml, the built-in defaults.
-            Shell completions: edgenode --generate-completion-script bash|zsh|fish
+
+            Shell completions: `edgenode --generate-completion-script bash|zsh|fish`
             """,
         version: "edgenode \(Version.text)",
-        subcommands: [
-            SetupCommand.self, RunCommand.self, ReloadCommand.self, StatusCommand.self, ListCommand.self,
-            WhyCommand.self,
-            RemoveCommand.self, UndeleteCommand.self, RetentionCommand.self,
-            SiteCommand.self,
-            RolloutCommand.self, FleetCommand.self, WarmCommand.self, PinCommand.self, UnpinCommand.self,
-            PinsCommand.self, VerifyCommand.self, CollectCommand.self, ExportCommand.self, ImportCommand.self,
-            PublishCommand.self, BackupCommand.self, RestoreCommand.self, BucketCommand.self,
-            InventoryCommand.self, ClusterCommand.self, JoinCommand.self, PeersCommand.self,
-            DoctorCommand.self, AlarmsCommand.self, TopCommand.self,
-            KeyCommand.self, TLSCommand.self, DataFolderCommand.self, KubernetesCommand.self,
-            PasswordCommand.self, TokenCommand.self, LoginCommand.self, LogoutCommand.self,
-            CredentialsCommand.self, ScanCommand.self, SignatureCommand.self,
-            ClientConfigCommand.self, ConfigCommand.self, VersionCommand.self,
-        ]
+        subcommands: [DumpReferenceCommand.self],
+        groupedSubcommands: CommandIndex.groups.map { CommandGroup(name: $0.title, subcommands: $0.commands) }
     )
 
     /// The commands for the words that other tools use.
@@ -57,6 +38,7 @@ struct EdgeNodeCommand: AsyncParsableCommand {
         do {
             let isHelper = CommandLine.arguments.first?.hasSuffix(CredentialsCommand.helperName) == true
             let words = (isHelper ? ["credentials"] : []) + CommandLine.arguments.dropFirst()
+            if let help = CommandIndex.help(for: words) { return Terminal.show(help) }
             if let failure = unknownCommand(words) { throw failure }
             var command = try parseAsRoot(words)
             try preparePrivileges(for: command)

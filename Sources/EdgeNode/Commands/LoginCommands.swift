@@ -33,7 +33,7 @@ struct LoginCommand: AsyncParsableCommand {
     @Flag(help: "Log in with a browser on this machine, even if the provider has the device flow.")
     var browser = false
     @Option(help: "The local port to which the browser returns; by default any.") var port = 0
-    @Option(help: ArgumentHelp("The client secret, for providers that demand one.", valueName: "file"))
+    @Option(help: ArgumentHelp("The client secret, for providers that require one.", valueName: "file"))
     var clientSecretFile: String?
     @Flag(help: "Read a token of the node from standard input, instead of using single sign-on.")
     var tokenStdin = false
@@ -164,14 +164,15 @@ struct CredentialsCommand: ParsableCommand {
     static let helperName = "docker-credential-edgenode"
 
     static let configuration = CommandConfiguration(
-        commandName: "credentials", abstract: "Give your logins to docker and go.",
+        commandName: "credentials",
+        abstract: "Act as a credential helper that gives your logins to docker and go.",
         discussion: """
             EXAMPLES
               go env -w GOAUTH='edgenode credentials go;netrc'
               "credHelpers": {"office.corp.example:4890": "edgenode"}      in ~/.docker/config.json
             """)
 
-    @Argument(help: "go, or docker's get or list.") var action: String
+    @Argument(help: "`go` for GOAUTH, or `get` or `list` for docker.") var action: String
     @Argument(help: .hidden) var url: String?
 
     func run() throws {

@@ -22,7 +22,7 @@ struct RetentionCommand: AsyncParsableCommand {
     @Flag(help: "Print the result as JSON.") var json = false
     @Option(
         help: ArgumentHelp(
-            "Stop waiting for a node or site that is gone for good, instead of applying the rules.",
+            "Stop waiting for a node or site that was removed permanently, instead of applying the rules.",
             valueName: "node"
         ))
     var forget: String?

@@ -41,7 +41,7 @@ struct RolloutCommand: AsyncParsableCommand {
 
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "status", abstract: "Show how far each site is with a rollout.",
+            commandName: "status", abstract: "Show each site's progress with a rollout.",
             discussion: "At a site, shows that node's own progress.")
 
         @Argument(help: "The rollout's name.") var name: String

@@ -23,7 +23,7 @@ struct RolloutCreateCommand: AsyncParsableCommand {
     @Argument(help: "The rollout's name.") var name: String
     @Option(
         help: ArgumentHelp(
-            "An image, a module, or a file or directory that names some. May be repeated.",
+            "An image, a module, or a file or directory that lists them. May be repeated.",
             valueName: "source"),
         completion: .file())
     var from: [String] = []
@@ -32,8 +32,10 @@ struct RolloutCreateCommand: AsyncParsableCommand {
             "A pattern for site names, or a label such as region=north; with commas, all must match. May be repeated.",
             valueName: "sites"))
     var to: [String] = []
-    @Option(help: ArgumentHelp("The sites that go first. May be repeated.", valueName: "sites")) var canary:
-        [String] = []
+    @Option(
+        help: ArgumentHelp(
+            "The sites that get the revision first, selected as with --to. May be repeated.",
+            valueName: "sites")) var canary: [String] = []
     @Option(
         help: ArgumentHelp(
             "How long the canaries must be complete before the others start.", valueName: "time"))

@@ -8,7 +8,7 @@ import Support
 
 struct SetupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "setup", abstract: "Set up a registry with TLS and a login.",
+        commandName: "setup", abstract: "Set up a head office: a registry with TLS and tokens.",
         discussion: """
             Writes conf.d/setup.toml beside the configuration file: the node listens on all addresses and hosts a \
             registry and Go modules. One token lets CI push and roll out, and another is for administrators; both are \

@@ -9,7 +9,7 @@ struct SignatureCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "signature", abstract: "Verify a file's Sigstore bundle without a network.",
         discussion:
-            "Uses the same checks as the policy does for images. Exits with status 65 if the signature does not count."
+            "Uses the same checks as the policy does for images. Exits with status 65 if the signature is not accepted."
     )
 
     @Argument(help: "The signed file.", completion: .file()) var file: String

@@ -119,7 +119,7 @@ struct SiteCommand: AsyncParsableCommand {
 
     struct Token: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Create a token for further nodes of a site.")
+            abstract: "Create a token with which more nodes can join a site.")
 
         @Argument(help: "The site's name.") var name: String
         @OptionGroup var token: TokenOptions

@@ -59,10 +59,11 @@ public enum WholeLayerReason: Int, MetricLabel, Error {
 public final class DeltaMetrics: MetricGroup {
     public let received = Counter(
         "edgenode_layer_deltas_total", "Layers that were fetched or pushed as deltas.")
-    public let deltaBytes = Counter("edgenode_layer_delta_bytes_total", "The size of those deltas, in bytes.")
+    public let deltaBytes = Counter(
+        "edgenode_layer_delta_bytes_total", "Bytes of the layer deltas that were fetched or pushed.")
     public let layerBytes = Counter(
         "edgenode_layer_delta_layer_bytes_total",
-        "The size of the layers that those deltas stood for, in bytes.")
+        "Full size in bytes of the layers that were fetched or pushed as deltas.")
     public let whole = LabeledCounter<WholeLayerReason>(
         "edgenode_layers_whole_total",
         "Layers that were fetched from outside the zone, or pushed, without a delta.",

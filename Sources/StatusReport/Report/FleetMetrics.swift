@@ -15,47 +15,66 @@ public final class FleetMetricsFamily: Metric {
     public func render(into text: inout String) {
         let (fleet, keep) = state.withLock { $0 }
         func gauge(_ name: String, _ help: String, _ series: [(labels: [(String, String)], value: Int64?)]) {
-            MetricText.family("edgenode_\(name)", help, series, into: &text)
+            MetricText.family(name, help, series, into: &text)
         }
         func bySite(_ name: String, _ help: String, _ value: (FleetStatus.Site) -> Int64?) {
-            gauge("site_\(name)", help, fleet.sites.map { ([("site", $0.name)], value($0)) })
+            gauge(name, help, fleet.sites.map { ([("site", $0.name)], value($0)) })
         }
-        bySite("up", "1 if the site reports, 0 if it is offline; absent if it has never reported.") {
+        bySite(
+            "edgenode_site_up", "1 if the site reports, 0 if it is offline; absent if it has never reported."
+        ) {
             $0.lastSeenSeconds == nil ? nil : $0.state == .offline ? 0 : 1
         }
-        bySite("last_seen_seconds", "Seconds since the site's last report.") {
+        bySite("edgenode_site_last_seen_seconds", "Seconds since the site's last report.") {
             $0.lastSeenSeconds.map(Int64.init)
         }
-        bySite("problems", "Problems that the site reports.") {
+        bySite("edgenode_site_problems", "Problems that the site reports.") {
             $0.lastSeenSeconds == nil ? nil : Int64($0.problems.count)
         }
-        bySite("enrolled", "1 if the inventory has the site, 0 if not; absent without an inventory.") {
+        bySite(
+            "edgenode_site_enrolled",
+            "1 if the inventory has the site, 0 if not; absent without an inventory."
+        ) {
             $0.enrolled.map { $0 ? 1 : 0 }
         }
-        bySite("cloned", "1 if several machines have used the key of one of the site's nodes.") {
+        bySite("edgenode_site_cloned", "1 if several machines have used the key of one of the site's nodes.")
+        {
             $0.nodes.compactMap(\.cloned).map { Int64($0 ? 1 : 0) }.max()
         }
-        bySite("clock_skew_seconds", "How far the site's least accurate clock is ahead of this node's.") {
+        bySite(
+            "edgenode_site_clock_skew_seconds",
+            "How far the site's least accurate clock is ahead of this node's."
+        ) {
             $0.nodes.compactMap(\.clockSkewSeconds).max { abs($0) < abs($1) }.map { Int64($0) }
         }
-        bySite("store_bytes", "Disk space used by the site's stores.") { $0.total(\.storeBytes) }
-        bySite("store_limit_bytes", "How large the site's stores can grow.") { $0.total(\.storeLimit) }
-        bySite("wan_bytes", "Bytes that the site has received over the WAN since its nodes started.") {
+        bySite("edgenode_site_store_bytes", "Disk space used by the site's stores.") {
+            $0.total(\.storeBytes)
+        }
+        bySite("edgenode_site_store_limit_bytes", "How large the site's stores can grow.") {
+            $0.total(\.storeLimit)
+        }
+        bySite(
+            "edgenode_site_wan_bytes",
+            "Bytes that the site has received over the WAN since its nodes started."
+        ) {
             $0.total(\.wanBytes)
         }
-        bySite("saved_bytes", "WAN bytes that the site has saved since its nodes started.", \.savedBytes)
+        bySite(
+            "edgenode_site_saved_bytes", "WAN bytes that the site has saved since its nodes started.",
+            \.savedBytes)
         gauge(
-            "rollout_revision", "The current revision.",
+            "edgenode_rollout_revision", "The number of the rollout's current revision.",
             fleet.rollouts.map { ([("rollout", $0.name)], Int64($0.revision)) })
         gauge(
-            "rollout_wan_bytes", "Bytes that sites have received over the WAN for the current revision.",
+            "edgenode_rollout_wan_bytes",
+            "Bytes that sites have received over the WAN for the current revision.",
             fleet.rollouts.map { ([("rollout", $0.name)], $0.wanBytes) })
         gauge(
-            "rollout_plain_bytes",
-            "Bytes that plain pulls of the current revision would take at those sites.",
+            "edgenode_rollout_plain_bytes",
+            "Bytes that plain pulls of the current revision would have transferred to the same sites.",
             fleet.rollouts.map { ([("rollout", $0.name)], $0.plainBytes) })
         gauge(
-            "rollout_sites", "Targeted sites, by their state with the current revision.",
+            "edgenode_rollout_sites", "Targeted sites, by their state with the current revision.",
             fleet.rollouts.flatMap { rollout in
                 RolloutProgress.State.allCases.filter { $0 != .untargeted }.map {
                     (
@@ -65,10 +84,11 @@ public final class FleetMetricsFamily: Metric {
                 }
             })
         gauge(
-            "keep_images", "Images in use; absent while a source cannot be read.",
+            "edgenode_keep_images",
+            "Images that [keep] finds in use; absent while one of its sources cannot be read.",
             [([], keep?.inUse.map(Int64.init))])
         gauge(
-            "keep_stored_images", "Images in use that are completely stored.",
+            "edgenode_keep_stored_images", "Images in use that are completely stored.",
             [([], keep.map { Int64($0.stored) })])
     }
 }

@@ -65,7 +65,9 @@ public final class GossipMetricsFamily: Metric {
             [("", gossip.sendFailures)])
         series(
             "edgenode_gossip_dropped_datagrams_total",
-            "Received gossip datagrams that were dropped, by reason.",
+            "Received gossip datagrams that were dropped, by reason: undecodable (malformed), unknown sender (strange), "
+                + "duplicate or too old (replayed), sender has left or is revoked or blocked (refused), "
+                + "over the rate limit (flooding), or failed authentication (forged).",
             [
                 (#"{reason="malformed"}"#, drops.malformed), (#"{reason="strange"}"#, drops.strange),
                 (#"{reason="replayed"}"#, drops.replayed), (#"{reason="refused"}"#, drops.refused),
@@ -73,7 +75,7 @@ public final class GossipMetricsFamily: Metric {
             ])
         series(
             "edgenode_peer_refused_handshakes_total",
-            "Handshakes from non-members, rejected with a reason or dropped without a response.",
+            "Handshakes from non-members, rejected with a reason (refused) or dropped without a response (none).",
             [
                 (#"{answer="refused"}"#, counts.refusedHandshakes),
                 (#"{answer="none"}"#, counts.droppedFirstMessages),

@@ -56,8 +56,9 @@ public final class Metrics: MetricGroup {
     public let deduplicated = Counter("edgenode_store_folded_total", "Objects deduplicated.")
     public let irreproducible = LabeledCounter<IrreproducibleLayer>(
         "edgenode_store_unrepeatable_layers_total",
-        "Layers that cannot be deduplicated, by reason: no known encoder reproduces the "
-            + "bytes, extra gzip members or trailing bytes, corrupt data, decompression bomb, too many files, zstd.",
+        "Layers that cannot be deduplicated, by reason: no known compressor reproduces the bytes (encoder), "
+            + "extra gzip members or trailing bytes (members), corrupt data (damaged), excessive expansion (bomb), "
+            + "too many files (files), or zstd compression (zstd).",
         label: "reason")
     public let evictions = Counter("edgenode_evictions_total", "Objects evicted.")
     public let evictedBytes = Counter("edgenode_evicted_bytes_total", "Bytes freed by eviction.")

@@ -15,7 +15,7 @@ public final class NodeInfoMetricsFamily: Metric {
     public func render(into text: inout String) {
         let (version, certificates) = metadata.withLock { $0 }
         MetricText.family(
-            "edgenode_build_info", "Always 1; the labels identify the running version.",
+            "edgenode_build_info", "Always 1; the label identifies the running version.",
             [([("version", version)], 1)], into: &text)
         MetricText.family(
             "edgenode_certificate_expiry_timestamp_seconds",

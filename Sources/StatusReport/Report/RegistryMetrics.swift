@@ -39,8 +39,12 @@ public final class RegistryMetrics: Sendable {
     }
 
     package func note(_ reported: UpstreamRateLimit) {
-        if let limit = reported.limit { self.limit.set(limit) }
-        if let remaining = reported.remaining { self.remaining.set(remaining) }
+        noteRateLimit(limit: reported.limit, remaining: reported.remaining)
+    }
+
+    func noteRateLimit(limit: Int?, remaining: Int?) {
+        if let limit { self.limit.set(limit) }
+        if let remaining { self.remaining.set(remaining) }
         sawRateLimit.store(true, ordering: .relaxed)
     }
 }

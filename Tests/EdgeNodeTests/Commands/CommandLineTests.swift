@@ -3,7 +3,7 @@ import Testing
 
 @testable import EdgeNode
 
-private let commandNames: [String] = EdgeNodeCommand.configuration.subcommands.map {
+private let commandNames: [String] = CommandIndex.groups.flatMap { $0.commands }.map {
     $0.configuration.commandName ?? ""
 }
 

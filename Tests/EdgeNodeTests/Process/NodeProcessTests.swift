@@ -266,7 +266,7 @@ struct NodeProcessTests {
         let version = try await node.run("version")
         #expect(version.output.hasPrefix("edgenode "))
         #expect(try await node.run("--version").output == version.output)
-        #expect(try await node.run("--help").output.contains("SUBCOMMANDS"))
+        #expect(try await node.run("help", "all").output.contains("SUBCOMMANDS"))
         #expect(try await node.run("config", "variables").output.contains("EDGENODE_STORE_CAPACITY\n"))
         #expect(try await node.run("nonsense").status == 64)
         #expect(
