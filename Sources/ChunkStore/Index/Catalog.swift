@@ -7,8 +7,16 @@ struct StoredReference: Sendable {
 }
 
 extension SQLiteConnection {
-    func cached(_ reference: Reference) throws(StoreError) -> StoredReference {
-        StoredReference(reference: reference, staysWhole: try blob(reference.digest)?.staysWhole ?? false)
+    /// Returns at most `limit` references after `name` from the index, for comparison with `Catalog.encodedRows`.
+    func encodedReferences(after name: String, limit: Int) throws(StoreError) -> [(
+        name: String, row: EncodedRow
+    )] {
+        try all(
+            """
+            SELECT \(Catalog.comparedColumns), blobs.whole FROM refs JOIN blobs ON blobs.id = refs.blob
+            WHERE name > ? ORDER BY name LIMIT ?
+            """, .text(name), .integer(limit)
+        ) { ($0.text(0) ?? "", $0.encodedRow()) }
     }
 }
 
@@ -39,6 +47,9 @@ final class Catalog: @unchecked Sendable {
     static let select = """
         SELECT name, digest, size, learned, checked, origin, validator, type, verified, access, h1 FROM refs
         """
+    /// The columns in which a difference makes `set` write a row.
+    fileprivate static let comparedColumns =
+        "name, digest, learned, origin, validator, type, verified, refs.access, h1"
 
     let connection: SQLiteConnection
 
@@ -75,6 +86,17 @@ final class Catalog: @unchecked Sendable {
         return try connection.all(
             "SELECT name FROM refs WHERE name > ? AND name <= ?", .text(name), end
         ) { $0.text(0) ?? "" }
+    }
+
+    /// Returns at most `limit` of the rows that `names` lists. A row that equals the index's needs no update. The last
+    /// column is 0, so the reference to a blob that must stay whole is never equal.
+    func encodedRows(after name: String, through last: String?, limit: Int) throws(StoreError) -> [EncodedRow]
+    {
+        let end: SQLValue = last.map { .text($0) } ?? .rawText([0xff])
+        return try connection.all(
+            "SELECT \(Self.comparedColumns), 0 FROM refs WHERE name > ? AND name <= ? ORDER BY name LIMIT ?",
+            .text(name), end, .integer(limit)
+        ) { $0.encodedRow() }
     }
 
     /// Writes a reference, unless the stored one differs at most in its validation time.

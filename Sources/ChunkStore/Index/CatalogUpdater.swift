@@ -150,7 +150,7 @@ final class CatalogUpdater: Sendable {
         let (pins, cached) = try readers.readHere {
             connection -> ([String], [(name: ReferenceName, cached: StoredReference?)]) in
             let cached = try names.map { name in
-                (name: name, cached: try connection.reference(name).map { try connection.cached($0) })
+                (name: name, cached: try connection.storedReference(name.text))
             }
             return (try pinsChanged ? connection.pins() : [], cached)
         }
@@ -197,17 +197,25 @@ final class CatalogUpdater: Sendable {
 
     /// - Returns: the last name compared, or nil at the end.
     private func compareNames(after name: String) throws -> String? {
-        let cached = try readers.readHere(isStep: true) {
-            try $0.storedReferences(after: name, limit: Self.step)
+        // The index is read outside `withCatalog`, which would discard the catalog if the index is corrupt.
+        let indexed = try readers.readHere(isStep: true) {
+            try $0.encodedReferences(after: name, limit: Self.step)
         }
-        let last = cached.count < Self.step ? nil : cached.last?.reference.name.text
-        let names = Set(cached.map(\.reference.name.text))
+        let last = indexed.count < Self.step ? nil : indexed.last?.name
+        let copied = try withCatalog { try $0.encodedRows(after: name, through: last, limit: 2 * Self.step) }
+        if indexed.elementsEqual(copied, by: { $0.row == $1 }) { return last }
+        let (names, unchanged) = (Set(indexed.map(\.name)), Set(copied))
+        let changed = try readers.readHere(isStep: true) { connection in
+            try indexed.filter { !unchanged.contains($0.row) }.compactMap {
+                try connection.storedReference($0.name)
+            }
+        }
         try withCatalog { catalog in
             try catalog.connection.transaction {
                 for gone in try catalog.names(after: name, through: last) where !names.contains(gone) {
                     try catalog.remove(gone)
                 }
-                for reference in cached { try catalog.set(reference) }
+                for reference in changed { try catalog.set(reference) }
             }
         }
         return last

@@ -142,12 +142,12 @@ extension SQLiteConnection {
             read: readReference)
     }
 
-    func storedReferences(after name: String, limit: Int) throws(StoreError) -> [StoredReference] {
-        try all(
+    func storedReference(_ name: String) throws(StoreError) -> StoredReference? {
+        try first(
             """
             SELECT \(Self.referenceColumns), blobs.whole FROM refs JOIN blobs ON blobs.id = refs.blob
-            WHERE refs.name > ? ORDER BY refs.name LIMIT ?
-            """, .text(name), .integer(limit)
+            WHERE refs.name = ?
+            """, .text(name)
         ) { row throws(StoreError) in
             StoredReference(reference: try readReference(row), staysWhole: row.integer(11) != 0)
         }

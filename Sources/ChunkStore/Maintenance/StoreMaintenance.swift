@@ -359,6 +359,9 @@ final class StoreMaintenance: Sendable {
 
     // MARK: Scrub
 
+    /// How often the scrub saves its position. Each save syncs the index.
+    private static let scrubSaveInterval = Duration.seconds(30)
+
     private func scrub() async {
         guard environment.configuration.maintenance.scrubRate > 0 else { return }
         let pace = scrubPace
@@ -368,10 +371,15 @@ final class StoreMaintenance: Sendable {
                 _ = try await recovery.checkIndex(on: scrubbing, until: indexCheck)
                 let after = try await index.readers.read { try $0.scrubbedRow() }
                 let walk = scrubber(on: scrubbing)
+                let saved = Atomic(monotonicNanoseconds())
                 let report = try await walk.walk(
                     after: after, pace: { pace.spend($0) },
-                    progress: { progress, row in
-                        if progress.blobs % 256 == 0 { try? await self.index.setScrubbedRow(row) }
+                    progress: { _, row in
+                        let now = monotonicNanoseconds()
+                        guard now - saved.load(ordering: .relaxed) >= Self.scrubSaveInterval.nanoseconds
+                        else { return }
+                        saved.store(now, ordering: .relaxed)
+                        try? await self.index.setScrubbedRow(row)
                     })
                 guard report.isComplete else { return }
                 try await index.setScrubbedRow(0)

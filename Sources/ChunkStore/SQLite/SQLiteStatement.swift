@@ -1,4 +1,5 @@
 import CSQLite
+import Glibc
 import Support
 
 /// A value that can be bound to a statement's parameter.
@@ -13,6 +14,18 @@ package enum SQLValue {
     package static func integer(_ value: Int) -> SQLValue { .integer(Int64(value)) }
     package static func text(_ value: String?) -> SQLValue { value.map { .text($0) } ?? .null }
     package static func digest(_ digest: Digest) -> SQLValue { .blob(digest.key) }
+}
+
+/// A result row that can only be compared with others, which is cheaper than decoding its values.
+struct EncodedRow: Hashable {
+    fileprivate let bytes: [UInt8]
+
+    // Array's own methods process one byte at a time.
+    static func == (a: EncodedRow, b: EncodedRow) -> Bool {
+        a.bytes.count == b.bytes.count && memcmp(a.bytes, b.bytes, a.bytes.count) == 0
+    }
+
+    func hash(into hasher: inout Hasher) { bytes.withUnsafeBytes { hasher.combine(bytes: $0) } }
 }
 
 /// A prepared statement of one connection.
@@ -85,6 +98,31 @@ package final class SQLiteStatement {
     package func blob(_ column: Int32) -> [UInt8] {
         guard let bytes = sqlite3_column_blob(handle, column) else { return [] }
         return Array(UnsafeRawBufferPointer(start: bytes, count: Int(sqlite3_column_bytes(handle, column))))
+    }
+
+    func encodedRow() -> EncodedRow {
+        let columns = 0..<sqlite3_column_count(handle)
+        // Each value is its type, its integer or length, and its bytes.
+        let header = 9
+        let size = columns.reduce(0) { size, column in
+            let isInteger = sqlite3_column_type(handle, column) == SQLITE_INTEGER
+            return size + header + (isInteger ? 0 : Int(sqlite3_column_bytes(handle, column)))
+        }
+        let bytes = [UInt8](unsafeUninitializedCapacity: size) { buffer, end in
+            let target = UnsafeMutableRawBufferPointer(buffer)
+            for column in columns {
+                let type = sqlite3_column_type(handle, column)
+                let start = type == SQLITE_INTEGER ? nil : sqlite3_column_blob(handle, column)
+                let count = start == nil ? 0 : Int(sqlite3_column_bytes(handle, column))
+                let number = type == SQLITE_INTEGER ? integer(column) : Int64(count)
+                target[end] = UInt8(type)
+                target.storeBytes(of: number, toByteOffset: end + 1, as: Int64.self)
+                UnsafeMutableRawBufferPointer(rebasing: target[(end + header)...])
+                    .copyMemory(from: UnsafeRawBufferPointer(start: start, count: count))
+                end += header + count
+            }
+        }
+        return EncodedRow(bytes: bytes)
     }
 
     /// - Throws: `StoreError.database` when the column does not hold a digest's key.

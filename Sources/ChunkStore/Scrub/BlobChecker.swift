@@ -10,12 +10,23 @@ struct BlobChecker: Sendable {
     /// Checks blobs in order until one is corrupt or 64 KiB are read. Small blobs are batched, because a
     /// thread switch and rate limiting would cost more than the check.
     ///
+    /// - Parameter rows: sorted by ID.
     /// - Returns: the results for a prefix of `rows`, at least one.
     func check(_ rows: ArraySlice<BlobRow>, pace: (Int) -> Bool) throws -> [BlobCheckResult] {
         let together: Int64 = 64 << 10
         var findings: [BlobCheckResult] = []
         var (seen, unpaced): (Int64, Int) = (0, 0)
-        for row in rows where seen < together {
+        let batch = rows.prefix { row in
+            if seen >= together { return false }
+            seen += row.size
+            return true
+        }
+        for (row, intactLength) in zip(batch, try intactRecords(batch)) {
+            if let intactLength {
+                unpaced += intactLength
+                findings.append(.sound)
+                continue
+            }
             let finding = try check(row) { bytes in
                 unpaced += bytes
                 guard unpaced >= together else { return true }
@@ -23,11 +34,43 @@ struct BlobChecker: Sendable {
                 return pace(unpaced)
             }
             findings.append(finding)
-            seen += row.size
             if finding != .sound && finding != .changed { return findings }
         }
         if !pace(unpaced) { findings[findings.count - 1] = .stopped }
         return findings
+    }
+
+    /// Verifies the small blobs among `rows` with one query, and one read for each run of adjacent records.
+    /// - Returns: for each row, the length of its intact record, or nil if the blob needs a check of its own.
+    private func intactRecords(_ rows: ArraySlice<BlobRow>) throws -> [Int?] {
+        var lengths = [Int?](repeating: nil, count: rows.count)
+        let locations = try index.readers.readHere { try $0.recordLocations(of: rows) }
+        var next = 0
+        while next < rows.count {
+            let start = next
+            next += 1
+            guard let first = locations[start] else { continue }
+            var end = first.offset + first.length
+            while next < rows.count, let record = locations[next], record.pack == first.pack,
+                record.offset == end
+            {
+                end += record.length
+                next += 1
+            }
+            let run = RecordLocation(pack: first.pack, offset: first.offset, length: end - first.offset)
+            // After a read error, the individual checks find out which records it affects.
+            var bytes = ((try? blobReader.packFiles.bytes(run)) ?? [])[...]
+            for position in start..<next {
+                let length = Int(locations[position]?.length ?? 0)
+                if PackRecord.decode(Array(bytes.prefix(length)))?.digest
+                    == rows[rows.startIndex + position].digest
+                {
+                    lengths[position] = length
+                }
+                bytes = bytes.dropFirst(length)
+            }
+        }
+        return lengths
     }
 
     /// Reads a blob in any storage form from disk and verifies it against its digest. Blocks.
@@ -90,5 +133,28 @@ struct BlobChecker: Sendable {
         return digest == row.digest
             ? .sound
             : .damaged("rebuilding the deduplicated blob produced different data, with the digest \(digest)")
+    }
+}
+
+extension SQLiteConnection {
+    /// Returns the location of each row's record, or nil if it has none that is plausible. The rows are sorted by ID.
+    fileprivate func recordLocations(of rows: ArraySlice<BlobRow>) throws(StoreError) -> [RecordLocation?] {
+        guard let first = rows.first, let last = rows.last else { return [] }
+        var found = try all(
+            """
+            SELECT blobs.id, pack, offset, length FROM blobs JOIN records ON records.id = blobs.record
+            WHERE blobs.id BETWEEN ? AND ? AND place = 1
+                AND offset BETWEEN 0 AND 1 << 40 AND length BETWEEN 0 AND size + 1024 ORDER BY blobs.id
+            """, .integer(first.id), .integer(last.id)
+        ) { row in
+            (
+                id: row.integer(0),
+                location: RecordLocation(pack: row.integer(1), offset: row.integer(2), length: row.integer(3))
+            )
+        }[...]
+        return rows.map { row in
+            found = found.drop { $0.id < row.id }
+            return found.first?.id == row.id ? found.first?.location : nil
+        }
     }
 }

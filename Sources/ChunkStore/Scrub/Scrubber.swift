@@ -54,7 +54,7 @@ struct Scrubber: Sendable {
         var row = after
         while true {
             let from = row
-            let rows = try await index.readers.read { try $0.blobs(after: from, limit: 256) }
+            let rows = try await index.readers.read { try $0.blobs(after: from, limit: 1024) }
             guard let last = rows.last else {
                 if after == 0, let rebuilt {
                     // If this write fails, the next scrub records it.

@@ -27,6 +27,39 @@ struct CatalogTests {
         await store.close()
     }
 
+    @Test(arguments: [
+        "DELETE FROM refs", "DELETE FROM refs WHERE name LIKE '%99'", "DELETE FROM whole",
+        "UPDATE refs SET name = name || 'x' WHERE name LIKE '%99'",
+        "INSERT INTO refs SELECT 'z' || name, digest, 0, 0, 0, '', NULL, NULL, 0, 0, NULL FROM refs",
+        "UPDATE refs SET digest = zeroblob(33)", "UPDATE refs SET learned = 1",
+        "UPDATE refs SET origin = 'x'",
+        "UPDATE refs SET validator = ''", "UPDATE refs SET type = ''", "UPDATE refs SET h1 = ''",
+        "UPDATE refs SET verified = 3 - verified", "UPDATE refs SET access = 1 - access",
+    ])
+    func comparisonRepairsDifference(change: String) async throws {
+        let directory = TestDirectory()
+        let store = try await directory.open(files: NoSyncFileSystem())
+        try await store.put([1], references: (1000..<1600).map { try .sample("go/\($0)", Digest(of: [])) })
+        try await store.put([1, 2], references: [.sample("go/whole", Digest(of: []))])
+        await store.close()
+        try directory.change("index.sqlite") { try $0.run("UPDATE blobs SET whole = 1 WHERE size = 2") }
+        func compare() async throws -> [[[UInt8]?]] {
+            let store = try await directory.open(files: NoSyncFileSystem())
+            try await store.copyNames()
+            await store.close()
+            return try directory.change("catalog") { catalog in
+                try catalog.all("SELECT *, (SELECT count(*) FROM whole) FROM refs ORDER BY name") { row in
+                    (Int32(0)..<12).map { row.isNull($0) ? nil : row.blob($0) }
+                }
+            }
+        }
+        let expected = try await compare()
+        #expect(expected.count == 601)
+        #expect(expected.last?[11] == Array("1".utf8))
+        try directory.change("catalog") { try $0.run(change) }
+        #expect(try await compare() == expected)
+    }
+
     private static let zip = TestZip.family(versions: 1, files: 20, changed: 1, seed: 31)[0]
 
     /// Has a store fold the zip.

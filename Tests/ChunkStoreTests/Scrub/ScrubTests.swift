@@ -133,6 +133,21 @@ struct ScrubTests {
         await again.close()
     }
 
+    @Test(arguments: [Harm.flippedBit, .cutShort, .unreadable])
+    func keepsRecordsThatAreReadTogetherWithCorruptOne(harm: Harm) async throws {
+        let (directory, disk) = (TestDirectory(), WornDisk())
+        let store = try await directory.open(files: disk)
+        var digests: [Digest] = []
+        for seed in 0..<5 { digests.append(try await store.put(randomBytes(10_000, seed: UInt64(seed)))) }
+        try await store.remove(digests[1], because: "test")
+        try self.harm(
+            directory.path + "/packs/" + directory.files(below: "packs")[0], harm, at: 45_500, on: disk)
+        let report = try await store.verify { _ in }
+        #expect(report.blobs == 4)
+        #expect(report.damaged.map(\.digest) == [digests[4]])
+        await store.close()
+    }
+
     @Test func progressCoversTheWholeStore() async throws {
         let directory = TestDirectory()
         let store = try await directory.open()
