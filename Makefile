@@ -14,7 +14,7 @@ tag ?=
 help: ## Show this list
 	@awk -F ': .*## ' '/^[a-z-]+:.*## / { printf "make %-16s %s\n", $$1, $$2 }' Makefile
 
-demo: ## Roll out two releases from a head office to two shops, cut their links, then pull and build there
+demo: ## Join a shop to a head office, roll out two releases, cut the link and pull (EDGENODE=PROGRAM skips the build)
 	@scripts/demo.sh
 
 run: build ## Build and run a node on this machine (config=FILE)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes ready, below .cache, the container clients and the registry that the demo and the tests run, and the images that
+# Makes ready, below .cache, the container clients and the registry that the benchmarks and the tests run, and the images that
 # they pull. The packages are unpacked there and not installed: no service of this machine is added, replaced or
 # started. Called by setup-tests.sh with the command that makes images.
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"

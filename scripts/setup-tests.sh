@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Makes ready what the demo and the tests with real clients use, below .cache: real Go releases, real module sources,
+# Makes ready what the benchmarks and the tests with real clients use, below .cache: real Go releases, real module sources,
 # the stand-in upstream and the module trees it serves, real container clients and the images that they pull.
-# Everything is kept; a second run does nothing. With the word "packages" it only installs the Debian packages.
+# Everything is kept; a second run does nothing. With the word "packages" it only installs the Debian packages,
+# and with "demo" it prepares only the clients and sample content that the benchmarks use.
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
 releases="1.26.6 1.27.3"
@@ -111,14 +112,15 @@ build_toolchain() {
     echo "$wanted" >"$target/.stamp"
 }
 
-need_packages "the tests and the demo" curl golang-go openssl pigz python3 zstd
+need_packages "the tests and benchmarks" curl golang-go openssl pigz python3 zstd
+[ "${1:-}" = demo ] || need_packages "the tests" python3-jsonschema python3-yaml
 # Without root, the tests that use these are skipped, unless they only need a package that is already installed.
 if [ "$(id -u)" = 0 ]; then
-    need_packages "the tests and the demo" iproute2
+    need_packages "the tests and benchmarks" iproute2
     [ "${1:-}" = demo ] ||
         need_packages "the tests of packages, clusters and the status page" binutils chromium debootstrap dpkg-dev e2fsprogs ethtool gcc nftables
 fi
-python3 -m pip --version >/dev/null 2>&1 || need_packages "the tests and the demo" python3-pip
+python3 -m pip --version >/dev/null 2>&1 || need_packages "the tests and benchmarks" python3-pip
 [ "${1:-}" != packages ] || exit 0
 
 mkdir -p "$cache"
@@ -129,6 +131,7 @@ build_tools "$builder" upstream modtree sumcheck tether images relay
 build_tools 1.26.6 modtree
 for release in $releases; do build_tree "$release"; done
 [ "${1:-}" = demo ] || { build_toolchain; "$root/scripts/setup-checkers.sh"; "$root/scripts/setup-glewlwyd.sh"; }
+[ "${1:-}" = demo ] || "$root/scripts/setup-demo.sh"
 "$root/scripts/setup-containers.sh" "$cache/bin/$builder/images"
 [ "${1:-}" = demo ] || [ "$(id -u)" != 0 ] || "$root/scripts/setup-systemd-root.sh"
 [ "${1:-}" = demo ] || [ "$(id -u)" != 0 ] || [ ! -d /sys/fs/cgroup/memory ] || "$root/scripts/setup-kubernetes.sh"

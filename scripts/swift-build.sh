@@ -11,9 +11,14 @@ flags=(-c "$configuration" --disable-index-store -debug-info-format none "$@")
 case $configuration in
 debug)
     optimization=-O0
-    # Compiling each module as a whole takes less CPU time, but is not incremental.
-    [ "${CI:-}" != true ] ||
+    # Compiling each module as a whole takes less CPU time, but is not incremental. `make demo` creates the file.
+    if [ "${CI:-}" = true ] || [ -e .build/whole-module ]; then
         flags+=(-Xswiftc -whole-module-optimization -Xswiftc -disable-batch-mode -Xswiftc -num-threads -Xswiftc "$(nproc)")
+        # A separate job for the .swiftmodule would check all declarations twice, and SwiftPM waits for both jobs.
+        flags+=(-Xswiftc -no-emit-module-separately-wmo)
+        [ "${CI:-}" = true ] || [ ! -e .build/debug/edgenode ] ||
+            say "note: changed modules are recompiled as a whole. For incremental builds, remove .build/whole-module."
+    fi
     ;;
 release)
     optimization=-O2

@@ -1,4 +1,4 @@
-"""The journey of `make demo` with real clients, TLS, logins and private content."""
+"""A rollout of an image and a go.mod to sites that are configured by hand, with real clients, TLS and private content."""
 
 import re
 import subprocess
@@ -13,8 +13,8 @@ from requirements import needs_root, needs_tools
 class Story(unittest.TestCase):
     def test_secure(self):
         # Real clients get a network that has only loopback.
-        words = ["unshare", "--net", "sh", "-c", "ip link set lo up && exec /usr/bin/python3 -B -m demo.story --secure"]
-        environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "PYTHONPATH": str(ROOT / "scripts"), "EDGENODE": PROGRAM}
+        words = ["unshare", "--net", "sh", "-c", "ip link set lo up && exec /usr/bin/python3 -B -m story"]
+        environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "PYTHONPATH": f"{ROOT}/scripts:{ROOT}/Tests/Scenarios", "EDGENODE": PROGRAM}
         result = subprocess.run(words, env=environment, capture_output=True, text=True, timeout=800, check=False)
         self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
         self.assertIn("till, revision 2: 2 of 2 sites complete", result.stdout)

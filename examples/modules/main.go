@@ -1,5 +1,5 @@
 // Modules is a small command made of many modules: it reads a version list from TOML, YAML, INI or JSON, checks and
-// sorts it, and prints it as a table. Its build list is what `make demo` fetches through a node.
+// sorts it, and prints it as a table. Its build list is what the tests and benchmarks fetch through a node.
 package main
 
 import (

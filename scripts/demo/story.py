@@ -1,149 +1,163 @@
-"""A release goes from CI to two shops, and is still there when their links are down. EDGENODE names the program.
+"""A shop joins with one token, gets two releases, and serves them while its link is down.
 
-With --secure, the head office uses TLS, and only logged-in clients may push, pull or report.
+The arguments are the edgenode program and the directory that scripts/setup-demo.sh has filled.
 """
 
 import contextlib
-import hashlib
-import json
-import os
 import re
-import secrets
 import shutil
-import subprocess
+import signal
 import sys
 import tempfile
-import time
-from collections.abc import Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
-from .clients import CACHE, GO_RELEASE, ROOT, build, package, run, skopeo, unpack
+from .image import versions, write_image
 from .link import Link
+from .machine import Machine, free_port
 
-RATE = 50_000_000
-IMAGE = "site/till:prod"
-
-
-def say(text: str) -> None:
-    print(f"\n== {text}", flush=True)
-
-
-class Program:
-    """A server that runs until the demo ends, or until `stop`."""
-
-    def __init__(self, words: Sequence[str | Path], log: Path, ready: str, cleanup: contextlib.ExitStack) -> None:
-        with log.open("w") as file:
-            self.process = subprocess.Popen(words, stdout=file, stderr=file, env={"PATH": "/usr/bin:/bin"})
-        cleanup.callback(self.stop)
-        deadline = time.monotonic() + 120
-        while not (found := re.search(ready, log.read_text())):
-            if self.process.poll() is not None or time.monotonic() > deadline:
-                raise SystemExit(f"{words[0]} did not start:\n{log.read_text()}")
-            time.sleep(0.05)
-        self.announcement = found[1]
-
-    def stop(self) -> None:
-        self.process.kill()
-        self.process.wait()
+LINK_MBITS = 10
+STOP_SIGNALS = signal.SIGINT, signal.SIGTERM, signal.SIGHUP
+INTRODUCTION = f"""\
+Real:      two edgenode nodes, TLS, the logins, the registry client skopeo, and the packages in the image.
+Simulated: the machines are temporary directories, and the shop's link is a {LINK_MBITS} Mbit/s relay on 127.0.0.1.
+           The shop reports every 2 seconds instead of every 30. Tokens and long output are shortened."""
 
 
-class Node(Program):
-    def __init__(self, folder: Path, tables: str, cleanup: contextlib.ExitStack) -> None:
-        folder.mkdir()
-        self.config = folder / "cluster.toml"
-        self.config.write_text(f'[node]\nname = "{folder.name}"\ndata_dir = "{folder}/data"\nlisten = ["127.0.0.1:0"]\n{tables}')
-        super().__init__([os.environ["EDGENODE"], "run", "--config", self.config], folder / "log", r"serving url=(\S+)\s", cleanup)
-        self.url, self.address = self.announcement, self.announcement.partition("//")[2]
+def heading(text: str) -> None:
+    print(f"\n== {text}")
 
-    def command(self, *words: str | Path) -> str:
-        return run([os.environ["EDGENODE"], *words, "--config", self.config], {"HOME": str(self.config.parent)})
+
+def find(pattern: str, output: str) -> str:
+    if match := re.search(pattern, output, re.MULTILINE):
+        return match[1]
+    raise SystemExit(f"error: the output does not match {pattern}. Use an edgenode of the same version as this clone.")
+
+
+@dataclass
+class Release:
+    version: str
+    layer: Path
+    link_bytes: int
 
 
 class Story:
-    def __init__(self, work: Path, is_secure: bool, cleanup: contextlib.ExitStack) -> None:
-        self.work, self.is_secure, self.cleanup = work, is_secure, cleanup
-        self.tokens = {name: f"edgenode_{secrets.token_hex(16)}" for name in ("ci", "shop")}
-        self.authority = work / "certificates/ca.crt"
-        self.source = Path(shutil.copytree(ROOT / "examples/modules", work / "source"))
-        mock: list[str | Path] = [CACHE / "bin" / GO_RELEASE / "upstream", "-state", work / "state", "-tree", f"modules={CACHE}/tree/{GO_RELEASE}/modules"]
-        self.upstream = Program(mock, work / "upstream.log", r"(?m)^(\{.*\})\n", cleanup)
-        self.proxy = json.loads(self.upstream.announcement)["proxies"]["modules"]
-        self.sumdb = f'[[sumdb]]\nname = "{self.proxy["databaseName"]}"\nkey = "{self.proxy["databaseKey"]}"\n'
-        self.office = self.start_office()
-        self.links = [Link(int(self.office.address.partition(":")[2]), RATE) for _ in range(2)]
-        self.shops = [self.start_shop(name, link) for name, link in zip(("shop-oslo", "shop-bergen"), self.links, strict=True)]
+    def __init__(self, program: Path, downloads: Path, cleanup: contextlib.ExitStack) -> None:
+        self.cleanup = cleanup
+        work = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="edgenode-demo-")))
+        self.office, self.ci, self.shop, self.till = (
+            Machine(work / name, program, downloads / "skopeo", cleanup) for name in ("head-office", "ci", "shop", "till")
+        )
 
-    def start_office(self) -> Node:
-        tables = f'[go]\nupstreams = "{self.proxy["url"]}"\n{self.sumdb}url = "{self.proxy["databaseURL"]}"\n'
-        tables += '[registry]\npublic = false\n[[registry.hosted]]\nname = "site"\n'
-        if not self.is_secure:
-            return Node(self.work / "head-office", tables + 'push = ["anyone"]\npull = ["anyone"]\n', self.cleanup)
-        self.authority.parent.mkdir()
-        key = self.work / "tls.key"
-        run([
-            "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2",
-            "-keyout", key, "-out", self.authority, "-subj", "/CN=head-office", "-addext", "subjectAltName=IP:127.0.0.1",
-        ])
-        tables += 'push = ["token:ci"]\npull = ["token:shop"]\n[fleet]\nrequire_login = true\n[access]\nchallenge = true\n'
-        tables += f'[tls]\ncertificate_file = "{self.authority}"\nprivate_key_file = "{key}"\n'
-        for name, token in self.tokens.items():
-            tables += f'[[access.token]]\nname = "{name}"\nsha256 = "{hashlib.sha256(token.encode()).hexdigest()}"\n'
-        return Node(self.work / "head-office", tables, self.cleanup)
+    def set_up_head_office(self) -> None:
+        self.office_port = free_port()
+        output = self.office.run(f"edgenode setup --name localhost --listen 127.0.0.1:{self.office_port}", show="^(admin )?token")
+        self.admin_token = find(r"^admin token +(\S+)", output)
+        self.office.start_node()
+        shutil.copy(self.office.home / "data/tls/ca.crt", self.ci.home)
+        token = find(r"^token +(\S+)", output)
+        self.ci.run(f"skopeo login --cert-dir . -u ci --password-stdin localhost:{self.office_port}", stdin=token)
 
-    def start_shop(self, name: str, link: Link) -> Node:
-        tables = f'[upstream]\nparent = "{"https" if self.is_secure else "http"}://127.0.0.1:{link.port}"\n'
-        if self.is_secure:
-            token = self.work / f"{name}.token"
-            token.touch(0o600)
-            token.write_text(self.tokens["shop"])
-            tables += f'parent_token_file = "{token}"\nca_files = ["{self.authority}"]\n'
-        tables += f'{self.sumdb}[[access.rule]]\ncontent = "oci/site"\nwho = "anyone"\ngrant = "private"\n'
-        tables += f'[fleet]\ntrusted_keys = ["{self.office.command("key").strip()}"]\ninterval = "2s"\n'
-        return Node(self.work / name, tables, self.cleanup)
+    def join_shop(self) -> None:
+        self.link = Link(self.office_port, LINK_MBITS * 10**6)
+        self.cleanup.callback(self.link.cut)
+        output = self.office.run(f"edgenode site add shop-oslo --parent https://127.0.0.1:{self.link.port}")
+        self.shop_address = f"127.0.0.1:{free_port()}"
+        self.shop.environment |= {
+            "EDGENODE_NODE_LISTEN": self.shop_address,
+            "EDGENODE_CLUSTER_LISTEN": f"127.0.0.1:{free_port()}",
+            "EDGENODE_FLEET_INTERVAL": "2s",
+        }
+        self.shop.run(find(r"sudo (edgenode join \S+)", output), show="^joined")
+        self.shop.start_node()
+        shutil.copy(self.shop.home / "data/site/tls/ca.crt", self.till.home)
 
-    def release(self, version: str) -> tuple[int, int]:
-        """Returns the size of the image's layer, and the bytes that crossed one link."""
-        say(f"CI builds release {version} with go, and pushes it to the head office with skopeo")
-        lines = "".join(f'\tfmt.Println("till {version}:", {step})\n' for step in range(int(version[-1])))
-        (self.source / "release.go").write_text(f'package main\n\nimport "fmt"\n\nfunc init() {{\n{lines}}}\n')
-        trust = {"SSL_CERT_FILE": str(self.authority)} if self.is_secure else {}
-        image, size = package(build(self.source, self.office.url, self.proxy["databaseKey"], trust))
-        login = ["--dest-creds", f"ci:{self.tokens['ci']}", "--dest-cert-dir", str(self.authority.parent)]
-        skopeo(*(login if self.is_secure else ["--dest-tls-verify=false"]), f"dir:{image}", f"docker://{self.office.address}/{IMAGE}")
-        say(f"edgenode rollout create till --from {IMAGE} --from go.mod --to 'shop-*'")
-        before = self.links[0].count
-        print(self.office.command("rollout", "create", "till", "--from", IMAGE, "--from", self.source / "go.mod", "--to", "shop-*"), end="")
-        print(self.office.command("rollout", "wait", "till", "--at-least", "2", "--timeout", "10m"), end="")
-        return size, self.links[0].count - before
+    def roll_out(self, version: str, packages: Path) -> Release:
+        layer = write_image(self.ci.home / f"till-{version}", packages, version)
+        image = f"localhost:{self.office_port}/site/till:{version}"
+        before = self.link.count
+        self.ci.run(f"skopeo copy -q --dest-cert-dir . dir:till-{version} docker://{image}")
+        self.office.run(f"edgenode rollout create till --from {image} --to 'shop-*'")
+        self.office.run("edgenode rollout wait till")
+        return Release(version, layer, self.link.count - before)
 
-    def work_offline(self) -> None:
-        say("The links are cut, and the head office and the module proxy are stopped")
-        for link in self.links:
-            link.cut()
-        self.office.stop()
-        self.upstream.stop()
-        shop, pulled = self.shops[0], self.work / "pulled"
-        skopeo("--src-tls-verify=false", f"docker://{shop.address}/{IMAGE}", f"dir:{pulled}")
-        built = build(self.source, shop.url, self.proxy["databaseKey"], {})
-        for what, program in ("pulled with skopeo", unpack(pulled)), ("built with an empty module cache", built):
-            first = run([program]).partition(":")[0]
-            if first != "till 4.2":
-                raise SystemExit(f"the program that was {what} is not release 4.2: {first}")
-            print(f"shop-oslo runs {first}, {what}")
+    def pull_offline(self, release: Release) -> None:
+        self.link.cut()
+        self.shop.run(f"edgenode status --url https://127.0.0.1:{self.link.port}", must_fail=True)
+        self.till.run(f"skopeo copy -q --src-cert-dir . docker://{self.shop_address}/site/till:{release.version} dir:pulled")
+        pulled = self.till.home / "pulled" / release.layer.name
+        if not pulled.exists() or pulled.read_bytes() != release.layer.read_bytes():
+            raise SystemExit("error: the pulled layer differs from the one that CI pushed")
+        print(f"The till has release {release.version}, byte for byte as CI pushed it.")
+
+    def show_page(self) -> None:
+        if not (sys.stdin.isatty() and sys.stdout.isatty()):
+            print(f"\nThe head office's page was at http://127.0.0.1:{self.office_port}/")
+            print("Run make demo on a terminal to keep the nodes running and open the page.")
+            return
+        print("\nThe head office's page shows the shop and the rollout. The address includes the login:")
+        print(f"    http://admin:{self.admin_token}@127.0.0.1:{self.office_port}/")
+        print("Press Enter to stop the nodes and delete their data.")
+        sys.stdin.readline()
+
+
+def print_changes(previous: Path, current: Path) -> None:
+    old = versions(previous)
+    changes = [f"    {name} {old[name]} -> {new}" for name, new in versions(current).items() if new != old[name]]
+    if changes:
+        print("The layer is rebuilt with your distribution's updates:", *changes, sep="\n")
+    else:
+        print("Your apt sources have only one version of each package, so only the script changes.")
+
+
+def print_traffic(first: Release, second: Release) -> None:
+    for release in first, second:
+        print(f"release {release.version}: {release.link_bytes / 1e6:.2f} MB for a layer of {release.layer.stat().st_size / 1e6:.2f} MB")
+    size = second.layer.stat().st_size
+    saved = size - second.link_bytes
+    print(f"The update saved {saved / 1e6:.2f} MB ({saved / size:.0%}) compared with a plain pull.")
+
+
+def stop(number: int, _frame: object) -> None:
+    # A second Ctrl-C must not interrupt the cleanup.
+    ignore_signals()
+    raise SystemExit(128 + number)
+
+
+def ignore_signals() -> None:
+    for number in STOP_SIGNALS:
+        signal.signal(number, signal.SIG_IGN)
+
+
+def tell(story: Story, downloads: Path) -> None:
+    heading("1/5 The head office sets up a registry, and CI logs in")
+    story.set_up_head_office()
+    heading("2/5 A shop joins with one token")
+    story.join_shop()
+    heading("3/5 Release 4.1 of the till's software, a Perl script with its runtime, goes to the shop in full")
+    first = story.roll_out("4.1", downloads / "previous")
+    heading("4/5 Release 4.2 goes to the shop as a delta")
+    print_changes(downloads / "previous", downloads / "current")
+    second = story.roll_out("4.2", downloads / "current")
+    story.office.run("edgenode fleet")
+    heading("5/5 The link is cut: the head office is unreachable, and a till pulls from the shop's node")
+    story.pull_offline(second)
+    heading("Bytes over the shop's link, counted by the relay in both directions, including TLS and reports")
+    print_traffic(first, second)
+    story.show_page()
 
 
 def main() -> None:
-    with tempfile.TemporaryDirectory(prefix="edgenode-demo-") as work, contextlib.ExitStack() as cleanup:
-        say(f"Starting a head office, and two shops behind links of {RATE // 10**6} Mbit/s")
-        story = Story(Path(work), "--secure" in sys.argv, cleanup)
-        _, first = story.release("4.1")
-        size, second = story.release("4.2")
-        say("edgenode fleet")
-        print(story.office.command("fleet"), end="")
-        story.work_offline()
-        say("Bytes over each shop's link")
-        print(f"release 4.1, image and modules: {first / 1e6:.2f} MB")
-        print(f"release 4.2: {second / 1e6:.2f} MB instead of {size / 1e6:.2f} MB; {1 - second / size:.0%} saved")
+    program, downloads = (Path(argument).absolute() for argument in sys.argv[1:])
+    for number in STOP_SIGNALS:
+        signal.signal(number, stop)
+    heading(f"A demo of {program}")
+    print(INTRODUCTION)
+    with contextlib.ExitStack() as cleanup:
+        try:
+            tell(Story(program, downloads, cleanup), downloads)
+        finally:
+            ignore_signals()
 
 
 if __name__ == "__main__":

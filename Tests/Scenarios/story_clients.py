@@ -1,4 +1,4 @@
-"""The real clients of the demo: the go command and skopeo."""
+"""The real clients of story.py: the go command and skopeo."""
 
 import gzip
 import hashlib

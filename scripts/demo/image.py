@@ -1,0 +1,61 @@
+"""The demo's container image: a Perl script and the packages that it runs on, in one layer."""
+
+import gzip
+import hashlib
+import io
+import json
+import platform
+import subprocess
+import tarfile
+from pathlib import Path
+
+OCI = "application/vnd.oci.image"
+
+
+def versions(packages: Path) -> dict[str, str]:
+    """Returns the version of each Debian package in a directory."""
+    fields = (file.name.split("_") for file in sorted(packages.glob("*.deb")))
+    return {name: version for name, version, _ in fields}
+
+
+def root_filesystem(packages: Path, release: str) -> bytes:
+    tar = io.BytesIO()
+    seen = set()
+    with tarfile.open(fileobj=tar, mode="w") as layer:
+        for package in sorted(packages.glob("*.deb")):
+            files = subprocess.check_output(["dpkg-deb", "--fsys-tarfile", package])
+            with tarfile.open(fileobj=io.BytesIO(files)) as archive:
+                for member in archive:
+                    if member.name not in seen:
+                        seen.add(member.name)
+                        layer.addfile(member, archive.extractfile(member) if member.isfile() else None)
+        script = f'print "till {release}\\n";\n'.encode()
+        member = tarfile.TarInfo("./till.pl")
+        member.size = len(script)
+        layer.addfile(member, io.BytesIO(script))
+    return tar.getvalue()
+
+
+def write_image(directory: Path, packages: Path, release: str) -> Path:
+    """Writes the image in skopeo's `dir` format, and returns the file of its layer."""
+    directory.mkdir()
+
+    def blob(data: bytes, kind: str) -> dict[str, object]:
+        name = hashlib.sha256(data).hexdigest()
+        (directory / name).write_bytes(data)
+        return {"mediaType": f"{OCI}.{kind}", "digest": f"sha256:{name}", "size": len(data)}
+
+    tar = root_filesystem(packages, release)
+    layer = gzip.compress(tar, 6, mtime=0)
+    config = {
+        "architecture": {"aarch64": "arm64"}.get(platform.machine(), "amd64"), "os": "linux",
+        "config": {"Cmd": ["/usr/bin/perl", "/till.pl"]},
+        "rootfs": {"type": "layers", "diff_ids": [f"sha256:{hashlib.sha256(tar).hexdigest()}"]},
+    }
+    manifest = {
+        "schemaVersion": 2, "mediaType": f"{OCI}.manifest.v1+json",
+        "config": blob(json.dumps(config).encode(), "config.v1+json"), "layers": [blob(layer, "layer.v1.tar+gzip")],
+    }
+    (directory / "manifest.json").write_text(json.dumps(manifest))
+    (directory / "version").write_text("Directory Transport Version: 1.1\n")
+    return directory / hashlib.sha256(layer).hexdigest()
