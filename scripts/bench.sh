@@ -2,7 +2,7 @@
 # Measures the node beside what people use instead and writes docs/benchmarks.md, which says what and how.
 #
 #   bench.sh [--quick|--long] [SECTION...]      hot-small hot-large cold clients rush ingest hosted-push cluster dedup gossip scale updates
-#                                        update-kinds update-links fleet enrollment security bucket kubernetes
+#                                        update-kinds update-links fleet enrollment security bucket kubernetes journey
 #
 # Installs the programs to compare with from Debian; what cannot be had is left out of the comparison. Sections that
 # make networks of their own need root. EDGENODE and GOSSIPTRACE name other binaries than those of
@@ -52,8 +52,10 @@ if [ -n "${forbidden:-}" ]; then rm -f /usr/sbin/policy-rc.d && trap - EXIT; fi
 if [ -z "${EDGENODE:-}" ]; then
     # The binary that `make install` and the Debian package bring.
     EDGENODE=$("$root/packaging/build-program.sh")
-    GOSSIPTRACE=${GOSSIPTRACE:-$("$root/packaging/build-program.sh" GossipTrace)}
-    export GOSSIPTRACE
+    if [[ " $* " = *" --long "* ]]; then
+        GOSSIPTRACE=${GOSSIPTRACE:-$("$root/packaging/build-program.sh" GossipTrace)}
+        export GOSSIPTRACE
+    fi
 fi
 export EDGENODE
 # Sockets for the load with 1,000 connections, and open files for nginx.

@@ -2,7 +2,6 @@
 
 import json
 import os
-import shutil
 import statistics
 import subprocess
 import sys
@@ -29,39 +28,52 @@ def value(cell: str) -> float:
     return float(cell.replace(",", ""))
 
 
+def recorded_results() -> dict:
+    return json.loads((DOCS / "benchmarks/results.json").read_text())
+
+
+def render(results: dict) -> dict[str, str]:
+    """Returns the page and its charts, by their paths below docs."""
+    with tempfile.TemporaryDirectory() as docs:
+        Path(docs, "benchmarks").mkdir()
+        Path(docs, "benchmarks/results.json").write_text(json.dumps(results))
+        command = [sys.executable, "-B", "-m", "bench", "--page", "--docs", docs]
+        subprocess.run(command, env={**os.environ, "PYTHONPATH": str(ROOT / "scripts")}, capture_output=True, check=True)
+        return {str(path.relative_to(docs)): path.read_text() for path in Path(docs).rglob("*") if path.suffix in (".md", ".svg")}
+
+
 class BenchmarksPageTests(unittest.TestCase):
     def test_each_advantage_is_the_ratio_of_the_printed_cells(self) -> None:
-        rows = rows_with("advantage", "benchmarks.md")
+        rows = [row for row in rows_with("advantage", "benchmarks.md") if row["advantage"]]
         self.assertTrue(rows)
         for row in rows:
             with self.subTest(row["case"]):
-                self.assertTrue(row["baseline"])
-                ours = value(row["edgenode"])
-                baseline = value(row.get("baseline value") or row[row["baseline"]])
-                expected = {"lower": baseline / ours, "higher": ours / baseline}[row["better"]]
-                self.assertEqual(row["advantage"], f"{expected:.2f}")
+                ours = value(row["edgenode"].split()[0])
+                [baseline] = (value(cell.strip("*")) for cell in row.values() if cell.startswith("**"))
+                self.assertEqual(row["advantage"], f"{ours / baseline if '↑' in row['case'] else baseline / ours:.2f}")
 
-    def test_each_section_names_the_measured_version(self) -> None:
-        page = (DOCS / "benchmarks.md").read_text()
-        for section, data in json.loads((DOCS / "benchmarks/results.json").read_text()).items():
-            with self.subTest(section):
-                version = data["machine"]["versions"]["edgenode"]
-                self.assertTrue(f"sections={section}`: edgenode {version}," in page)
+    def test_a_section_from_another_binary_is_flagged(self) -> None:
+        results = recorded_results()
+        machine = results["cold"]["machine"]
+        for data in results.values():
+            data["machine"] = machine
+        page = render(results)["benchmarks.md"]
+        self.assertNotIn("another build", page)
+        self.assertEqual(page.count(f"edgenode {machine['versions']['edgenode']}"), 1)
+        results["gossip"]["machine"] = {**machine, "binary": "0" * 64}
+        self.assertIn("Section `gossip`. **From another build", render(results)["benchmarks.md"])
+
+    def test_losses_follow_the_samples(self) -> None:
+        for seconds, advantage in (8, "0.50"), (2, "2.00"):
+            cases = {"20 members": {"edgenode": [float(seconds)], "serf": [4.0]}}
+            table = {"title": "A crash is declared by all", "unit": "s", "better": "less", "cases": cases}
+            page = render({"gossip": {**recorded_results()["gossip"], "tables": [table]}})["benchmarks.md"]
+            self.assertIn(f"| all detect a crash (s) | {seconds} | **4** | {advantage} |", page)
+            self.assertEqual("all detect a crash" in page.partition("## Where edgenode loses")[2], seconds > 4)
 
     def test_the_page_is_generated_from_the_recorded_samples(self) -> None:
-        with tempfile.TemporaryDirectory() as docs:
-            shutil.copytree(DOCS / "benchmarks", Path(docs, "benchmarks"))
-            subprocess.run(
-                [sys.executable, "-B", "-m", "bench", "--page", "--docs", docs],
-                env={**os.environ, "PYTHONPATH": str(ROOT / "scripts")},
-                capture_output=True,
-                check=True,
-            )
-            self.assertEqual(
-                (DOCS / "benchmarks.md").read_text(),
-                Path(docs, "benchmarks.md").read_text(),
-                "edit scripts/bench/page.md, then run: PYTHONPATH=scripts python3 -m bench --page",
-            )
+        for path, text in render(recorded_results()).items():
+            self.assertEqual((DOCS / path).read_text(), text, "edit scripts/bench/page.md, then run: PYTHONPATH=scripts python3 -m bench --page")
 
 
 class HitPathPageTests(unittest.TestCase):

@@ -19,7 +19,7 @@ SECTIONS = {
     "hot-small": "hot_small", "hot-large": "hot_large", "cold": "cold", "clients": "clients", "rush": "rush", "ingest": "ingest",
     "hosted-push": "hosted_push", "cluster": "cluster", "dedup": "dedup", "gossip": "gossip", "scale": "scale",
     "updates": "updates", "fleet": "fleet", "enrollment": "enrollment", "security": "security", "bucket": "bucket",
-    "kubernetes": "kubernetes", "update-kinds": "update_kinds", "update-links": "update_links",
+    "kubernetes": "kubernetes", "update-kinds": "update_kinds", "update-links": "update_links", "journey": "journey",
 }
 
 
@@ -54,10 +54,14 @@ def main():
     kept = os.path.join(docs, "benchmarks", "results.json")
     if words.page:
         report.write(results.load(kept), docs)
+    failed = []
     for name in [] if words.page else words.sections or SECTIONS:
-        measure(name, words.quick, root, kept, words.long)
+        if not measure(name, words.quick, root, kept, words.long):
+            failed.append(name)
         report.write(results.load(kept), docs)
     print(f"{docs}/benchmarks.md", file=sys.stderr)
+    if failed:
+        print(f"These sections did not run and keep their earlier results: {' '.join(failed)}", file=sys.stderr)
 
 
 def measure(name, quick, root, kept, long):
@@ -73,6 +77,7 @@ def measure(name, quick, root, kept, long):
         for reason in found.missing:
             print(f"  not measured: {reason}", file=sys.stderr)
         print(f"  done in {time.monotonic() - start:.0f} s", file=sys.stderr, flush=True)
+        return True
     except processes.Failed as reason:
         print(f"  left out: {reason}", file=sys.stderr, flush=True)
     except Exception:

@@ -7,7 +7,7 @@ import time
 
 from . import images, servers
 from .cpu import Meter
-from .processes import Failed, Program, run
+from .processes import Failed, Program, free_port, run
 from .results import OURS, Result
 from .rounds import alternate
 
@@ -70,6 +70,15 @@ key = "{self.about['databaseKey']}"
 url = "{self.about['databaseURL']}"
 """)
 
+    def other_proxy(self, folder):
+        """Starts the shell command in BENCH_GO_PROXY with an empty data directory."""
+        os.makedirs(folder)
+        port = free_port()
+        variables = {"PORT": str(port), "UPSTREAM": self.about["url"], "DATA_DIR": folder}
+        proxy = Program("BENCH_GO_PROXY", ["sh", "-c", os.environ["BENCH_GO_PROXY"]], environment=os.environ | variables)
+        proxy.port = port
+        return proxy.wait_for_port(port, seconds=60)
+
     def download(self, proxy, number=0):
         """Seconds of a `go mod download` by a client that holds nothing; several at once by number."""
         home = f"{self.folder}/home-{number}"
@@ -96,7 +105,7 @@ def measure(bench):
     used = result.table("CPU of the server", "s")
     modules = Modules(bench)
     counts, numbers = set(), iter(range(10**6))
-    rounds = bench.choose(5, 1)
+    rounds = bench.choose(3, 1)
 
     def timed(case, competitors):
         """Runs each competitor's (server or None, proxy) made by its function."""
@@ -114,7 +123,15 @@ def measure(bench):
                 server.stop()
             return {"wall": seconds, "cpu": meter.seconds if server else None}
 
-        for name, found in alternate(list(competitors), rounds, one).items():
+        def attempt(name, round_):
+            try:
+                return one(name, round_)
+            except Failed as reason:
+                if name not in other:
+                    raise
+                result.missing.append(f"{name}, go, {case}, round {round_ + 1}: {reason}")
+
+        for name, found in alternate(list(competitors), rounds, attempt).items():
             wall.add(f"go, {case}", name, found["wall"])
             used.add(f"go, {case}", name, found.get("cpu"))
 
@@ -135,13 +152,21 @@ def measure(bench):
         return servers.nginx_cache(folder, modules.relay.port, lock=True)
 
     direct = {"direct": lambda: (None, modules.about["url"], False)}
-    timed("cold", {**direct, OURS: fresh(modules.node),
+    other = {}
+    if os.environ.get("BENCH_GO_PROXY"):
+        try:
+            server = modules.other_proxy(f"{bench.folder}/other")
+            modules.download(at(server))
+            other[os.environ.get("BENCH_GO_PROXY_NAME", "other proxy")] = running(server)
+        except Failed as reason:
+            result.missing.append(f"the proxy in BENCH_GO_PROXY: {reason}")
+    timed("cold", {**direct, OURS: fresh(modules.node), **{name: fresh(modules.other_proxy) for name in other},
                    **({} if bench.quick else {"nginx proxy_cache": fresh(cached, "/modules")})})
     node, proxy = modules.node(f"{bench.folder}/node"), cached(f"{bench.folder}/proxy")
     static = servers.nginx(f"{bench.folder}/static", f"root {modules.tree};")
     for url in [at(node)] if bench.quick else [at(node), at(proxy) + "/modules"]:
         modules.download(url)
-    held = {OURS: running(node), "nginx, static tree": running(static), "file://": lambda: (None, f"file://{modules.tree}", False)}
+    held = {OURS: running(node), **other, "nginx, static tree": running(static), "file://": lambda: (None, f"file://{modules.tree}", False)}
     if bench.quick:
         held.pop("file://")
     else:

@@ -48,8 +48,9 @@ def measure(bench):
     except ImportError:
         result.missing.append("BitTorrent: python3-libtorrent is not installed")
         ways = {name: way for name, way in ways.items() if "BitTorrent" not in name}
+    quick = OURS, "BitTorrent, 1 MiB"
     for count in bench.choose((8,), (4,)):
-        chosen = [name for name in ways if not bench.quick or name in (OURS, "BitTorrent, 1 MiB")]
+        chosen = [name for name in ways if name in bench.choose([*quick, "BitTorrent, 1 MiB, super seed"], quick, long=ways)]
 
         def one(name, round_):
             # A run of an alternative takes up to two minutes, so each runs once.
@@ -59,7 +60,7 @@ def measure(bench):
             return {"slowest": max(times), "sent": copies}
 
         bench.say(f"{count} machines")
-        for name, found in alternate(chosen, bench.choose(3, 1), one).items():
+        for name, found in alternate(chosen, bench.choose(1, 1, long=3), one).items():
             slowest.add(f"{count} machines", name, found["slowest"])
             share.add(f"{count} machines", name, [value / bound for value in found["slowest"]])
             sent.add(f"{count} machines", name, found["sent"])

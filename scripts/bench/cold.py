@@ -12,6 +12,8 @@ from .rounds import alternate
 
 # Name, seconds of a round trip, bytes per second.
 LINKS = [("0 ms", 0, None), ("20 ms", 0.02, None), ("20 ms, 100 Mbit/s", 0.02, 12_500_000)]
+DEFAULT_CASES = {".mod, 1 KB, 1 client, 0 ms", ".mod, 1 KB, 1 client, 20 ms", "blob, 64 MB, 1 client, 0 ms", "blob, 1 MB, 32 clients, 20 ms",
+                 "blob, 1 MB, 1 client, 20 ms, 100 Mbit/s", "blob, 1 MB, 32 clients, 20 ms, 100 Mbit/s", "blob, 64 MB, 1 client, 20 ms, 100 Mbit/s"}
 
 
 def measure(bench):
@@ -36,6 +38,8 @@ def measure(bench):
                 if clients == 32 and size > 10_000_000 or bench.quick and (clients == 32) == bool(delay):
                     continue
                 words = f"{case}, {clients} client{'s' if clients > 1 else ''}, {link}"
+                if not bench.long and not bench.quick and words not in DEFAULT_CASES:
+                    continue
                 bench.say(words)
 
                 def one(name, round_):
@@ -58,7 +62,7 @@ def measure(bench):
                     return {"first": statistics.median(one for one, _ in times),
                             "total": statistics.median(one for _, one in times), "asked": requests}
 
-                rounds = bench.choose(7 if size < 10_000_000 else 3 if rate else 5, 3 if size < 10_000_000 else 2)
+                rounds = bench.choose(1 if rate and size > 10_000_000 else 3, 1)
                 for name, found in alternate(list(started), rounds, one).items():
                     first.add(words, name, found["first"])
                     total.add(words, name, found["total"])

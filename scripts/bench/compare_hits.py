@@ -33,7 +33,7 @@ from . import (
     load,
     machine,
     processes,
-    report,
+    report_rows,
     results,
     rounds,
     servers,
@@ -215,13 +215,13 @@ def measure(case: Case, paths: list[str], variants: Sequence[Variant], count: in
 def summarize(name: str, samples: dict[str, list[float]]) -> str:
     """Formats the medians, their ratios to the first variant, and how often each variant was the slower one."""
     baseline = next(iter(samples))
-    cells = {variant: report.number(statistics.median(values)) for variant, values in samples.items()}
+    cells = {variant: report_rows.number(statistics.median(values)) for variant, values in samples.items()}
     lines = [f"{name}: median CPU time per request"]
     for variant, values in samples.items():
         line = f"  {variant:<20}{cells[variant]:>8} µs"
         if variant != baseline:
             slower = sum(value > other for value, other in zip(values, samples[baseline], strict=True))
-            line += f"  {report.ratio(cells[variant], cells[baseline])} of {baseline}"
+            line += f"  {report_rows.ratio(cells[variant], cells[baseline])} of {baseline}"
             line += f", slower in {slower} of {len(values)} rounds"
         lines.append(line)
     return "\n".join(lines)

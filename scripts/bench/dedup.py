@@ -116,10 +116,12 @@ def measure(bench):
     stored = result.table("Stored, all versions", "KB", scale=1e-3)
     last = result.table("Added by the last version", "KB", scale=1e-3)
     wire = result.table("Content from a peer for one more version", "KB", scale=1e-3)
-    found = families.of(bench.root)
+    found = families.of(bench.root, "*" if bench.long else "x-*")
     if len(found) == 1:
         result.missing.append("more families than the one of Tests/Data: `scripts/measure-families.sh zips` makes them (1.8 GB of"
                               " downloads), `scripts/pack-releases.sh` one from a clone")
+    elif not bench.long and not bench.quick:
+        del found["std-math"]
     content = Content(f"{bench.folder}/up")
     upstream = servers.upstream(content.folder)
     for name, versions in list(found.items())[:bench.choose(100, 1)]:
@@ -138,7 +140,7 @@ def measure(bench):
             "restic, unpacked": lambda: in_restic(f"{bench.folder}/restic-trees-{name}", trees),
         }
         stores.compare(bench, result, case, ways, stored, last)
-        if bench.quick:
+        if not bench.long:
             continue
         try:
             wire.add(case, OURS, from_peer(bench, name, versions, upstream))

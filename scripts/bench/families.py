@@ -9,10 +9,10 @@ import zipfile
 MODULE = "bench.test"
 
 
-def of(root):
+def of(root, pattern="*"):
     """{family: [(version, zip bytes), ...]}, oldest first: std-math of Tests/Data, and what measure-families.sh made."""
     found = {"std-math": std_math(f"{root}/Tests/Data/families/std-math")}
-    for folder in sorted(glob.glob(f"{root}/.cache/families/*")):
+    for folder in sorted(glob.glob(f"{root}/.cache/families/{pattern}")):
         name = os.path.basename(folder)
         zips = {re.search(r"@(v.+)\.zip$", file)[1]: file for file in glob.glob(f"{folder}/*.zip")}
         if name != "std-math" and zips:

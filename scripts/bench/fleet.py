@@ -14,9 +14,10 @@ from pathlib import Path
 from typing import Any
 
 from .hosted_push import cpu_seconds, peak_memory
-from .processes import Failed, run
+from .processes import Failed
 from .results import OURS, Result
 from .simulated_site import Progress, SimulatedSite, offers
+from .site_link import SiteLink, crossed
 from .update_network import REGISTRY, REPOSITORY, Network, Node, inside
 from .update_pairs import HELD_OUT, Layers
 
@@ -33,14 +34,8 @@ def measure(bench: Any) -> Result:
         fleet = Fleet(bench, result, network, cleanup)
         fleet.start(bench.choose(40, 6))
         fleet.roll_out(old, new)
-        fleet.idle()
         fleet.simulate(bench.choose(1000, 100))
     return result
-
-
-def crossed(namespace: str, device: str) -> int:
-    [link] = json.loads(run(["ip", "-n", namespace, "-s", "-j", "link", "show", device]))
-    return int(link["stats64"]["rx"]["bytes"]) + (0 if device == "lo" else int(link["stats64"]["tx"]["bytes"]))
 
 
 class Fleet:
@@ -48,6 +43,7 @@ class Fleet:
         self.bench, self.result, self.network, self.cleanup = bench, result, network, cleanup
         [self.office] = network.start([], in_cluster=False)
         self.sites: dict[str, Node] = {}
+        self.links: dict[str, SiteLink] = {}
         self.known: dict[str, float] = {}
         self.tables = {unit: result.table(f"Fleet, {unit}", unit) for unit in ("share", "s", "B/s", "MB", "count")}
 
@@ -59,23 +55,13 @@ class Fleet:
         """Each site has a namespace and a link of its own, and reaches the head office by URL."""
         key, office = self.office.command("key").strip(), self.network.office
         for number in range(1, count + 1):
-            name, namespace = f"shop-{number:02}", f"bench-shop-{number}-{os.getpid()}"
-            run(["ip", "netns", "add", namespace])
-            self.cleanup.callback(run, ["ip", "netns", "delete", namespace])
-            run(["ip", "-n", office, "link", "add", name, "type", "veth", "peer", "name", "wan", "netns", namespace])
-            for place, device, host in (office, name, 1), (namespace, "wan", 2):
-                run(["ip", "-n", place, "address", "add", f"10.80.{number}.{host}/24", "dev", device])
-                run(["ip", "-n", place, "link", "set", device, "up"])
-            run(["ip", "-n", namespace, "link", "set", "lo", "up"])
-            tables = f'[upstream]\nparent = "http://10.80.{number}.1:22500"\n{REGISTRY}[fleet]\nsite = "{name}"\ntrusted_keys = ["{key}"]\n'
+            link = SiteLink(office, number, self.cleanup)
+            name, namespace = link.name, link.namespace
+            self.links[name] = link
+            tables = f'[upstream]\nparent = "http://{link.gateway}:22500"\n{REGISTRY}[fleet]\nsite = "{name}"\ntrusted_keys = ["{key}"]\n'
             self.sites[name] = Node(namespace, self.network.folder / name, 22500, "127.0.0.1", tables, False)
             self.network.nodes.append(self.sites[name])
             self.sites[name].start()
-
-    def shape(self, name: str, *discipline: str) -> None:
-        for place, device in (self.network.office, name), (self.sites[name].namespace, "wan"):
-            words = discipline or ("tbf", "rate", str(RATE), "burst", "8kb", "latency", "400ms")
-            run(["tc", "-n", place, "qdisc", "replace", "dev", device, "root", *words])
 
     def create(self, tag: str) -> None:
         self.office.command("rollout", "create", "till", "--from", f"registry.test/{REPOSITORY}:{tag}", "--to", "shop-*")
@@ -114,17 +100,19 @@ class Fleet:
         for name in off:
             self.sites[name].program.stop()
         for name in self.sites:
-            self.shape(name)
+            self.links[name].shape(RATE)
         usual = list(self.sites)[5:]
         before = {name: cpu_seconds([self.sites[name].program]) for name in usual}
         self.network.publish("v2", new)
         self.create("v2")
         self.watch(lambda sites: sites[cut]["rollouts"]["till"].get("bytes", 0) > new.stat().st_size / 2)
-        self.shape(cut, "pfifo", "limit", "0")
+        self.links[cut].cut()
         self.watch(lambda _: set(usual) <= set(self.known))
         self.measure_sites(usual, before)
         self.watch(lambda sites: all(sites[name]["state"] == "offline" for name in [cut, *off]) and sites[full]["rollouts"]["till"]["state"] == "failed")
-        self.shape(cut)
+        # Only the convergence of these sites is measured, not their time.
+        for name in full, cut, *off:
+            self.links[name].shape(20 * RATE)
         for name in off:
             self.sites[name].start()
         config.write_text(text)
@@ -146,12 +134,6 @@ class Fleet:
         self.record("slowest site", "share", max(raw))
         self.record("slowest site, without its CPU time", "share", max(shares))
         self.record("longest delay until the head office knows", "s", max(delays))
-
-    def idle(self) -> None:
-        before = {name: crossed(site.namespace, "wan") for name, site in self.sites.items()}
-        time.sleep(2 * INTERVAL)
-        rates = [(crossed(site.namespace, "wan") - before[name]) / (2 * INTERVAL) for name, site in self.sites.items()]
-        self.record("idle traffic of a real site", "B/s", sum(rates) / len(rates))
 
     def simulate(self, count: int) -> None:
         """Each simulated site has a connection of its own, and reports at the default interval."""

@@ -16,7 +16,7 @@ def measure(bench):
     if os.getuid():
         raise Failed("a network namespace needs root")
     count = bench.choose(COUNT, 4)
-    idle, rounds = bench.choose(20, 2), bench.choose(3, 1)
+    idle, rounds = bench.choose(30, 2), bench.choose(3, 1)
     result = Result()
     traffic = result.table("Idle traffic of a member", "bytes/s")
     join = result.table("A new member is known to all", "s")
@@ -31,8 +31,9 @@ def measure(bench):
         traffic.add(f"{count} members", kind, found["idle"])
         join.add(f"{count} members", kind, found["join"])
         death.add(f"{count} members", kind, found["death"])
-    simulate(bench, result)
-    reduce(bench, result)
+    if bench.long:
+        simulate(bench, result)
+        reduce(bench, result)
     return result
 
 
@@ -42,7 +43,7 @@ def simulate(bench, result):
     if not os.access(trace, os.X_OK):
         result.missing.append("clusters of 100 and more in simulation: GOSSIPTRACE names no program")
         return
-    for nodes in bench.choose((100, 1000), (10,)):
+    for nodes in 100, 1000:
         bench.say(f"{nodes} simulated nodes")
         try:
             lines = run([trace, "measure", str(nodes), "3", "open" if nodes >= 1000 else "sealed"], 1200).splitlines()
@@ -54,7 +55,7 @@ def simulate(bench, result):
 
 def reduce(bench, result):
     """More members than the full simulation runs, and one size that it does run, to see what the model leaves out."""
-    for nodes in bench.choose((1000, 10_000), (100,)):
+    for nodes in 1000, 10_000:
         bench.say(f"{nodes} nodes in the reduced model")
         result.figures[f"{nodes:,} nodes, reduced model"] = of_lines(gossip_model.measure(nodes))
 

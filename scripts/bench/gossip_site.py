@@ -116,10 +116,9 @@ def main(kind, count, idle, rounds, folder):
     begin = time.monotonic()
     wait("everybody knows everybody", lambda: all(site.alive(one) == count - 1 for one in site.members), begin)
     time.sleep(min(idle, 10))
-    for _ in range(rounds):
-        before, begin = received(), time.monotonic()
-        time.sleep(idle)
-        found["idle"].append((received() - before) / (time.monotonic() - begin) / count)
+    before, begin = received(), time.monotonic()
+    time.sleep(idle)
+    found["idle"].append((received() - before) / (time.monotonic() - begin) / count)
     for round_ in range(rounds):
         known = {one: site.dead(one) for one in site.members}
         new = count + 1 + round_

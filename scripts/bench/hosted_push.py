@@ -28,9 +28,6 @@ SHAPES = {"1 layer": [100], "6 layers": [40, 25, 15, 10, 7, 3]}
 BASE_LAYER = Blob.of(bytes(1024))
 PAGE_SIZE = 100
 FILL_CLIENTS = 8
-# The number of tags in the large repository, by the number of replicas. Two replicas fill much more slowly.
-MAX_TAGS = int(os.environ.get("BENCH_TAGS", "100000"))
-LARGE_TAGS = {1: MAX_TAGS, 2: MAX_TAGS // 4}
 
 
 def measure(bench: Any) -> Result:
@@ -38,8 +35,7 @@ def measure(bench: Any) -> Result:
     large_pushes(bench, result)
     growth = Growth(bench, result)
     for replicas, name in REPLICAS.items():
-        if replicas > int(os.environ.get("BENCH_MAX_TAG_REPLICAS", replicas)):
-            result.missing.append(f"many tags with {name}")
+        if replicas > int(os.environ.get("BENCH_MAX_TAG_REPLICAS", bench.choose(1, 1, long=2))):
             continue
         try:
             growth.measure(replicas)
@@ -100,7 +96,7 @@ def large_pushes(bench: Any, result: Result) -> None:
     for shape, shares in SHAPES.items():
         bench.say(f"{size // 10**6} MB in {shape}")
         images.clear()
-        found = alternate(list(targets), bench.choose(5, 2), lambda name, n, shares=shares: push(name, n, shares))
+        found = alternate(list(targets), bench.choose(3, 1), lambda name, n, shares=shares: push(name, n, shares))
         for (key, table), name in itertools.product(tables.items(), sites):
             table.add(f"{shape}, {name}", OURS, found[name][key])
             table.add(f"{shape}, {name}", REGISTRY, found.get(REGISTRY, {}).get(key))
@@ -126,11 +122,14 @@ class Growth:
         self.memory = result.table("Peak resident memory of a node", "MB", scale=1e-6)
         self.restarts = result.table("From start of the process to a served tag", "s")
         self.rates = result.table("Images pushed per second", "1/s", better="more")
-        self.new_numbers = itertools.count(MAX_TAGS)
+        tags = int(os.environ.get("BENCH_TAGS", "100000" if bench.long else "10000"))
+        # The size of the large repository, by the number of replicas. Two replicas fill much more slowly.
+        self.large_tags = {1: tags, 2: tags // 4}
+        self.new_numbers = itertools.count(tags)
 
     def measure(self, replicas: int) -> None:
         folder, suffix = Path(self.bench.folder, f"growth-{replicas}"), REPLICAS[replicas]
-        self.sizes = {"small": self.bench.choose(1000, 200), "large": self.bench.choose(LARGE_TAGS[replicas], 600)}
+        self.sizes = {"small": self.bench.choose(1000, 200), "large": self.bench.choose(self.large_tags[replicas], 600)}
         self.notes.append(f"With {suffix}, small is {self.sizes['small']:,} tags and large is {self.sizes['large']:,}.")
         sites: dict[str, Site] = {}
         try:
@@ -139,7 +138,7 @@ class Growth:
                 sites[name] = Site(folder / name, replicas)
                 self.rates.add(f"{name}, {suffix}", OURS, [self.fill(sites[name], count)])
             cpu.wait_until_calm([node for site in sites.values() for node in site.nodes], self.bench.choose(90, 2))
-            found = alternate(list(sites), self.bench.choose(7, 2), lambda name, _: self.sample(name, sites[name]))
+            found = alternate(list(sites), self.bench.choose(3, 2), lambda name, _: self.sample(name, sites[name]))
             for key, small in found["small"].items():
                 ratios = [large / base for large, base in zip(found["large"][key], small, strict=True)]
                 self.ratios.add(f"{key}, {suffix}", OURS, ratios)

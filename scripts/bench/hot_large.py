@@ -80,8 +80,8 @@ def measure(bench):
     result = Result()
     compared = Comparison(bench, result)
     content = Content(f"{bench.folder}/up")
-    count, largest = bench.choose((200, 200), (20, 10))
-    # As many between 1 and 2 MB as between 100 and 200 MB.
+    count, largest = bench.choose((200, 100), (20, 10), long=(200, 200))
+    # As many between 1 and 2 MB as between 50 and 100 MB.
     sizes = [int(1e6 * largest ** (number / (count - 1))) for number in range(count)]
     prefix = f"/v2/{content.repository}/blobs/sha256:"
     digests = content.noise([*sizes, REPEATED])
@@ -106,10 +106,11 @@ def measure(bench):
         check(server.port, repeated[0], REPEATED, list(digests)[-1])
         # The node compares a file with its digest again when a client comes back for it.
         pull(server.port, blobs, False)
-    compared.run(f"{count} blobs", started, blobs, 5)
-    compared.run("1 blob", started, [repeated] * bench.choose(100, 10), 5)
+    compared.run(f"{count} blobs", started, blobs, 3)
+    if bench.long:
+        compared.run("1 blob", started, [repeated] * 100, 3)
     total = sum(sizes)
-    result.notes.append(f"The {count} blobs total {total / 1e9:.1f} GB.")
+    result.notes.append(f"The {count} blobs have 1 to {largest} MB and total {total / 1e9:.1f} GB.")
     try:
         with memory.limited(total // 3, started.values()):
             compared.run(f"{count} blobs, memory for a third", started, blobs, 3)

@@ -22,7 +22,7 @@ def start(name, builder, started, result):
 class Comparison:
     """Loads the servers in turn, and books what they used."""
 
-    def __init__(self, bench, result, rounds=4):
+    def __init__(self, bench, result, rounds=3):
         self.bench, self.result, self.rounds = bench, result, rounds
         self.cpu = result.table("CPU per request", "µs", scale=1e6)
         self.rate = result.table("Requests per second", "1/s", better="more")
@@ -79,17 +79,19 @@ def measure(bench):
         for path in paths[:20]:
             check(server.port, path, SIZE)
     origin.stop()
-    for count in list(few)[1:]:
+    for count in list(few)[1 if bench.long else 2:]:
         compared.run(f"{count:,} objects", started, few[count])
-    compared.run(f"{len(paths):,} objects, Zipf", started, few[len(paths)], order="zipf")
     compared.run(f"{len(paths):,} objects, 1,000 connections", started, few[len(paths)], connections=1000)
     compared.run("5,000 objects, new connections", started, few[5_000], closes=True)
-    compared.run("1 object", started, few[1])
+    if bench.long:
+        compared.run(f"{len(paths):,} objects, Zipf", started, few[len(paths)], order="zipf")
+        compared.run("1 object", started, few[1])
     for server in started.values():
         server.stop()
     ruled(bench, compared, files, few[5_000], result)
     over_tls(bench, compared, files, few[5_000], result)
-    blobs(bench, compared, content, result)
+    if bench.long:
+        blobs(bench, compared, content, result)
     return result
 
 

@@ -107,7 +107,7 @@ def measure(bench, result, wall, used, rounds, round_trip):
         if case == "offline":
             relay.stop()
             origin.stop()
-        for name, found in alternate(names, rounds, lambda name, _: one(case == "cold", case == "offline", name)).items():
+        for name, found in alternate(names, 1 if case == "offline" else rounds, lambda name, _: one(case == "cold", case == "offline", name)).items():
             wall.add(f"image, {case}", name, found["wall"])
             used.add(f"image, {case}", name, found.get("cpu"))
     result.notes.append(f"The image has {' or '.join(f'{size / 1e6:.0f} MB' for size in sorted(sizes))} of compressed content.")

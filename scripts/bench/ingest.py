@@ -58,7 +58,7 @@ def measure(bench):
         return {"efficiency": size / used, "speed": size / seconds}
 
     bench.say(f"{size // 10**6} MB")
-    found = alternate([OURS, "openssl dgst", "curl -o", "nginx proxy_cache"], bench.choose(7, 2), one)
+    found = alternate([OURS, "openssl dgst", "curl -o", "nginx proxy_cache"], bench.choose(3, 1), one)
     for name, samples in found.items():
         efficiency.add("one stream", name, samples["efficiency"])
         speed.add("one stream", name, samples["speed"])

@@ -48,7 +48,7 @@ def measure(bench: Any) -> Result:
     sys.path.append(f"{bench.root}/Tests/Scenarios")
     layers, result = Layers(Path(bench.root)), Result()
     images = [importlib.import_module("kubernetes_images").busybox()] * 2
-    for pair in HELD_OUT[: bench.choose(3, 1)]:
+    for pair in HELD_OUT[: bench.choose(1, 1, long=3)]:
         images = [image.with_layer(layers.compressed(tar).read_bytes()) for image, tar in zip(images, layers.tars(pair), strict=True)]
     sizes = [sum(map(len, image.layers[1:])) / 1e6 for image in images]
     result.notes.append(f"The layers of the two releases have {sizes[0]:.1f} and {sizes[1]:.1f} MB.")

@@ -82,7 +82,7 @@ def in_node(bench, layers):
 
 
 def measure(bench, stored, last, result):
-    for count in 2, bench.choose(10, 3):
+    for count in bench.choose([10], [3], long=[2, 10]):
         archives = list(builds(count))
         layers = [gzip.compress(archive, 6, mtime=0) for archive in archives]
         places = {"files": [], "unpacked": []}

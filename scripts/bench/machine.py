@@ -1,9 +1,11 @@
 """On what and with what was measured."""
 
+import hashlib
 import mmap
 import os
 import platform
 import re
+import shutil
 import subprocess
 
 from .servers import program
@@ -11,13 +13,22 @@ from .servers import program
 VERSIONS = {
     "edgenode": ["version"], "nginx": ["-v"], "varnishd": ["-V"], "docker-registry": ["--version"], "wrk": ["--version"],
     "curl": ["--version"], "openssl": ["version"], "serf": ["version"], "casync": ["--version"], "restic": ["version"],
+    "xdelta3": ["-V"], "zstd": ["--version"],
 }
+
+
+def processor():
+    with open("/proc/cpuinfo") as cpuinfo:
+        model = re.search(r"model name\s*: (.*)", cpuinfo.read())
+    return model[1] if model else platform.machine()
 
 
 def describe():
     """CPU, cores, memory, kernel, load now, and the version of every program that is there."""
-    with open("/proc/cpuinfo") as cpuinfo:
-        model = re.search(r"model name\s*: (.*)", cpuinfo.read())
+    digest = None
+    if path := shutil.which(os.environ.get("EDGENODE", "")):
+        with open(path, "rb") as binary:
+            digest = hashlib.file_digest(binary, "sha256").hexdigest()
     with open("/proc/meminfo") as meminfo:
         memory = int(re.search(r"MemTotal: *(\d+) kB", meminfo.read())[1]) / 1024 / 1024
     versions = {name: found for name, words in VERSIONS.items() if (found := _version(name, words))}
@@ -26,7 +37,7 @@ def describe():
         versions["libtorrent"] = libtorrent.__version__
     except ImportError:
         pass
-    return {"cpu": model[1] if model else platform.machine(), "cores": os.cpu_count(), "memory": f"{memory:.0f} GiB",
+    return {"cpu": processor(), "binary": digest, "cores": os.cpu_count(), "memory": f"{memory:.0f} GiB",
             "kernel": platform.release(), "load": round(os.getloadavg()[0], 1), "versions": versions}
 
 

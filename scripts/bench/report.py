@@ -1,179 +1,175 @@
-"""docs/benchmarks.md, out of page.md and the results that are kept.
+"""Writes docs/benchmarks.md from page.md and the recorded results.
 
-page.md is the page itself. Blocks like these in it become tables; a row without results is left out:
+These fenced blocks in page.md are replaced. Rows and columns without results are omitted.
 
-    ```table SECTION: COLUMN; COLUMN ...
-    LABEL | QUANTITY | CASE [| COMPETITOR to compare with, when it is not the best]
-    ```
+    table SECTION[: COLUMN; ...]     lines: LABEL | QUANTITY | CASE [| BASELINE, if it is not the best competitor]
+    updates SECTION                  lines: LABEL [| CASE]; the bytes, time and memory of each update
+    headlines                        lines: LABEL | SECTION | QUANTITY | CASE | COMPETITOR ...; a bar chart
+    chart SECTION                    the chart of link_chart.py
+    losses                           lines: SECTION | PATTERN of labels | REASON; lists all losses, with or without a reason
+    build                            the build, the machine and the programs
 
-    ```list SECTION: COLUMN; COLUMN ...     like a table, without comparing the columns
-    ```
-
-    ```summary
-    LABEL | SECTION | QUANTITY | CASE [| COMPETITOR]
-    ```
-
-    ```figures                              like a summary, with the values of edgenode alone
-    ```
-
-    ```chart SECTION                        the chart of link_chart.py
-    ```
-
-    ```programs
-    ```
+The first block of a section is followed by its notes, and by a warning if it measures another build.
 """
 
-import os
+# mypy: allow-untyped-calls
+
 import re
+from collections import Counter
+from dataclasses import replace
+from pathlib import Path
+from statistics import median
+from typing import Any, NamedTuple
 
-from . import link_chart
+from . import headline_chart, link_chart
+from .report_rows import Results, Row, markdown_table, number, printed, ratio
 from .results import OURS
-from .rounds import median, spread
 
-BLOCK = re.compile(r"^```(table|chart|list|summary|figures|programs)\b *(.*)\n((?:.*\n)*?)```$", re.M)
-# Printed names of competitors and units, where they differ from the keys in results.json.
-LABELS = {"each for itself": "direct", "the node without rules": "edgenode without rules", "the zip": "whole zip",
-          "less": "lower", "more": "higher", "1/s": "per second"}
-
-
-def write(everything, folder):
-    """Writes the page into docs (`folder`)."""
-    makers = {"table": _table, "list": lambda *words: _table(*words, compares=False), "summary": _summary,
-              "figures": _figures, "programs": _programs, "chart": lambda _, section, __: _chart(everything, section, folder)}
-
-    def made(block):
-        rows = [[cell.strip() for cell in line.split(" | ")] for line in block[3].splitlines()]
-        return makers[block[1]](everything, block[2], rows)
-
-    with open(os.path.join(os.path.dirname(__file__), "page.md")) as template:
-        page = BLOCK.sub(made, template.read())
-    with open(os.path.join(folder, "benchmarks.md"), "w") as file:
-        file.write(page)
+BLOCK = re.compile(r"^```(\w+) *(.*)\n((?:.*\n)*?)```$", re.MULTILINE)
+UPDATE_QUANTITIES = ("Bytes over the link, by the layer", "Time, by that of the whole layer", "Peak resident memory")
+BY_URL, WITH_HEAD_OFFICE = "edgenode, parent by URL", "edgenode with a head office"
+PATCH_TOOLS = ("xdelta3", "zstd")
+Lines = list[list[str]]
 
 
-def _table(everything, words, rows, compares=True):
-    section, _, chosen = words.partition(":")
-    if section not in everything:
-        return "Not measured yet."
-    found = [(label, *_find(everything, section, quantity, case), *against) for label, quantity, case, *against in rows]
-    columns = [name.strip() for name in chosen.split(";") if name.strip()]
-    columns = columns or sorted(dict.fromkeys(name for row in found for name in row[3]), key=lambda name: name != OURS)
-    compared = compares and len(columns) > 1
-    lines = []
-    for label, unit, better, values, *against in found:
-        if not values:
-            continue
-        cells = [label, _label(unit), *(number(median(values[name])) if name in values else "" for name in columns)]
-        if compared:
-            best = _best(values, better, [name for name in against or columns if name in columns])
-            cells += [_label(better), _label(best), _advantage(values, better, best)] if best else ["", "", ""]
-        lines.append([*cells, _spread(values.get(OURS, []))])
-    head = ["case", "unit", *map(_label, columns), *(["better", "baseline", "advantage"] if compared else []), "spread, %"]
-    return _grid(head, lines) + "\n\n" + _caption(section, everything[section])
+class Build(NamedTuple):
+    version: str
+    binary: str | None
+    processor: str
+
+    @staticmethod
+    def of(section: Any) -> "Build":
+        machine = section["machine"]
+        return Build(machine["versions"].get(OURS, "unknown"), machine.get("binary"), re.sub(r"\(R\)|\(TM\)| Processor| CPU", "", machine["cpu"]))
 
 
-def _chart(everything, section, folder):
-    if section not in everything:
-        return "Not measured yet."
-    seconds = {cell: {way: median(samples) for way, samples in values.items()}
-               for cell in link_chart.CELLS if (values := _find(everything, section, link_chart.TIME, str(cell))[2])}
-    with open(os.path.join(folder, "benchmarks", f"{section}.svg"), "w") as file:
-        file.write(link_chart.draw(seconds))
-    return f"![Pull time by link rate, with and without deltas](benchmarks/{section}.svg)\n\n{link_chart.summarize(seconds)}"
+class Loss(NamedTuple):
+    section: str
+    heading: str
+    text: str
 
 
-def _summary(everything, _, rows):
-    """A row each out of several sections, beside the best competitor alone."""
-    lines = []
-    for label, section, quantity, case, *against in rows:
-        unit, better, values = _find(everything, section, quantity, case)
-        best = _best(values, better, against or values)
-        if best:
-            lines.append([label, _label(unit), number(median(values[OURS])), number(median(values[best])), _label(better),
-                          _label(best), _advantage(values, better, best), _version(everything[section])])
-    return _grid(["case", "unit", "edgenode", "baseline value", "better", "baseline", "advantage", "edgenode version"], lines)
+def write(results: Results, docs: str) -> None:
+    Path(docs, "benchmarks").mkdir(parents=True, exist_ok=True)
+    Path(docs, "benchmarks.md").write_text(Page(results, Path(docs)).render(Path(__file__).with_name("page.md").read_text()))
 
 
-def _figures(everything: dict, _: str, rows: list[list[str]]) -> str:
-    """The node's own values, one row each from several sections."""
-    lines = []
-    for label, section, quantity, case in rows:
-        unit, _, values = _find(everything, section, quantity, case)
-        if OURS in values:
-            lines.append([label, _label(unit), number(median(values[OURS])), _version(everything[section])])
-    return _grid(["case", "unit", "edgenode", "edgenode version"], lines)
+class Page:
+    def __init__(self, results: Results, docs: Path) -> None:
+        self.results, self.docs = results, docs
+        builds = Counter(map(Build.of, results.values()))
+        self.build = max(builds, key=builds.__getitem__, default=None)
+        self.losses: list[Loss] = []
+        self.captioned: set[str] = set()
+        self.section = self.heading = ""
+        self.columns: list[str] = []
 
+    def render(self, template: str) -> str:
+        makers = {"table": self.table, "updates": self.updates, "headlines": self.headlines, "chart": self.chart, "build": self.describe_build}
 
-def _programs(everything, *_):
-    """All versions that took part, and what the machines have in common."""
-    versions = {}
-    for data in everything.values():
-        for name, version in data["machine"]["versions"].items():
-            versions.setdefault(name, set()).add(version.lstrip("v"))
-    machines = {f"{data['machine']['cores']} cores, {data['machine']['memory']} of memory, Linux "
-                f"{'.'.join(data['machine']['kernel'].split('.')[:2])}" for data in everything.values()}
-    return (f"Machines: {'; '.join(sorted(machines))}. Programs: "
-            + ", ".join(f"{name} {' / '.join(sorted(found))}" for name, found in versions.items()) + ".")
+        def expand(block: re.Match[str]) -> str:
+            if block[1] not in makers:
+                return block[0]
+            self.heading = re.findall(r"^#+ (.*)", block.string[: block.start()], re.MULTILINE)[-1]
+            self.section, *self.columns = re.split(r"[:;] ", block[2])
+            return f"{makers[block[1]]([line.split(' | ') for line in block[3].splitlines()])}\n\n{self.caption()}".strip()
 
+        page = BLOCK.sub(expand, template)
+        # The losses are known only after all tables.
+        makers = {"losses": self.list_losses}
+        return BLOCK.sub(expand, page)
 
-def _find(everything, section, quantity, case):
-    """Unit, whether less or more is better, and the samples of each competitor."""
-    for table in everything.get(section, {}).get("tables", []):
-        if table["title"] == quantity:
-            return table["unit"], table["better"], table["cases"].get(case, {})
-    return "", "less", {}
+    def caption(self) -> str:
+        if self.section not in self.results or self.section in self.captioned:
+            return ""
+        self.captioned.add(self.section)
+        data = self.results[self.section]
+        sentences = [f"Section `{self.section}`.", *data["notes"], *(f"Not measured: {reason}." for reason in data["missing"])]
+        if (build := Build.of(data)) != self.build:
+            sentences.insert(1, f"**From another build or machine:** edgenode {build.version}, {build.processor}, {data['date'][:10]}.")
+        if data["quick"]:
+            sentences.append("**This was a quick run, too short for comparisons.**")
+        return " ".join(sentences)
 
+    def note_loss(self, label: str, advantage: str) -> None:
+        if advantage and float(advantage) < 1:
+            self.losses.append(Loss(self.section, self.heading, f"{label} ({advantage})"))
 
-def _grid(head, lines):
-    return "\n".join("| " + " | ".join(cells) + " |" for cells in [head, ["---"] * len(head), *lines])
+    def table(self, lines: Lines) -> str:
+        rows = [(Row.find(self.results, label, self.section, quantity, case), against) for label, quantity, case, *against in lines]
+        columns = self.columns or list(dict.fromkeys([OURS, *(name for row, _ in rows for name in row.samples)]))
+        cells = []
+        for row, against in rows:
+            baseline = row.baseline(against or columns)
+            for name, suffix in (OURS, ""), (WITH_HEAD_OFFICE, " with a head office"):
+                if baseline and name in row.samples:
+                    self.note_loss(row.label + suffix, row.advantage(baseline, name))
+            if row.samples:
+                values = [f"**{row.cell(name)}**" if name == baseline else row.cell(name) for name in columns]
+                label = f"{row.label} ({row.unit}{'' if row.lower_is_better else ' ↑'})"
+                cells.append([label, *values, row.advantage(baseline) if baseline else ""])
+        return markdown_table(["case", *map(printed, columns), "advantage"], cells)
 
+    def updates(self, lines: Lines) -> str:
+        cells, shares = [], []
+        for line in lines:
+            size, time, memory = (Row.find(self.results, line[0], self.section, quantity, line[-1]) for quantity in UPDATE_QUANTITIES)
+            if not size.samples:
+                continue
+            way = OURS if OURS in size.samples else BY_URL
+            if tool := size.baseline(PATCH_TOOLS):
+                self.note_loss(f"{size.label}: bytes against {tool}", size.advantage(tool))
+                shares.append(size.value(way))
+            self.note_loss(f"{size.label}: bytes", ratio("1", size.cell(way)))
+            # The length of the outage decides the time of these cases.
+            duration = "" if re.search("cut|restarted", size.label) else time.cell(way)
+            self.note_loss(f"{size.label}: time", duration and ratio("1", duration))
+            cells.append([size.label, size.cell(way), *map(size.cell, PATCH_TOOLS), duration, memory.cell(way)])
+        table = markdown_table(["case", "bytes", *PATCH_TOOLS, "time", "memory (MB)"], cells)
+        return table + (f"\n\nThe median of these {len(shares)} updates is {median(shares):.0%} of the layer." if len(shares) > 1 else "")
 
-def _best(values, better, names):
-    """Which of the others is best; None when there is none, or nothing of the node."""
-    others = [name for name in names if name != OURS and name in values]
-    if OURS not in values or not others:
-        return None
-    return (min if better == "less" else max)(others, key=lambda name: median(values[name]))
+    def headlines(self, lines: Lines) -> str:
+        rows = []
+        for label, section, quantity, case, *others in lines:
+            row = Row.find(self.results, label, section, quantity, case)
+            if OURS in row.samples:
+                rows.append(replace(row, samples={name: row.samples[name] for name in [OURS, *others] if name in row.samples}))
+        (self.docs / "benchmarks/headlines.svg").write_text(headline_chart.draw(rows))
+        return "![Bar charts of the main results in the tables below](benchmarks/headlines.svg)"
 
+    def chart(self, _: Lines) -> str:
+        rows = {cell: Row.find(self.results, str(cell), self.section, link_chart.TIME, str(cell)) for cell in link_chart.CELLS}
+        seconds = {cell: {way: row.value(way) for way in row.samples} for cell, row in rows.items() if row.samples}
+        if not seconds:
+            return "Not measured yet."
+        slower = {cell: ways[link_chart.PLAIN] / ways[OURS] for cell, ways in seconds.items() if ways[OURS] > ways[link_chart.PLAIN]}
+        if slower:
+            worst = min(slower, key=slower.__getitem__)
+            self.note_loss(f"{len(slower)} of {len(seconds)} pulls, the worst at {worst}", number(slower[worst]))
+        (self.docs / f"benchmarks/{self.section}.svg").write_text(link_chart.draw(seconds))
+        return f"![Pull time by link rate, with and without deltas](benchmarks/{self.section}.svg)\n\n{link_chart.summarize(seconds)}"
 
-def _advantage(values, better, baseline):
-    """How many times better than the baseline the node is, computed from the cells as they are printed."""
-    ours, theirs = number(median(values[OURS])), number(median(values[baseline]))
-    return ratio(theirs, ours) if better == "less" else ratio(ours, theirs)
+    def list_losses(self, lines: Lines) -> str:
+        groups: dict[tuple[str, str], list[str]] = {}
+        for loss in self.losses:
+            reason = next((reason for section, pattern, reason in lines if section == loss.section and re.search(pattern, loss.text)), "")
+            groups.setdefault((loss.heading, reason), []).append(loss.text)
+        cells = []
+        for (heading, reason), texts in groups.items():
+            anchor = re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
+            cells.append([f"[{heading}](#{anchor})", "<br>".join(texts), reason])
+        return markdown_table(["benchmark", "cases", "reason"], cells)
 
-
-def _label(name):
-    return LABELS.get(name, name)
-
-
-def _version(data):
-    return data["machine"]["versions"].get(OURS, "unknown")
-
-
-def _spread(samples):
-    return f"{spread(samples) * 100:.0f}" if len(samples) > 1 else ""
-
-
-def _caption(section, data):
-    cpu = re.sub(r"\(R\)|\(TM\)| Processor| CPU", "", data["machine"]["cpu"])
-    words = [f"Measured with `make bench sections={section}`: edgenode {_version(data)}, {data['date'][:10]}, {cpu}.", *data["notes"],
-             *(f"Not measured: {reason}." for reason in data["missing"])]
-    if data["quick"]:
-        words.append("This was a quick run, too short for comparisons.")
-    return " ".join(words)
-
-
-def number(value):
-    """Three digits that count, thousands with commas."""
-    if value == 0:
-        return "0"
-    size = abs(value)
-    if size >= 100:
-        return f"{value:,.0f}"
-    return f"{value:.1f}" if size >= 10 else f"{value:.2f}" if size >= 0.1 else f"{value:.3g}"
-
-
-def ratio(numerator, denominator):
-    """The quotient of two printed cells; empty if the denominator is zero."""
-    top, bottom = (float(cell.replace(",", "")) for cell in (numerator, denominator))
-    return f"{top / bottom:.2f}" if bottom else ""
+    def describe_build(self, _: Lines) -> str:
+        if not self.build:
+            return "Not measured yet."
+        others = [name for name, data in self.results.items() if Build.of(data) != self.build]
+        last = max((data for name, data in self.results.items() if name not in others), key=lambda data: data["date"])
+        machine = last["machine"]
+        programs = ", ".join(f"{name} {version.lstrip('v')}" for name, version in machine["versions"].items() if name != OURS)
+        return (
+            f"Measured with edgenode {self.build.version} on {last['date'][:10]}: {self.build.processor}, {machine['cores']} cores, "
+            f"{machine['memory']} of memory, Linux {'.'.join(machine['kernel'].split('.')[:2])}. "
+            + (f"**Sections from another build or machine: {', '.join(others)}.** " if others else "")
+            + f"The other programs are {programs}."
+        )

@@ -1,4 +1,4 @@
-"""Ten `go mod download` and five pulls of an image at once, as when a site's build machines start together."""
+"""Several `go mod download` and pulls of an image at once, as when a site's build machines start together."""
 
 import concurrent.futures
 import shutil
@@ -8,21 +8,21 @@ from .clients import ROUND_TRIP, Modules
 from .results import OURS, Result
 from .rounds import alternate
 
-DOWNLOADS, PULLS = 10, 5
-
 
 def measure(bench):
     result = Result()
     wall = result.table("Seconds until the last client is done", "s")
     used = result.table("CPU of the servers", "s")
+    downloads, image_pulls = bench.choose((4, 2), (1, 1), long=(10, 5))
+    result.notes.append(f"The clients are {downloads} runs of `go mod download` and {image_pulls} image pulls.")
     modules = Modules(bench)
     origin, image = images.read_only_registry(bench, large=False)
     relay = servers.relay(origin.port, ROUND_TRIP)
-    pulls = [images.Containerd(bench, image, number) for number in range(PULLS)]
+    pulls = [images.Containerd(bench, image, number) for number in range(image_pulls)]
     numbers = iter(range(10**6))
 
     def at_once(proxy, mirror):
-        jobs = [lambda number=number: modules.download(proxy, number) for number in range(DOWNLOADS)]
+        jobs = [lambda number=number: modules.download(proxy, number) for number in range(downloads)]
         jobs += [lambda pull=pull: pull.fetch(mirror, relay.port) for pull in pulls]
         with concurrent.futures.ThreadPoolExecutor(len(jobs)) as pool:
             return max(seconds for seconds, _ in pool.map(lambda job: job(), jobs))
@@ -48,7 +48,7 @@ def measure(bench):
         shutil.rmtree(folder, ignore_errors=True)
         return found
 
-    for name, found in alternate(["direct", OURS, "nginx and docker-registry"], bench.choose(3, 1), one).items():
+    for name, found in alternate(["direct", OURS, "nginx and docker-registry"], bench.choose(1, 1, long=3), one).items():
         for case in ("cold", "warm"):
             wall.add(case, name, found.get(case))
             used.add(case, name, found.get(f"{case} cpu"))

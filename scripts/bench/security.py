@@ -140,7 +140,7 @@ deny_vulnerable = true
         first.getresponse().read()
     time.sleep(2)
     # The difference is smaller than the noise of a single round.
-    compared = Comparison(bench, result, rounds=12)
+    compared = Comparison(bench, result, rounds=bench.choose(3, 1, long=12))
     for case, paths in cases.items():
         listed = load.listed(str(folder), "paths", paths)
         for server in started.values():

@@ -146,7 +146,7 @@ sub vcl_backend_response {{ set beresp.ttl = 1d; }}
     return started.wait_for_port(port, seconds=40)
 
 
-def docker_registry(folder, remote=None, tls=None, root=None, port=None):
+def docker_registry(folder, remote=None, tls=None, root=None, port=None, address="127.0.0.1"):
     """docker-registry on files with its in-memory descriptor cache; with `remote`, as a pull-through cache of it."""
     port = port or free_port()
     only = ", maintenance: {readonly: {enabled: true}}" if root else ""
@@ -155,7 +155,7 @@ def docker_registry(folder, remote=None, tls=None, root=None, port=None):
     configuration = write(f"{folder}/registry.yml", f"""version: 0.1
 log: {{level: error, accesslog: {{disabled: true}}}}
 storage: {{cache: {{blobdescriptor: inmemory}}, filesystem: {{rootdirectory: {root or folder + "/registry"}}}{only}}}
-http: {{addr: "127.0.0.1:{port}"{secure}}}
+http: {{addr: "{address}:{port}"{secure}}}
 {proxy}""")
     started = Program("docker-registry", [needed("docker-registry"), "serve", configuration], f"{folder}/registry.log")
     started.port = port

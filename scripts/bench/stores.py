@@ -4,6 +4,7 @@ import os
 import time
 
 from . import cpu, servers
+from .baseline_cache import cached
 from .processes import Failed, run
 
 
@@ -23,7 +24,7 @@ def store_of(node):
     return bytes_below(f"{node.folder}/data", ["blobs", "packs", "index.sqlite", "store/blobs", "store/packs", "store/index.sqlite"])
 
 
-def settled(node, seconds=300):
+def settled(node, seconds=900):
     """Starts the node again, which folds what is due, and waits until it rests; its files are read back by `take`.
 
     Folding begins 5 s after the start."""
@@ -34,9 +35,19 @@ def settled(node, seconds=300):
         time.sleep(0.25)
         now = store_of(node)
         rest, last = (rest + 1 if now == last and not cpu.is_at_work(node.tree()) else 0), now
+    if rest < 32:
+        raise Failed(f"deduplication did not finish within {seconds} s")
     return node
 
 
+def cached_sizes(program):
+    """Reuses a baseline's sizes while the program and the sources are the same."""
+    def decorate(measure):
+        return lambda folder, sources: cached(program, [source for _, source in sources], lambda: measure(folder, sources))
+    return decorate
+
+
+@cached_sizes("casync")
 def in_casync(folder, sources):
     """casync's chunk store, and an index a version."""
     os.makedirs(folder)
@@ -49,6 +60,7 @@ def in_casync(folder, sources):
     return stored, stored - before
 
 
+@cached_sizes("restic")
 def in_restic(folder, sources):
     """A restic repository with a snapshot a version."""
     environment = {**os.environ, "RESTIC_PASSWORD": "bench", "RESTIC_REPOSITORY": folder, "RESTIC_CACHE_DIR": folder + ".cache"}
@@ -65,6 +77,8 @@ def in_restic(folder, sources):
 def compare(bench, result, case, ways, stored, last):
     """Measures each way, a function of bytes stored and bytes that the last version added; one that fails is named."""
     for way, of in ways.items():
+        if way == "casync, unpacked" and not bench.long:
+            continue
         bench.say(f"{case}: {way}")
         try:
             size, added = of()

@@ -31,6 +31,7 @@ MODULES = {
     "toolchain zip": ("opt/app/go", "golang.org/toolchain", "v0.0.1-go1.26.{}.linux-amd64"),
 }
 MODULE_PORT = 8080
+LONG_ONLY = {"layers joined", "second repository", "rebuilt layer, zstd", "containerd", "BuildKit, zstd level 7", "buildah, gzip"}
 # The tar files that make up each layer of an image.
 Contents = Sequence[Sequence[Path]]
 
@@ -38,7 +39,7 @@ Contents = Sequence[Sequence[Path]]
 def measure(bench: Any) -> Result:
     run([f"{bench.root}/scripts/setup-builders.sh"], 900)
     kinds = Kinds(bench)
-    cases = kinds.cases()
+    cases = {name: case for name, case in kinds.cases().items() if bench.long or name not in LONG_ONLY}
     return run_cases(bench.choose(cases, {"layer on top": cases["layer on top"]}), kinds.result)
 
 
@@ -49,7 +50,7 @@ class Kinds(Updates):
         rebuilt = partial(self.images, old=[old], new=[new])
         return {
             "rebuilt layer": rebuilt,
-            "layer on top": partial(self.images, old=[old], new=[old, new], clusters=(True, False)),
+            "layer on top": partial(self.images, old=[old], new=[old, new], clusters=self.cluster_modes),
             "layers joined": partial(self.images, old=[[tar] for tar in old], new=[new]),
             "layer split": partial(self.images, old=[old], new=[[tar] for tar in new]),
             "second repository": partial(rebuilt, others=[[[*new, before]]]),
@@ -98,7 +99,7 @@ class Kinds(Updates):
             if site.get(f"/{module}/@v/{path.name}")[1] != digests[path]:
                 raise Failed(f"{path.name} has other bytes")
 
-        for in_cluster in True, False:
+        for in_cluster in self.cluster_modes:
             with self.network() as network, inside(network.office), Program("module proxy", proxy).wait_for_port(MODULE_PORT):
                 _, site = network.start(["shop"], in_cluster, modules=f"http://127.0.0.1:{MODULE_PORT}")
                 download(site, old)

@@ -52,4 +52,6 @@ def measure(bench: Any) -> Result:
         shares.add(f"{cell.megabits} Mbit/s", f"{cell.milliseconds} ms, {cell.load}", [share])
         bench.say(f"{name}: {seconds:.2f} s, {plain:.2f} s {PLAIN}, {share:.3f} of the bytes{', above the limit' * (seconds > limit(plain))}")
 
-    return run_cases({str(cell): partial(compare, cell=cell) for cell in bench.choose(CELLS, [Cell(200, 30, "busy")])}, result)
+    # On the slowest link, the rate alone decides the time, so one round trip is enough.
+    cells = [cell for cell in CELLS if bench.long or cell.megabits > 2 or cell.milliseconds == 30]
+    return run_cases({str(cell): partial(compare, cell=cell) for cell in bench.choose(cells, [Cell(200, 30, "busy")])}, result)

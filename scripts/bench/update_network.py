@@ -129,7 +129,7 @@ class Network:
                 for device in "lo", "wan":
                     run(["ip", "-n", namespace, "link", "set", device, "up"])
             with inside(self.office):
-                registry = servers.docker_registry(str(self.folder))
+                registry = servers.docker_registry(str(self.folder), address="0.0.0.0")
             self.registry, self.registry_port = registry, registry.port
         except BaseException:
             self.__exit__()

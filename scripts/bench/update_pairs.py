@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from .debian_images import version_of
+from .hosting import Image
 from .processes import Failed, run
 from .update_network import image_of
 
@@ -145,21 +146,16 @@ class Layers:
             command = [str(self.go_gzip())] if encoder == "go" else encoder.split()
             if not shutil.which(command[0]):
                 raise Failed(f"there is no program {command[0]}")
-            with tar.open("rb") as source, (self.folder / "partial").open("wb") as output:
+            with tar.open("rb") as source, (self.folder / f"partial-{os.getpid()}").open("wb") as output:
                 subprocess.run(command, stdin=source, stdout=output, check=True)
-            (self.folder / "partial").rename(path)
+            (self.folder / f"partial-{os.getpid()}").rename(path)
         return path
 
     def _skopeo(self, tar: Path, compression: str, path: Path) -> None:
         image, source, output = image_of(tar), self.folder / "dir", self.folder / "oci"
         for folder in source, output:
             shutil.rmtree(folder, ignore_errors=True)
-        source.mkdir()
-        (source / "version").write_text("Directory Transport Version: 1.1\n")
-        (source / "manifest.json").write_bytes(image.manifest)
-        for blob in image.config, *image.layers:
-            content = blob.content if isinstance(blob.content, bytes) else blob.content.read_bytes()
-            (source / blob.digest.removeprefix("sha256:")).write_bytes(content)
+        write_image_directory(image, source)
         clients = self.root / ".cache/clients"
         libraries = ":".join(str(folder) for folder in [*clients.glob("usr/lib/*-gnu"), *clients.glob("lib/*-gnu")])
         copy = [str(clients / "usr/bin/skopeo"), "--insecure-policy", "copy", "--dest-compress-format", compression]
@@ -205,6 +201,16 @@ class Layers:
             go = cache / "go" / GO_RELEASE / "bin/go"
             run([str(go), "build", "-o", str(program), f"{name}.go"], 300, cwd=self.folder, env=environment)
         return program
+
+
+def write_image_directory(image: Image, folder: Path) -> None:
+    """Writes an image in the format of skopeo's `dir:` transport."""
+    folder.mkdir()
+    (folder / "version").write_text("Directory Transport Version: 1.1\n")
+    (folder / "manifest.json").write_bytes(image.manifest)
+    for blob in image.config, *image.layers:
+        content = blob.content if isinstance(blob.content, bytes) else blob.content.read_bytes()
+        (folder / blob.digest.removeprefix("sha256:")).write_bytes(content)
 
 
 def pack(files: Path, prefix: str, time: int, path: Path) -> None:

@@ -14,6 +14,7 @@ from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
+from .baseline_cache import cached
 from .hosted_push import cpu_seconds, peak_memory
 from .processes import Failed, run
 from .results import OURS, Result
@@ -24,6 +25,7 @@ RATE = 10_000_000
 BY_URL = "edgenode, parent by URL"
 POSTGRESQL = TUNED[2]
 ENCODERS = {"uncompressed": "none", "GNU gzip": "gzip -n", "pigz": "pigz -n", "zstd": "zstd -q", "skopeo's gzip": "skopeo gzip", "skopeo's zstd": "skopeo zstd"}
+LONG_ONLY = {"uncompressed", "GNU gzip", "pigz", "ten sites", "2 Mbit/s", "link cut for 5 min", "4 GB layer"}
 # Called while the site pulls, with a function that waits until a number of bytes have crossed.
 Fault = Callable[[Network, Callable[[int], None]], None]
 
@@ -35,7 +37,7 @@ def measure(bench: Any) -> Result:
     if not bench.quick:
         cases |= {name: lambda name: updates.update(name, *updates.layers_of(POSTGRESQL, ENCODERS[name])) for name in ENCODERS}
         cases |= updates.situations()
-    return run_cases(cases, updates.result)
+    return run_cases({name: case for name, case in cases.items() if bench.long or name not in LONG_ONLY}, updates.result)
 
 
 def run_cases(cases: Mapping[str, Callable[[str], object]], result: Result) -> Result:
@@ -57,9 +59,27 @@ def children_cpu() -> float:
     return usage.ru_utime + usage.ru_stime
 
 
+def patch_with(program: str, old: Path, new: Path, folder: Path) -> list[float]:
+    """Returns the size of the patch, and the CPU seconds to compute it and to apply it."""
+    patch, output = folder / "patch", folder / "output"
+    xdelta = ["xdelta3", "-f", "-B", str(max(1 << 26, old.stat().st_size)), "-s", str(old)]
+    zstd = ["zstd", "-qf", "--long=30", f"--patch-from={old}"]
+    seconds = []
+    for words in {
+        "xdelta3": ([*xdelta, "-e", "-9", str(new), str(patch)], [*xdelta, "-d", str(patch), str(output)]),
+        "zstd": ([*zstd, "-9", str(new), "-o", str(patch)], [*zstd, "-d", str(patch), "-o", str(output)]),
+    }[program]:
+        before = children_cpu()
+        run(words, 900)
+        seconds.append(children_cpu() - before)
+    return [patch.stat().st_size, *seconds]
+
+
 class Updates:
     def __init__(self, bench: Any) -> None:
         self.bench, self.layers, self.result = bench, Layers(Path(bench.root)), Result()
+        # Whether the head office is a member of the cluster, or a parent by URL.
+        self.cluster_modes = (True, False) if bench.long else (True,)
         self.shares = self.result.table("Bytes over the link, by the layer", "share")
         self.times = self.result.table("Time, by that of the whole layer", "share")
         self.memory = self.result.table("Peak resident memory", "MB", scale=1e-6)
@@ -121,24 +141,17 @@ class Updates:
     def pair(self, name: str, pair: Pair) -> None:
         old, new = self.layers_of(pair)
         office, site = self.update(name, old, new)
-        if pair in TUNED:
+        if pair in TUNED and self.bench.long:
             self.update(name, old, new, in_cluster=False)
         old_tar, new_tar = self.layers.tars(pair)
         size = new_tar.stat().st_size
         self.speeds.add(f"{name}, computing", OURS, [size / office])
         self.speeds.add(f"{name}, applying", OURS, [size / site])
-        patch, output = Path(self.bench.folder, "patch"), Path(self.bench.folder, "output")
-        xdelta = ["xdelta3", "-f", "-B", str(max(1 << 26, old_tar.stat().st_size)), "-s", str(old_tar)]
-        zstd = ["zstd", "-qf", "--long=30", f"--patch-from={old_tar}"]
-        for way, steps in {
-            "xdelta3": ([*xdelta, "-e", "-9", str(new_tar), str(patch)], [*xdelta, "-d", str(patch), str(output)]),
-            "zstd": ([*zstd, "-9", str(new_tar), "-o", str(patch)], [*zstd, "-d", str(patch), "-o", str(output)]),
-        }.items():
-            for work, words in zip(("computing", "applying"), steps, strict=True):
-                before = children_cpu()
-                run(words, 900)
-                self.speeds.add(f"{name}, {work}", way, [size / (children_cpu() - before)])
-            self.shares.add(name, way, [patch.stat().st_size / new.stat().st_size])
+        for program in "xdelta3", "zstd":
+            length, computing, applying = cached(program, [old_tar, new_tar], partial(patch_with, program, old_tar, new_tar, Path(self.bench.folder)))
+            self.shares.add(name, program, [length / new.stat().st_size])
+            self.speeds.add(f"{name}, computing", program, [size / computing])
+            self.speeds.add(f"{name}, applying", program, [size / applying])
         if pair == POSTGRESQL:
             before = children_cpu()
             with new_tar.open("rb") as tar:
@@ -167,8 +180,8 @@ class Updates:
 
             return fault
 
-        def in_both_ways(fault: Fault) -> Callable[[str], object]:
-            return lambda name: [self.update(name, old, new, in_cluster, fault=fault) for in_cluster in (True, False)]
+        def with_fault(fault: Fault) -> Callable[[str], object]:
+            return lambda name: [self.update(name, old, new, in_cluster, fault=fault) for in_cluster in self.cluster_modes]
 
         def ten_sites(name: str) -> None:
             for count, label in (1, "one site"), (10, name):
@@ -195,9 +208,9 @@ class Updates:
         return {
             "old build on a neighbor": lambda name: self.update(name, old, new, zones=["shop", "shop"]),
             "push to the head office": lambda name: self.push(name, old, new),
-            "link cut for 8 s": in_both_ways(cut(8)),
-            "head office restarted": in_both_ways(restart(0)),
-            "site restarted": in_both_ways(restart(1)),
+            "link cut for 8 s": with_fault(cut(8)),
+            "head office restarted": with_fault(restart(0)),
+            "site restarted": with_fault(restart(1)),
             "ten sites": ten_sites,
             "2 Mbit/s": lambda name: self.update(name, old, new, rate=2_000_000),
             "first pull, metered": lambda name: self.update(name, None, new, site="[bandwidth]\nmetered = true\n"),

@@ -1,0 +1,125 @@
+"""Section `journey`: a week of releases to ten sites, beside a docker-registry pull-through cache at each site."""
+
+# mypy: allow-untyped-calls
+
+import os
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from .hosting import LAYER, Image
+from .journey_sites import Deployment, EnrolledSites, PullThroughCaches
+from .processes import Failed
+from .results import OURS, Result
+from .site_link import SiteLink
+from .update_kinds import FIXES, SERVICE
+from .update_network import Network, image_of
+from .update_pairs import HELD_OUT, Layers, write_image_directory
+
+# The layers of the image, and how many of them each release has in their new version.
+PAIRS = [FIXES[0], SERVICE, *HELD_OUT[:3]]
+UPDATED_LAYERS = (0, 2, 4, 5)
+RATE = 10_000_000
+WEEK = 7 * 24 * 3600
+REPORT_INTERVAL = 30
+OFFLINE_TIMEOUT = 60
+REGISTRY, IDEAL = "docker-registry", "ideal cache"
+
+
+def measure(bench: Any) -> Result:
+    if os.geteuid() != 0:
+        raise Failed("network namespaces need root")
+    count = bench.choose(10, 2)
+    journey = Journey(bench, count)
+    with Network(Path(bench.folder, "network")) as network, ExitStack() as cleanup:
+        links = [SiteLink(network.office, number + 1, cleanup) for number in range(2 * count)]
+        for link in links:
+            link.shape(RATE)
+        sites, caches = EnrolledSites(network, links[:count]), PullThroughCaches(network, links[count:])
+        for stop in sites.head_office.stop, sites.stop, caches.stop:
+            cleanup.callback(stop)
+        # The caches mostly wait for their links, so both deployments run at the same time.
+        with ThreadPoolExecutor(2) as pool:
+            list(pool.map(journey.run, (OURS, REGISTRY), (sites, caches)))
+    return journey.result
+
+
+class Journey:
+    def __init__(self, bench: Any, count: int) -> None:
+        self.bench, self.result = bench, Result()
+        self.traffic, self.times = self.result.table("WAN traffic", "MB", scale=1e-6), self.result.table("Time", "s")
+        self.serving = self.result.table("Sites that serve", "sites", better="more")
+        layers = Layers(Path(bench.root))
+        pairs = [[image_of(layers.compressed(tar)).layers[0] for tar in layers.tars(pair)] for pair in bench.choose(PAIRS, PAIRS[:1])]
+        old, new = zip(*pairs, strict=True)
+        releases = bench.choose(UPDATED_LAYERS, (0, 1))
+        self.images = [Path(bench.folder, f"v{number + 1}") for number in range(len(releases))]
+        for updated, folder in zip(releases, self.images, strict=True):
+            image = Image(folder.name, new[:updated] + old[updated:])
+            image.manifest = image.manifest.replace(f'"{LAYER}"'.encode(), f'"{LAYER}+gzip"'.encode())
+            write_image_directory(image, folder)
+        sizes = [sum(layer.size for layer in old), *(layer.size for layer in new)]
+        self.record(IDEAL, [count * size for size in sizes], [size * 8 / RATE for size in sizes], 0)
+
+    def record(self, name: str, traffic: list[int], seconds: list[float], idle: float) -> None:
+        for table, (first, *updates) in (self.traffic, traffic), (self.times, seconds):
+            table.add("first delivery", name, [first])
+            table.add("updates", name, [sum(updates)])
+        self.traffic.add("idle week", name, [idle])
+        self.traffic.add("updates and idle week", name, [sum(traffic[1:]) + idle])
+
+    def run(self, name: str, deployment: Deployment) -> None:
+        deployment.start()
+        traffic: list[int] = []
+        seconds = []
+        for image in self.images:
+            start = time.monotonic()
+            deployment.release(image, image.name)
+            with ThreadPoolExecutor(len(deployment.links)) as pool:
+                list(pool.map(partial(deployment.pull, image=image, tag=image.name), deployment.links))
+            seconds.append(time.monotonic() - start)
+            traffic.append(settled_traffic(deployment) - sum(traffic))
+            self.bench.say(f"{name}, {image.name}: {traffic[-1] / 1e6:.1f} MB, {seconds[-1]:.1f} s")
+        # A pull-through cache sends nothing unless a client pulls.
+        self.record(name, traffic, seconds, self.idle_rate(deployment) * WEEK if name == OURS else 0)
+        self.pull_offline(name, deployment)
+
+    def idle_rate(self, deployment: Deployment) -> float:
+        """Returns the bytes per second of all sites, after the reports about the last release."""
+        time.sleep(self.bench.choose(10, 1, long=120))
+        before, start = deployment.crossed(), time.monotonic()
+        time.sleep(self.bench.choose(2 * REPORT_INTERVAL, 1, long=20 * REPORT_INTERVAL))
+        return (deployment.crossed() - before) / (time.monotonic() - start)
+
+    def pull_offline(self, name: str, deployment: Deployment) -> None:
+        def serves(link: SiteLink) -> bool:
+            try:
+                deployment.pull(link, self.images[-1], self.images[-1].name, "new-client", OFFLINE_TIMEOUT)
+            except Failed as reason:
+                self.bench.say(f"{name}, {link.name}, link down: {reason}")
+                return False
+            return True
+
+        # An outage rarely follows a release at once, so the connections of the last release are closed first.
+        deployment.start()
+        for link in deployment.links:
+            link.unplug()
+        start = time.monotonic()
+        with ThreadPoolExecutor(len(deployment.links)) as pool:
+            served = list(pool.map(serves, deployment.links))
+        self.serving.add("link down", name, [sum(served)])
+        if all(served):
+            self.times.add("link down", name, [time.monotonic() - start])
+
+
+def settled_traffic(deployment: Deployment) -> int:
+    """Returns the bytes so far, once downloads that outlast the clients' pulls have ended."""
+    for _ in range(300):
+        before = deployment.crossed()
+        time.sleep(1)
+        if (after := deployment.crossed()) - before < 50_000:
+            return after
+    raise Failed("the links are still busy five minutes after a release")
