@@ -26,11 +26,11 @@ class FirstPush(Installed):
     def test_two_commands_on_the_node_and_two_on_a_client(self):
         edge, client = self.machine("edge", build_package(self)), Machine(self, "client")
         edge.connect(client)
-        commands = recipe("docs/tls.md", "From nothing to a push")
+        commands = recipe("docs/how-to/set-up-a-head-office.md", "Set up a head office")
         self.assertEqual(len(commands.splitlines()), 2)
         printed = edge.run(commands)
         token, pin = re.search(r"token +(\S+)", printed)[1], re.search(r"sha256//(\S+)", printed)[1]
-        settings, login, _ = recipe("docs/tls.md", "From nothing to a push", 1).splitlines()
+        settings, login, _ = recipe("docs/how-to/set-up-a-head-office.md", "Set up a head office", 1).splitlines()
         self.assertIn(settings.replace("PIN", pin), printed)
         self.assertIn("public key does not match", client.run(settings.replace("PIN", "A" * 43 + "="), check=False))
 
@@ -46,7 +46,7 @@ class FirstPush(Installed):
         self.assertNotRegex(edge.run("journalctl -u edgenode -o cat"), "(?i)warn|error|failed")
         self.assertIn("sudo edgenode doctor", edge.run("sudo -u nobody edgenode doctor", check=False))
 
-        self.assertNotIn("note", edge.run(recipe("docs/backup.md", "Back up")))
+        self.assertNotIn("note", edge.run(recipe("docs/how-to/back-up.md", "Back up a node")))
         edge.run("dpkg --purge edgenode && dpkg -i edgenode*.deb")
         edge.run("umask 077; sudo edgenode restore /srv/backup/edgenode && systemctl start edgenode")
         client.run(f"docker rmi {image} && docker pull {image}")
@@ -76,17 +76,17 @@ class Recipes(Installed):
         package = build_package(self)
         edge, second = self.machine("edge", package), self.machine("second", package)
         edge.connect(second)
-        install, create, invite, join, _ = recipe("docs/cluster.md", "One site").split("\n\n")
+        install, create, invite, join, _ = recipe("docs/how-to/create-a-cluster.md", "Create a cluster by hand").split("\n\n")
         edge.run(install + "\n" + create + "\n" + invite, "y\n")
         second.put("token", edge.get("token"))
         second.run(install + "\n" + join, "y\n")
         wait_until(lambda: "alive" in edge.run("sudo edgenode peers"), "the nodes meet")
         edge.run("sudo edgenode tls init")
         wait_until(lambda: "second.internal" in second.run("sudo edgenode tls show", check=False), "the member has a certificate")
-        self.assertIn("1 other member confirmed", edge.run(recipe("docs/cluster.md", "Rotating keys")))
+        self.assertIn("1 other member confirmed", edge.run(recipe("docs/how-to/rotate-keys.md", "Rotate a cluster's keys")))
 
         key = second.run("sudo edgenode key")
-        second.run(recipe("docs/operations.md", "Using another data directory"))
+        second.run(recipe("docs/how-to/move-the-data-directory.md", "Move the data directory"))
         self.assertEqual(second.run("sudo edgenode key"), key)
         wait_until(lambda: "alive" in second.run("sudo edgenode peers"), "the nodes meet again")
 
@@ -94,7 +94,8 @@ class Recipes(Installed):
         package = build_package(self)
         office, shop = self.machine("edge", package), self.machine("second", package)
         office.connect(shop)
-        at_office, at_shop, restart = recipe("docs/cluster.md", "A head office").replace("hq.example", "edge").split("\n\n")[:3]
+        steps = recipe("docs/how-to/connect-to-a-parent.md", "Connect to a parent by hand")
+        at_office, at_shop, restart = steps.replace("hq.example", "edge").split("\n\n")[:3]
         for machine, text in (office, at_office), (shop, at_shop):
             machine.run("apt install -y ./edgenode_*.deb && cat >>/etc/edgenode/cluster.toml\n" + restart, text + "\n")
         wait_until(lambda: "second" in office.run("sudo edgenode fleet"), "the site reports")
