@@ -188,7 +188,7 @@ package struct IdentityResponder: Responder {
     }
 
     private static func json(_ value: some Encodable) throws -> Response {
-        response(Array(try JSONEncoder().encode(value)))
+        .json(Array(try JSONEncoder().encode(value)))
     }
     private static func response(_ bytes: [UInt8]) -> Response {
         Response(status: .ok, headers: ["Cache-Control": "no-store"], body: .array(bytes))
