@@ -7,6 +7,8 @@ from pathlib import Path
 
 # Only the scenarios get these paths of older builds, because a node refuses unknown EDGENODE_* variables.
 OLDER_BUILDS = ("EDGENODE_PREVIOUS", "EDGENODE_LEGACY")
+# A Debian package, and the prefix of a `make install`, to test instead of those that the scenarios make.
+INSTALLATIONS = ("TEST_PACKAGE", "TEST_PREFIX")
 
 
 def output_lines(command: list[str], environment: dict[str, str]) -> list[str]:
@@ -36,7 +38,7 @@ class Scenarios:
         self.directory = os.path.abspath(directory)
         self.program = ["/usr/bin/python3", "-B", "-P", "-u", str(Path(__file__).with_name("scenario_worker.py"))]
         self.environment = {"PATH": "/usr/bin:/bin", "PYTHONPATH": self.directory, "EDGENODE": os.path.abspath(node)}
-        self.environment |= {name: os.path.abspath(path) for name in OLDER_BUILDS if (path := os.environ.get(name))}
+        self.environment |= {name: os.path.abspath(path) for name in OLDER_BUILDS + INSTALLATIONS if (path := os.environ.get(name))}
         if os.environ.get("EDGENODE_SOAK") == "1":
             self.environment["EDGENODE_SOAK"] = "1"
 

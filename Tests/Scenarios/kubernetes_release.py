@@ -1,4 +1,4 @@
-"""The Helm chart in a real cluster, operated with the commands of docs/kubernetes.md."""
+"""The Helm chart in a real cluster, operated with the commands of the manual."""
 
 import contextlib
 import functools
@@ -19,29 +19,35 @@ from kubernetes_images import (
 )
 from machines import recipe
 
-MANUAL = "docs/kubernetes.md"
+INSTALL = "docs/how-to/install-on-kubernetes.md", "Install on Kubernetes"
+UPGRADE = "docs/how-to/upgrade-the-chart.md", "Upgrade or roll back the chart"
+JOIN = "docs/how-to/join-kubernetes-to-a-fleet.md", "Join a Kubernetes cluster to a fleet"
 NODE_IMAGE, NEXT_IMAGE = "registry.corp.example/edgenode:0.4.0", "registry.corp.example/edgenode:next"
 PUBLIC, PRIVATE = "docker.io/shop/till:1", f"{PRIVATE_REGISTRY}/shop/payments:1"
 
 
+def build_image_archive(directory):
+    """Built outside the cluster, so the image does not have the registries' CA."""
+    return subprocess.check_output([ROOT / "packaging/build-image.py", "--fast", "--binary", PROGRAM, "--output", directory], text=True).strip()
+
+
 @functools.cache
 def node_image():
-    """Built outside the cluster, so the image does not have the registries' CA."""
     with tempfile.TemporaryDirectory(prefix="edgenode-") as directory:
-        words = [ROOT / "packaging/build-image.py", "--fast", "--binary", PROGRAM, "--output", directory]
-        return read_archive(subprocess.check_output(words, text=True).strip())
+        return read_archive(build_image_archive(directory))
 
 
-def documented(heading, prefix):
+def documented(section, prefix):
     """Returns the manual's command that starts with `prefix`."""
-    [line] = [line for line in recipe(MANUAL, heading).splitlines() if line.startswith(prefix)]
+    [line] = [line for line in recipe(*section).splitlines() if line.startswith(prefix)]
     return line
 
 
 class Release:
-    def __init__(self, cluster):
+    def __init__(self, cluster, creates_namespace=True):
         self.cluster, self.checkout = cluster, ROOT
-        cluster.run(documented("Install", "kubectl create") + "\n" + documented("Install", "kubectl label"))
+        if creates_namespace:
+            cluster.run(documented(INSTALL, "kubectl create") + "\n" + documented(INSTALL, "kubectl label"))
 
     def helm(self, command, values=None):
         self.cluster.run(f"cd {self.checkout}; {command}{' -f -' if values else ''}", json.dumps(values))
@@ -49,13 +55,13 @@ class Release:
 
     def install(self, image=None, **values):
         self.cluster.internet.push(NODE_IMAGE, image or node_image())
-        self.helm(re.sub(r"image=\S+", f"image={NODE_IMAGE}", documented("Install", "helm install")), values)
+        self.helm(re.sub(r"image=\S+", f"image={NODE_IMAGE}", documented(INSTALL, "helm install")), values)
 
     def upgrade(self, image=NODE_IMAGE, **values):
-        self.helm(documented("Upgrade and roll back", "helm upgrade").replace("IMAGE", image), values)
+        self.helm(documented(UPGRADE, "helm upgrade").replace("IMAGE", image), values)
 
     def roll_back(self, revision):
-        self.helm(documented("Upgrade and roll back", "helm rollback").replace("REVISION", str(revision)))
+        self.helm(documented(UPGRADE, "helm rollback").replace("REVISION", str(revision)))
 
     def uninstall(self):
         self.cluster.run("helm uninstall edgenode -n edgenode")
@@ -113,16 +119,16 @@ class HeadOffice:
 
     def create_join_secret(self):
         (self.cluster.directory / "site.token").write_text(json.loads(self.command("site add shop-oslo --valid 730d --json"))["token"] + "\n")
-        self.cluster.run(documented("Join a fleet", "kubectl"))
+        self.cluster.run(documented(JOIN, "kubectl"))
 
 
 class ChartScenario(unittest.TestCase):
-    def start_cluster(self, *suites):
+    def start_cluster(self, *suites, creates_namespace=True):
         self.cluster = Cluster(self.enterContext(contextlib.ExitStack()))
         # The test runner shows this only if the test fails.
         self.addCleanup(lambda: print(self.cluster.describe()))
         self.cluster.add_workers(*suites)
-        self.internet, self.workers, self.release = self.cluster.internet, self.cluster.workers, Release(self.cluster)
+        self.internet, self.workers, self.release = self.cluster.internet, self.cluster.workers, Release(self.cluster, creates_namespace)
 
     def create_pull_secret(self, name="corp", password=PASSWORD):
         self.cluster.run(f"kubectl create secret docker-registry {name} --docker-server={PRIVATE_REGISTRY} --docker-username={USER} --docker-password={password}")

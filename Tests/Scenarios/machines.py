@@ -37,6 +37,9 @@ def recipe(page, heading, index=0):
 
 
 def build_package(case, source=ROOT, program=PROGRAM):
+    """TEST_PACKAGE names a package to test instead of the current sources."""
+    if (source, program) == (ROOT, PROGRAM) and "TEST_PACKAGE" in os.environ:
+        return Path(os.environ["TEST_PACKAGE"])
     folder = case.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-"))
     words = [source / "packaging/build-deb.sh", "--binary", program, "--output", folder, "--fast", "--local"]
     return Path(subprocess.run(words, check=True, stdout=subprocess.PIPE, text=True).stdout.strip())

@@ -1,34 +1,30 @@
-"""From `helm install` through an outage to `helm uninstall`, under two real kubelets (docs/kubernetes.md)."""
+"""From `helm install` through an outage to `helm uninstall`, under two real kubelets."""
 
+from harness import ROOT
 from kubernetes_cluster import PAUSE, poll
 from kubernetes_images import application, layer_of
 from kubernetes_release import (
     NEXT_IMAGE,
     NODE_IMAGE,
     PRIVATE,
-    PUBLIC,
     ChartScenario,
+    build_image_archive,
     node_image,
 )
 from requirements import needs_kubelets, soak_only
+from tutorials import Tutorial
 
-WORKLOADS = ("till", PUBLIC, None), ("payments", PRIVATE, "corp")
+CLIENTS = ROOT / ".cache/clients/usr"
+PUBLIC = "docker.io/library/nginx:1.27"
+WORKLOADS = ("web", PUBLIC, None), ("payments", PRIVATE, "corp")
 RESET = "reject with tcp reset"
 
 
 class Journey(ChartScenario):
-    def install(self):
+    def prepare(self):
         self.workers[0].write("/etc/containerd/certs.d/docker.io/hosts.toml", '# Written by the administrator.\nserver = "https://registry-1.docker.io"\n')
         self.settings = [worker.containerd_settings() for worker in self.workers]
         self.create_pull_secret()
-        self.release.install(pullSecrets=["default/corp"])
-        self.release.wait_for_peers()
-
-    def deploy(self):
-        for workload in WORKLOADS:
-            self.assert_shared(*workload)
-        self.release.wait_until_kept(PUBLIC, PRIVATE, NODE_IMAGE, PAUSE)
-        self.assert_healthy()
 
     def remove_images(self):
         """containerd keeps the layers of existing containers, so the pods are stopped first."""
@@ -49,8 +45,7 @@ class Journey(ChartScenario):
         for name, image, _ in WORKLOADS:
             self.assert_runs(name, image)
 
-    def uninstall(self):
-        self.release.uninstall()
+    def assert_restored(self):
         self.assertEqual([worker.containerd_settings() for worker in self.workers], self.settings)
         for worker in self.workers:
             self.assertEqual(worker.run("find /var/lib/edgenode -name 'root.key*'"), "")
@@ -58,20 +53,71 @@ class Journey(ChartScenario):
 
 @needs_kubelets
 class Short(Journey):
+    """Follows docs/tutorials/kubernetes.md, and adds a private image and a power cut."""
+
+    def on_workers(self, commands):
+        return "".join(worker.run('sudo() { "$@"; }\n' + commands) for worker in self.workers)
+
+    def push_node_image(self, tutorial):
+        build_image_archive(self.cluster.directory / "dist")
+        (self.cluster.directory / "packaging").symlink_to(ROOT / "packaging")
+        self.cluster.control.write("/etc/containers/policy.json", '{"default": [{"type": "insecureAcceptAnything"}]}')
+
+        def with_skopeo(commands):
+            return self.cluster.run(f"export PATH=$PATH:{CLIENTS}/bin LD_LIBRARY_PATH=$(echo {CLIENTS}/{{,../}}lib/*-linux-gnu | tr ' ' :)\n{commands}")
+
+        tutorial.run(with_skopeo, "Push the edgenode image")
+        self.internet.digests[NODE_IMAGE] = with_skopeo(f"skopeo inspect -f '{{{{.Digest}}}}' docker://{NODE_IMAGE}").strip()
+
     def test_pods_start_after_a_power_cut_during_an_outage(self):
-        self.start_cluster("trixie", "trixie")
-        self.install()
-        self.deploy()
+        self.start_cluster("trixie", "trixie", creates_namespace=False)
+        self.prepare()
+        tutorial, shell = Tutorial("kubernetes"), self.cluster.run
+        self.push_node_image(tutorial)
+        tutorial.run(shell, "Install the chart")
+        self.release.wait_for_peers()
+        tutorial.run(shell, "Install the chart", 1)
+
+        image = self.internet.push(PUBLIC, application(PUBLIC))
+        tutorial.run(shell, "Deploy an application")
+        self.assertEqual(self.internet.copies_sent(image), 1)
+        self.assert_shared("payments", PRIVATE, "corp")
+        self.release.wait_until_kept(PUBLIC, PRIVATE, NODE_IMAGE, PAUSE)
+        tutorial.run(shell, "Check that the images are stored")
+        self.assert_healthy()
+
         self.cluster.cut_wan(RESET)
         self.remove_images()
         self.power_cycle()
         self.assert_refused("anonymous", PRIVATE)
-        self.uninstall()
+
+        # The tutorial's firewall rules would not survive the power cut, so they take over from the router here.
+        tutorial.run(self.on_workers, "Restart the pods during an outage")
+        self.cluster.restore_wan()
+        for worker in self.workers:
+            self.assertIn("refused", worker.attempt(": </dev/tcp/registry-1.docker.io/443").stderr)
+        tutorial.run(shell, "Restart the pods during an outage", 1)
+
+        tutorial.run(shell, "Clean up")
+        self.assert_restored()
+        tutorial.run(self.on_workers, "Clean up", 1)
+        tutorial.assert_finished()
 
 
 @soak_only
 @needs_kubelets
 class Full(Journey):
+    def install(self):
+        self.prepare()
+        self.release.install(pullSecrets=["default/corp"])
+        self.release.wait_for_peers()
+
+    def deploy(self):
+        for workload in WORKLOADS:
+            self.assert_shared(*workload)
+        self.release.wait_until_kept(PUBLIC, PRIVATE, NODE_IMAGE, PAUSE)
+        self.assert_healthy()
+
     def push_the_same_tag_again(self):
         reference = "registry.corp.example/shop/kiosk:latest"
         self.assert_shared("kiosk", reference)
@@ -121,4 +167,5 @@ class Full(Journey):
         self.power_cycle()
         self.check_private_images()
         self.upgrade_and_roll_back()
-        self.uninstall()
+        self.release.uninstall()
+        self.assert_restored()

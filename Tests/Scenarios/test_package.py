@@ -1,11 +1,13 @@
 """The recipes of the manual, as they are written, on an installed package."""
 
+import os
 import re
 import subprocess
 import tempfile
 import unittest
 from pathlib import Path
 
+from first_cache import follow_first_cache
 from harness import PROGRAM, ROOT, wait_until
 from machines import Machine, build_package, recipe
 from requirements import LEGACY, needs_root, needs_tools, soak_only
@@ -14,7 +16,7 @@ BASELINE = "f94722c8"
 
 
 @needs_root
-@needs_tools("systemd-root/.stamp")
+@needs_tools("systemd-root/.stamp", "clients/usr/bin/docker-registry")
 class Installed(unittest.TestCase):
     def machine(self, name, package):
         machine = Machine(self, name)
@@ -23,8 +25,10 @@ class Installed(unittest.TestCase):
 
 
 class FirstPush(Installed):
-    def test_two_commands_on_the_node_and_two_on_a_client(self):
+    def test_first_tutorial_then_setup_push_and_restore(self):
         edge, client = self.machine("edge", build_package(self)), Machine(self, "client")
+        edge.run("sudo apt install -y ./edgenode_*.deb")
+        follow_first_cache(self, edge)
         edge.connect(client)
         commands = recipe("docs/how-to/set-up-a-head-office.md", "Set up a head office")
         self.assertEqual(len(commands.splitlines()), 2)
@@ -53,6 +57,28 @@ class FirstPush(Installed):
 
         client.run("curl -fsS https://edge.corp.example:4890/client-config/uninstall | sudo sh")
         self.assertIn("certificate", client.run("curl -fsS https://edge.corp.example:4890/readyz", check=False))
+
+
+class MakeInstall(Installed):
+    def make_install(self, machine):
+        """Installs from a copy of the checkout whose build step yields the binary under test, and deletes the copy."""
+        machine.put("checkout.tar", subprocess.check_output("tar -c Makefile *.md *.toml docs packaging scripts -C /usr/bin make", shell=True, cwd=ROOT))
+        machine.put("program", Path(PROGRAM).read_bytes())
+        machine.run("""
+            chmod +x program; mkdir checkout; tar -xf checkout.tar -C checkout
+            : >checkout/scripts/setup.sh; echo 'echo /tmp/program' >checkout/packaging/build-program.sh
+            checkout/make -C checkout install
+            rm -r checkout program""")
+
+    def test_first_tutorial_works_without_the_checkout(self):
+        """TEST_PREFIX names the prefix of an existing installation to test instead."""
+        machine = Machine(self, "edge")
+        if prefix := os.environ.get("TEST_PREFIX"):
+            machine.put("prefix.tar", subprocess.check_output(["tar", "-cC", prefix, "bin", "share"]))
+            machine.run("tar -xf prefix.tar -C /usr/local")
+        else:
+            self.make_install(machine)
+        follow_first_cache(self, machine, has_service=not prefix)
 
 
 @soak_only
