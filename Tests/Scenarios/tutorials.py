@@ -8,9 +8,8 @@ BLOCK = re.compile(r"(?ms)^```sh\n(.*?)^```\n(?:\n```text\n(.*?)^```)?")
 
 
 def normalized(text):
-    """Ignores alignment, numbers with their units, and the plural after a number."""
-    text = re.sub(r"(?<![\w:.])\d+(\.\d+)?( ?([KMG]iB|B|ms|s)\b)?(?![\w.])", "0", re.sub(r"[ \t]+", " ", text))
-    return re.sub(r"(0 [a-z]+)s\b", r"\1", text)
+    """Ignores alignment, and numbers with their units."""
+    return re.sub(r"(?<![\w:.])\d+(\.\d+)?( ?([KMG]iB|B|ms|s)\b)?(?![\w.])", "0", re.sub(r"[ \t]+", " ", text))
 
 
 def missing_lines(shown, output):
