@@ -13,9 +13,9 @@ extension VulnDBSettings: KeyedSection {
     }
 
     init(_ section: SectionReader) {
-        let unused = ["url", "refresh", "max_age"].first(where: section.has)
         self.init()
         read(section)
+        let unused = ["url", "refresh", "max_age"].first(where: section.has)
         if !enabled, let unused { section.warn(unused, "has no effect without vulndb.enabled = true") }
     }
 }

@@ -41,6 +41,11 @@ class Configuration(Scenario):
         node.stop()
         self.assertEqual(node.command("status", check=False).returncode, 78)
 
+    def test_vulndb_settings_without_effect_are_reported(self):
+        node = self.node()
+        node.configure('[vulndb]\nrefresh = "1h"\n')
+        self.assertIn("vulndb.refresh: has no effect", node.command("config", "check").stderr)
+
     def test_setup_keeps_explicit_settings(self):
         node = self.node()
         del node.environment["EDGENODE_NODE_LISTEN"]
