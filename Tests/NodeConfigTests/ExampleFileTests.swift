@@ -34,6 +34,28 @@ struct ExampleFileTests {
         #expect(example.configuration == nothing.configuration)
     }
 
+    /// Checks the lines of the form `#key = example  # default: value`.
+    @Test func statedDefaultsEqualOmittedKeys() {
+        let lines = Self.complete.components(separatedBy: "\n")
+        func parse(replacing index: Int, with line: String) -> NodeConfiguration? {
+            var changed = lines
+            changed[index] = line
+            let text = changed.joined(separator: "\n")
+            return try? NodeConfiguration.parse(text, environment: Self.environment).configuration
+        }
+        var compared = 0
+        for (index, line) in lines.enumerated() {
+            let parts = line.components(separatedBy: "  # default: ")
+            guard parts.count == 2, !["unset", "see description"].contains(parts[1]) else { continue }
+            let omitted = parse(replacing: index, with: "")
+            let stated = parse(replacing: index, with: "\(line.prefix { $0 != " " }) = \(parts[1])")
+            #expect(stated == omitted, "\(line)")
+            // Other keys of the example rule out the defaults of a few keys.
+            if omitted != nil { compared += 1 }
+        }
+        #expect(compared > 25)
+    }
+
     @Test func listsExactlyTheSupportedKeys() throws {
         // Parsing proves that nothing else is mentioned: unknown keys are errors.
         let keys = try NodeConfiguration.parse(Self.complete, environment: Self.environment).keys
