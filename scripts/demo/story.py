@@ -95,7 +95,8 @@ class Story:
             print(f"\nThe head office's page was at http://127.0.0.1:{self.office_port}/")
             print("Run make demo on a terminal to keep the nodes running and open the page.")
             return
-        print("\nThe head office's page shows the shop and the rollout. The address includes the login:")
+        print("\nThe head office's page shows the rollout, and reports the shop as offline because its link is still cut.")
+        print("The address includes the login:")
         print(f"    http://admin:{self.admin_token}@127.0.0.1:{self.office_port}/")
         print("Press Enter to stop the nodes and delete their data.")
         sys.stdin.readline()
