@@ -112,7 +112,7 @@ def measure(bench):
     total = sum(sizes)
     result.notes.append(f"The {count} blobs have 1 to {largest} MB and total {total / 1e9:.1f} GB.")
     try:
-        with memory.limited(total // 3, started.values()):
+        with memory.limited(bench.choose(total // 3, 500_000_000), started.values()):
             compared.run(f"{count} blobs, memory for a third", started, blobs, 3)
     except Failed as reason:
         result.missing.append(f"less memory: {reason}")
