@@ -85,10 +85,11 @@ def transfers(bench: Any, result: Result, site: Servers) -> None:
     writers = {OURS: site.node("writer", "images"), REGISTRY: site.registry(False)}
     readers = {OURS: site.node("reader", "images"), REGISTRY: writers[REGISTRY], REDIRECTING: site.registry(True)}
     everything, table = [site.minio, *writers.values(), *readers.values()], result.table("Time", "s")
+    used = result.table("CPU time", "s")
     for shape, shares in SHAPES.items():
         bench.say(f"{size // 10**6} MB in {shape}")
         images = []
-        for number in range(bench.choose(5, 1)):
+        for number in range(bench.choose(3, 1)):
             blobs = [(content.blob(size * share // 100), size * share // 100) for share in shares]
             images.append(Image(str(number), [Blob(f"sha256:{name}", length, Path(content.blob_file(name))) for name, length in blobs]))
         for case, programs, transfer in ("push", writers, push_in_parallel), ("cold pull", readers, pull):
@@ -97,12 +98,21 @@ def transfers(bench: Any, result: Result, site: Servers) -> None:
                 cpu.wait_until_calm(everything, bench.choose(10, 1))
                 os.sync()
                 machine.take_memory(size * 6)
-                start = time.perf_counter()
+                # This process counts the CPU time of its clients once they have exited.
+                server, others = programs[name].tree(), [os.getpid(), *site.minio.tree()]
+                server_before, total_before, start = cpu.seconds_of(server), cpu.seconds_of(server + others), time.perf_counter()
                 transfer(programs[name].port, images[number], f"{len(images[number].layers)}-{number}")
-                return {"wall": time.perf_counter() - start}
+                return {
+                    "wall": time.perf_counter() - start,
+                    "server": cpu.seconds_of(server) - server_before,
+                    "total": cpu.seconds_of(server + others) - total_before,
+                }
 
             for name, found in alternate(list(programs), len(images), one).items():
                 table.add(f"{case}, {shape}", name, found["wall"])
+                if name != REDIRECTING:
+                    used.add(f"{case}, {shape}", name, found["server"])
+                    used.add(f"{case}, {shape}, with MinIO and the client", name, found["total"])
         last = images[-1].layers[-1]
         check(readers[OURS].port, f"/v2/bench/app/blobs/{last.digest}", last.size, last.digest.removeprefix("sha256:"))
     for program in everything[1:]:
@@ -118,14 +128,14 @@ def hits(bench: Any, result: Result, site: Servers) -> None:
                 client.push(image, str(number))
     paths = [f"/v2/bench/app/blobs/{layer.digest}" for image in images for layer in image.layers]
     paths += [f"/v2/bench/app/manifests/{number}" for number in range(len(images))]
-    Comparison(bench, result).run("hits", nodes, load.listed(str(site.folder), "paths", paths))
+    Comparison(bench, result, rounds=3).run("hits", nodes, load.listed(str(site.folder), "paths", paths))
     for node in nodes.values():
         node.stop()
 
 
 def memory(bench: Any, result: Result, site: Servers) -> None:
     table = result.table("Peak memory", "MB", scale=1e-6)
-    for name, size in {"1 GB": bench.choose(10**9, 10**7), "10 GB": bench.choose(10**10, 10**8)}.items():
+    for name, size in bench.choose({"1 GB": 10**9}, {"1 GB": 10**7}, long={"1 GB": 10**9, "10 GB": 10**10}).items():
         bench.say(f"a layer of {name}")
         file = site.folder / "layer"
         with file.open("w+b") as layer:

@@ -12,6 +12,7 @@ import time
 from . import cpu, load, servers
 from .client import Stream, check, get
 from .content import Content
+from .generated_store import add_go_mods, go_mod
 from .hosted_push import peak_memory
 from .processes import Failed, Program
 from .results import OURS, Result
@@ -62,29 +63,57 @@ def measure(bench):
     latency = result.table("Latency of a hit", "ms", scale=1e3)
     filling = result.table("Objects taken in per second", "1/s", better="more")
     used = result.table("CPU per request", "µs", scale=1e6)
-    for count in bench.choose((100_000, 1_000_000), (5_000,)):
+    recovery = result.table("CPU time after kill -9", "s")
+    counts = bench.choose((100_000, 1_000_000), (5_000,))
+    for count in counts:
         bench.say(f"{count:,} objects")
-        many_objects(bench, count, start_up, memory, index, latency, filling, used)
+        many_objects(bench, count, count == counts[-1], start_up, memory, index, latency, filling, used, recovery)
     bench.say("connections and stalled misses")
     busy(bench, memory, latency)
     return result
 
 
-def many_objects(bench, count, start_up, memory, index, latency, filling, used):
+def cpu_until_idle(node):
+    """CPU seconds from the start of the process until its background work, including one complete scrub, has ended."""
+    # The work begins five seconds after the start.
+    time.sleep(6)
+    for _ in range(300):
+        before = cpu.seconds_of(node.tree())
+        time.sleep(4)
+        if cpu.seconds_of(node.tree()) - before < 0.035 and not cpu.is_at_work(node.tree()):
+            return cpu.seconds_of(node.tree())
+    raise Failed("the node is still busy 20 minutes after a crash")
+
+
+def many_objects(bench, count, is_largest, start_up, memory, index, latency, filling, used, recovery):
     case = f"{count:,} objects"
     folder = f"{bench.folder}/scale-{count}"
     content = Content(f"{folder}/up")
-    paths = content.mods(count)
+    paths = [f"/bench.test/many/m{number // 100}/@v/v1.{number % 100}.0.mod" for number in range(count)]
+    random.Random(count).shuffle(paths)
+    fetched = bench.choose(5000, 1000)
+    # The upstream lacks the other files, so a request fails if the node does not accept a generated object.
+    for path in paths[:100_000 if is_largest else fetched + 1]:
+        servers.write(f"{content.folder}/mod{path}", go_mod(path).decode())
     listed = load.listed(folder, "paths", paths)
     # The load reads its list anew each time.
     some = load.listed(folder, "some-paths", paths[:100_000])
     files = servers.nginx(f"{folder}/nginx", f"root {content.folder}/mod;")
     node = servers.node(f"{folder}/node", files.port)
+    check(node.port, paths[fetched], 1000)
+    node.stop(patience=40)
+    add_go_mods(f"{folder}/node/data/store", paths[fetched + 1:])
+    os.sync()
+    node, _ = ready_after(node)
     begin = time.perf_counter()
-    load.fill(node.port, listed, folder)
-    filling.add(case, OURS, [count / (time.perf_counter() - begin)])
+    load.fill(node.port, load.listed(folder, "fetched-paths", paths[:fetched]), folder)
+    filling.add(case, OURS, [fetched / (time.perf_counter() - begin)])
+    if is_largest:
+        node.stop(signal.SIGKILL)
+        node, _ = ready_after(node)
+        recovery.add(case, OURS, [cpu_until_idle(node)])
     starts, resident = [], []
-    for _ in range(bench.choose(5, 3)):
+    for _ in range(3):
         node.stop(patience=40)
         node, seconds = ready_after(node)
         starts.append(seconds)
@@ -100,7 +129,7 @@ def many_objects(bench, count, start_up, memory, index, latency, filling, used):
     start_up.add(f"{case}, after kill -9", OURS, crashes)
     memory.add(case, OURS, resident)
     check(node.port, paths[0], 1000)
-    found = [latencies(node.port, paths, bench.choose(4000, 1000)) for _ in range(bench.choose(5, 2))]
+    found = [latencies(node.port, paths, bench.choose(4000, 1000)) for _ in range(bench.choose(3, 2))]
     latency.add(f"{case}, median", OURS, [statistics.median(one) for one in found])
     latency.add(f"{case}, 99 %", OURS, [percentile(one, 0.99) for one in found])
     latency.add(f"{case}, 1,000 connections, beside misses, 99 %", OURS, beside_misses(bench, node, content, paths))
@@ -108,16 +137,20 @@ def many_objects(bench, count, start_up, memory, index, latency, filling, used):
     def one(name, round_):
         server = {OURS: node, "nginx, files": files}[name]
         with cpu.Meter(server) as meter:
-            found = load.wrk(server.port, some, 64, bench.choose(3, 1), folder, seed=round_ + 1)
+            found = load.wrk(server.port, some, 64, bench.choose(2, 1), folder, seed=round_ + 1)
         return {"cpu": meter.seconds / found["requests"]}
 
-    for name, samples in alternate([OURS, "nginx, files"], bench.choose(5, 1), one).items():
-        used.add(case, name, samples["cpu"])
+    if is_largest:
+        for name, samples in alternate([OURS, "nginx, files"], bench.choose(3, 1), one).items():
+            used.add(case, name, samples["cpu"])
+    else:
+        load.wrk(node.port, some, 64, 6, folder)
     memory.add(f"{case}, after many hits", OURS, [cpu.resident_of(node.tree())])
-    # Long enough for all names to be loaded, and for the access times to be written at least once.
-    load.wrk(node.port, listed, 64, bench.choose(70, 1), folder)
-    memory.add(f"{case}, under sustained hits", OURS, [cpu.resident_of(node.tree())])
-    memory.add(f"{case}, peak", OURS, [peak_memory([node])])
+    if is_largest:
+        # Long enough for all names to be loaded, and for the access times to be written at least once.
+        load.wrk(node.port, listed, 64, bench.choose(70, 1), folder)
+        memory.add(f"{case}, under sustained hits", OURS, [cpu.resident_of(node.tree())])
+        memory.add(f"{case}, peak", OURS, [peak_memory([node])])
     node.stop(patience=60)
     files.stop()
     index.add(case, OURS, [os.path.getsize(f"{folder}/node/data/store/index.sqlite") / count])
@@ -152,7 +185,7 @@ def beside_misses(bench, node, content, paths):
     for thread in threads:
         thread.start()
     found = []
-    for _ in range(bench.choose(5, 1)):
+    for _ in range(bench.choose(3, 1)):
         times = []
         for stream in random.choices(streams, k=4000):
             begin = time.perf_counter()
@@ -180,7 +213,7 @@ def busy(bench, memory, latency):
     path = content.mod(1000)
     check(node.port, path, 1000)
     memory.add("idle", OURS, [cpu.resident_of(node.tree())])
-    calm = [latencies(node.port, [path], 1000) for _ in range(bench.choose(5, 2))]
+    calm = [latencies(node.port, [path], 1000) for _ in range(bench.choose(3, 2))]
     latency.add("one .mod, 99 %", OURS, [percentile(one, 0.99) for one in calm])
     streams = [Stream(node.port) for _ in range(1000)]
     for stream in streams:
@@ -193,7 +226,7 @@ def busy(bench, memory, latency):
     for miss in misses:
         miss.start()
     time.sleep(1)
-    beside = [latencies(node.port, [path], 1000) for _ in range(bench.choose(5, 2))]
+    beside = [latencies(node.port, [path], 1000) for _ in range(bench.choose(3, 2))]
     latency.add(f"one .mod beside {MISSES} stalled misses, 99 %", OURS, [percentile(one, 0.99) for one in beside])
     latency.add(f"one .mod beside {MISSES} stalled misses, longest", OURS, [max(one) for one in beside])
     node.stop()
