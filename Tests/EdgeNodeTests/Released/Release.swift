@@ -21,7 +21,10 @@ struct Release: Sendable, CustomTestStringConvertible {
     static let v030 = Release(
         name: "0.3.0", founderData: "first",
         founderKey: "edgenode-ed25519:KLsP8nDE5XZ8UnheETK55Q_iKBpMQ0ZilIX8CumFzQA")
-    static let all = [v48882de, vf94722c8, v030]
+    static let v040 = Release(
+        name: "0.4.0", founderData: "first",
+        founderKey: "edgenode-ed25519:C7ZMKo2fEvwaxa31zNAWN_BiUpfH2L3D_LLs-Ukmf0Q")
+    static let all = [v48882de, vf94722c8, v030, v040]
 
     var folder: String { "\(PackagingTests.root)/Tests/Data/releases/\(name)" }
     var testDescription: String { name }

@@ -25,6 +25,10 @@ struct ReleasedStoreTests {
     ]
     private static let rolloutPin =
         "oci/site/team/app@sha256:eb8516d90e5f81ae562b991e2f8b8a8b0a8edef700f4316921d8e1a421002938"
+    private static let hostedPins: Set = [
+        "oci/site/team/app:latest",
+        "oci/site/team/app@sha256:d4caeb07f0acee09217fd4707082cc905f855e90ffc4530638e9e34c46b5013b",
+    ]
     private static let withoutCatalog = [
         Store(release: .v48882de, name: "closed", pins: pins),
         Store(release: .v48882de, name: "killed", pins: pins.union(["go/example.com/late@*"])),
@@ -38,6 +42,8 @@ struct ReleasedStoreTests {
             Store(
                 release: .v030, name: "first", pins: ["oci/registry.sample.test/library/base:1", rolloutPin]),
             Store(release: .v030, name: "second", pins: [rolloutPin]),
+            Store(release: .v040, name: "first", pins: hostedPins.union(["oci/registry.sample.test/library/base:1"])),
+            Store(release: .v040, name: "second", pins: hostedPins),
         ] + (6...9).map { Store(release: .vf94722c8, name: "schema\($0)", schema: $0) }
 
     /// The release of the bundle, the inventory and the interrupted download.

@@ -18,7 +18,7 @@ struct Surface {
         """
         Users and scripts rely on this since release \(release.name). Keep it working beside its replacement (keys: \
         an alias). Only if that is impossible, remove the line from Tests/Data/releases/\(release.name)/surface.txt \
-        and describe the upgrade step in docs/operations.md, "Upgrade".
+        and describe the upgrade step in CHANGELOG.md.
         """
     }
 

@@ -76,7 +76,7 @@ struct SurfaceTests {
         #expect(released.missing(in: today).isEmpty, "\(Surface(release).advice)")
     }
 
-    @Test(arguments: [Release.vf94722c8, .v030])
+    @Test(arguments: [Release.vf94722c8, .v030, .v040])
     func keepsRoutesMetricsAndJSONFields(release: Release) async throws {
         let surface = Surface(release)
         let site = try await ReleasedSite(release, release.founderData)
