@@ -42,7 +42,9 @@ struct ReleasedStoreTests {
             Store(
                 release: .v030, name: "first", pins: ["oci/registry.sample.test/library/base:1", rolloutPin]),
             Store(release: .v030, name: "second", pins: [rolloutPin]),
-            Store(release: .v040, name: "first", pins: hostedPins.union(["oci/registry.sample.test/library/base:1"])),
+            Store(
+                release: .v040, name: "first",
+                pins: hostedPins.union(["oci/registry.sample.test/library/base:1"])),
             Store(release: .v040, name: "second", pins: hostedPins),
         ] + (6...9).map { Store(release: .vf94722c8, name: "schema\($0)", schema: $0) }
 
