@@ -8,7 +8,7 @@ options ?=
 repository ?=
 tag ?=
 
-.PHONY: help demo run check test soak bench format lint lint-scripts lint-swift build install deb image chart \
+.PHONY: help demo run check test soak bench docs format lint lint-scripts lint-swift build install deb image chart \
 	multiarch-image push-image checksums check-tag clean
 
 help: ## Show this list
@@ -32,6 +32,10 @@ soak: ## Run all tests including the long ones and those beside an older node, t
 
 bench: ## Compare edgenode with nginx, Varnish, docker-registry and others (sections="hot-small cluster", quick=1, long=1)
 	@scripts/bench.sh $(if $(quick),--quick) $(if $(long),--long) $(sections)
+
+docs: ## Regenerate the command, configuration and metrics references (EDGENODE=PROGRAM skips the build)
+	@[ -n '$(EDGENODE)' ] || $(MAKE) --no-print-directory build
+	@python3 -B scripts/generate_reference.py '$(or $(EDGENODE),.build/release/edgenode)'
 
 format: ## Format the Swift sources
 	swift format format --in-place --parallel --recursive Package.swift Sources Tests Fuzz/Package.swift Fuzz/Sources/Fuzz* scripts/*.swift

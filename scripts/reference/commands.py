@@ -1,0 +1,90 @@
+"""The command reference, from the output of `edgenode --experimental-dump-help`."""
+
+import re
+import sys
+import textwrap
+from collections.abc import Iterator
+from typing import Any
+
+from .markdown import code_block, link, prose, table, title
+
+Info = dict[str, Any]
+
+
+def spellings(argument: Info) -> list[str]:
+    value = f"<{argument['valueName']}>"
+    if argument["kind"] == "positional":
+        return [value + (" ..." if argument["isRepeating"] else "")]
+    names = sorted((("--" if name["kind"] == "long" else "-") + name["name"] for name in argument["names"]), key=len)
+    return names if argument["kind"] == "flag" else [f"{name} {value}" for name in names]
+
+
+def description(command: str, argument: Info) -> str:
+    if not argument.get("abstract"):
+        sys.exit(f"`{command} {spellings(argument)[0]}` has no help text; add one")
+    text = prose(f"{argument['abstract']} {argument.get('discussion', '')}".strip())
+    if argument.get("defaultValue") and argument["kind"] != "flag":
+        text += f" Default: `{argument['defaultValue']}`."
+    return text
+
+
+def usage(name: str, arguments: list[Info]) -> str:
+    words = [name]
+    if any(argument["isOptional"] and argument["kind"] != "positional" for argument in arguments):
+        words.append("[options]")
+    for argument in arguments:
+        if not argument["isOptional"]:
+            words.append(spellings(argument)[-1])
+        elif argument["kind"] == "positional":
+            words.append(f"[{spellings(argument)[0]}]")
+    return " ".join(words)
+
+
+def section(command: Info, parent: str = "edgenode") -> Iterator[str]:
+    name = f"{parent} {command['commandName']}"
+    subcommands = [child for child in command.get("subcommands", []) if child["shouldDisplay"]]
+    arguments = [
+        argument for argument in command["arguments"]
+        if argument["shouldDisplay"] and spellings(argument)[-1] not in ("--help", "--version")
+    ]
+    discussion, *examples = re.split(r"(?m)^EXAMPLES?\n", command.get("discussion", ""))
+    yield f"#{'#' * len(name.split())} {name}"
+    yield prose(command["abstract"])
+    if subcommands:
+        yield table(["subcommand", "purpose"], (
+            [link(f"{name} {child['commandName']}"), prose(child["abstract"])] for child in subcommands))
+    else:
+        yield code_block(usage(name, arguments))
+    if default := command.get("defaultSubcommand"):
+        yield f"The default subcommand is `{default}`."
+    yield prose(discussion.strip())
+    yield table(["argument", "description"], (
+        [", ".join(f"`{word}`" for word in spellings(argument)), description(name, argument)] for argument in arguments))
+    for example in examples:
+        yield "Examples:" if "\n" in example else "Example:"
+        # A remark follows its command after several spaces. As a comment, it can be pasted into a shell.
+        yield code_block(re.sub(r"(?<=\S) {2,}(?=\w)", "  # ", textwrap.dedent(example)))
+    for child in subcommands:
+        yield from section(child, name)
+
+
+def page(root: Info, groups: list[Info]) -> list[str]:
+    commands = {command["commandName"]: command for command in root["subcommands"] if command["shouldDisplay"]}
+    if ungrouped := commands.keys() - {name for group in groups for name in group["commands"]} - {"help"}:
+        sys.exit(f"add these commands to CommandIndex.groups: {', '.join(sorted(ungrouped))}")
+    blocks = [
+        title("Commands", "the help texts in Sources/EdgeNode/Commands"),
+        (
+            "`edgenode help` lists the common commands, `edgenode help all` lists all of them, and `edgenode help COMMAND` "
+            "describes one. Every command accepts `--help` (`-h`) and `--version`. `man edgenode` lists the exit statuses."
+        ),
+        prose(root["discussion"]),
+        table(["task", "commands"], (
+            [link(group["title"]), ", ".join(f"[{name}](#edgenode-{name})" for name in group["commands"])]
+            for group in groups)),
+    ]
+    for group in groups:
+        blocks.append(f"## {group['title']}")
+        for name in group["commands"]:
+            blocks += section(commands[name])
+    return blocks
