@@ -45,7 +45,7 @@ def version_of(package):
 
 
 def status(machine):
-    return json.loads(machine.run("sudo edgenode status --json"))
+    return json.loads(machine.run("sudo -u edgenode edgenode status --json"))
 
 
 @needs_previous
@@ -101,12 +101,12 @@ class FleetUpgrade(unittest.TestCase):
         site = self.machine("shop-bergen", ShopNetwork(self, self.wan))
         site.run("install -m 640 -g edgenode /dev/stdin /etc/edgenode/hq.token", self.site_token)
         site.run(self.trust_command)
-        site.run(CONFIGURE, URL_SITE_SETTINGS % self.office.run("sudo edgenode key").split()[0] + SITE_RULE)
+        site.run(CONFIGURE, URL_SITE_SETTINGS % self.office.run("sudo -u edgenode edgenode key").split()[0] + SITE_RULE)
         site.run("sudo systemctl enable --now edgenode")
         return site
 
     def fleet(self):
-        sites = json.loads(self.office.run("sudo edgenode fleet --json"))["sites"]
+        sites = json.loads(self.office.run("sudo -u edgenode edgenode fleet --json"))["sites"]
         return [site for site in sites if site["name"].startswith("shop-")]
 
     def release(self):
@@ -118,8 +118,8 @@ class FleetUpgrade(unittest.TestCase):
             echo {version} >version
             tar -c version /usr/bin/bash /usr/bin/perl | docker import - {image}
             docker push {image}
-            sudo edgenode rollout create till --from site/till:{version} --to 'shop-*'
-            sudo edgenode rollout wait till --timeout 3m""")
+            sudo -u edgenode edgenode rollout create till --from site/till:{version} --to 'shop-*'
+            sudo -u edgenode edgenode rollout wait till --timeout 3m""")
         self.image_ids[version] = self.office.run(f"docker inspect -f '{{{{.Id}}}}' {image}").strip()
         if version > 1:
             for site, old in zip(self.sites, before, strict=True):
@@ -128,7 +128,7 @@ class FleetUpgrade(unittest.TestCase):
                 self.assertLess(new["delta_bytes"] - old["delta_bytes"], 0.05 * (new["layer_bytes"] - old["layer_bytes"]))
 
     def upgrade(self, machine):
-        facts = "sudo edgenode key; find /etc/edgenode -type f | sort | xargs sha256sum"
+        facts = "sudo -u edgenode edgenode key; find /etc/edgenode -type f | sort | xargs sha256sum"
         before = machine.run(facts)
         machine.put(self.new.name, self.new.read_bytes())
         machine.run(recipe(PAGE, "Upgrade a node"))
@@ -144,11 +144,14 @@ class FleetUpgrade(unittest.TestCase):
             self.upgrade(machine)
 
         def versions():
-            return [node["version"] for site in self.fleet() for node in site["nodes"]]
+            return [node.get("health", {}).get("version") for site in self.fleet() for node in site["nodes"]]
 
         wait_until(lambda: versions() == [version_of(self.new)] * 2, "the sites report the new version")
         self.office.run(recipe(PAGE, "Upgrade a head office and its sites"))
-        self.assertIn("shop-oslo.internal", self.office.run(recipe(PAGE, "After an upgrade from 0.3.0")))
+        self.assertIn("adopted 2 sites", self.office.run(recipe(PAGE, "After an upgrade from 0.3.0")))
+        if self.office in second:
+            self.sites[0].run(recipe(PAGE, "After an upgrade from 0.3.0", 1))
+        wait_until(lambda: "inherited  shop-oslo.internal" in self.office.run("sudo edgenode tls grants"), "the member keeps its name")
         self.release()
         self.assertEqual([site["state"] for site in self.fleet()], ["ok", "ok"], self.fleet())
         self.assertIn("401", self.office.run(f"curl -fsS https://{OFFICE}/v2/site/till/manifests/1", check=False))
