@@ -88,8 +88,8 @@ class Journey:
         self.pull_offline(name, deployment)
 
     def idle_rate(self, deployment: Deployment) -> float:
-        """Returns the bytes per second of all sites, after the reports about the last release."""
-        time.sleep(self.bench.choose(10, 1, long=120))
+        """Returns the bytes per second of all sites, once the spare connections of the last release have closed."""
+        time.sleep(self.bench.choose(70, 1))
         before, start = deployment.crossed(), time.monotonic()
         time.sleep(self.bench.choose(2 * REPORT_INTERVAL, 1, long=20 * REPORT_INTERVAL))
         return (deployment.crossed() - before) / (time.monotonic() - start)
