@@ -87,7 +87,7 @@ let package = Package(
         .target(name: "CClientScripts", exclude: ["scripts"]),
         .target(name: "CVersion", cSettings: build.map { [.define("BUILD", to: $0)] }),
 
-        // A target imports only those above it. docs/architecture.md describes each one.
+        // A target imports only those above it. docs/internals/architecture.md describes each one.
         library("Support", ["CSHA", "CSodium", "DequeModule", "Logging"], optimized),
         library("Bandwidth", ["Support"], optimized),
         library("Deflate", ["Support", "CDeflate"], optimized),

@@ -11,7 +11,7 @@ from pathlib import Path
 CODE_BLOCK = re.compile(r"^ *```.*?^ *```", re.MULTILINE | re.DOTALL)
 LINK = re.compile(r"\]\(([^)\s]+)\)")
 # A page's path from the root, optionally followed by an anchor, or by a comma and a quoted heading.
-CITATION = re.compile(r'\b(docs/[a-z0-9/-]+\.md)(?:#([\w-]+)|, \\?"([^"\\]+)\\?")?')
+CITATION = re.compile(r'(?<![\w/])(docs/[a-z0-9/-]+\.md)(?:#([\w-]+)|, \\?"([^"\\]+)\\?")?')
 COMMENT_BREAK = re.compile(r"\s*\n\s*(?:///?|#)?\s*")
 CITING_FILES = ["Sources/**/*", "Tests/*Tests/**/*.swift", "Tests/Scenarios/*.py", "packaging/**/*", "scripts/**/*", "*.toml"]
 

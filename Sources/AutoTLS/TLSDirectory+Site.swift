@@ -2,7 +2,7 @@ import Certificates
 import Gossip
 import Support
 
-/// The CA that the nodes of an enrolled site share (docs/joining.md).
+/// The CA that the nodes of an enrolled site share (docs/reference/joining.md).
 extension TLSDirectory {
     /// The constraint on the reserved name marks the CA, so that `HTTPUpstreamClient` never trusts it for an upstream.
     private static let siteConstraints =

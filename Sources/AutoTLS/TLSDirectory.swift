@@ -3,8 +3,8 @@ import Glibc
 import HTTPFront
 import Support
 
-/// The files of the built-in CA and of the node's certificate, in `tls/` of the data directory (docs/tls.md). All
-/// methods block.
+/// The files of the built-in CA and of the node's certificate, in `tls/` of the data directory (docs/reference/tls.md).
+/// All methods block.
 package struct TLSDirectory: Sendable {
     package let path: String
     /// The directory of the CAs that the node trusts. A site's CA is outside it, because it can certify the head

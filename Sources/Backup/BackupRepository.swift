@@ -7,8 +7,8 @@ import struct FoundationEssentials.Data
 import class FoundationEssentials.JSONDecoder
 import class FoundationEssentials.JSONEncoder
 
-/// The blobs and snapshots of a backup (docs/backup.md, "Format"). A snapshot is written after its blobs, and deleted
-/// before them.
+/// The blobs and snapshots of a backup (docs/internals/backup-format.md). A snapshot is written after its blobs, and
+/// deleted before them.
 package struct BackupRepository: Sendable {
     private static let hashLength = 16
     private static let snapshots = "snapshots"

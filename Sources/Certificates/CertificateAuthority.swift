@@ -1,7 +1,7 @@
 import CCipher
 import Support
 
-/// A root CA with name constraints that issues server certificates (docs/tls.md).
+/// A root CA with name constraints that issues server certificates (docs/reference/tls.md).
 package struct CertificateAuthority: Sendable {
     /// The lifetime of a server certificate in seconds.
     package static let lifetime = 730 * 86_400

@@ -6,7 +6,7 @@ import OCI
 import Routing
 
 /// Provides the setup information for clients, filtered to what the access rules let each caller use
-/// (docs/clients.md).
+/// (docs/reference/clients.md).
 package struct ClientSetupProvider: Sendable {
     package enum Part {
         case registry(RegistryUpstream)

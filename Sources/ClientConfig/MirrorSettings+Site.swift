@@ -1,6 +1,6 @@
 import Support
 
-// The additional steps of the setup script at an enrolled site (docs/clients.md).
+// The additional steps of the setup script at an enrolled site (docs/reference/clients.md).
 
 extension MirrorSettings {
     var siteScriptFiles: [String] {

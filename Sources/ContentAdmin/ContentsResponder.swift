@@ -6,7 +6,7 @@ import StatusReport
 import Support
 
 /// Serves `/api/v1/contents`, which lists cached content, explains why content is not served, and removes
-/// content (docs/http.md).
+/// content (docs/reference/http.md).
 ///
 /// Callers see only content that they may pull. Explanations, which include access details, require the
 /// `viewer` role, and removal requires the `operator` role.

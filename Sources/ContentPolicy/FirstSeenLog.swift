@@ -4,7 +4,8 @@ import NIOPosix
 import Support
 import Synchronization
 
-/// When the node first saw each version and tag (docs/store-format.md). If a record is lost, the age is counted again.
+/// When the node first saw each version and tag (docs/internals/store-format.md). If a record is lost, the age is
+/// counted again.
 package final class FirstSeenLog: Sendable {
     private struct State {
         /// By 128 bits of the name's hash. With 64, a publisher could prepare two names that share an age.

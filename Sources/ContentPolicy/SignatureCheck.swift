@@ -7,7 +7,8 @@ import Sigstore
 import Support
 import Synchronization
 
-/// Allows the manifests that have a trusted signature, what they list, and signatures themselves (docs/signatures.md).
+/// Allows the manifests that have a trusted signature, what they list, and signatures themselves
+/// (docs/reference/signatures.md).
 final class SignatureCheck: ContentCheck {
     private struct Key: Hashable {
         let repository: Repository

@@ -1,7 +1,7 @@
 import Support
 
 /// Describes deflate blocks by how they differ from what `TokenPredictor` and zlib's choice of codes predict
-/// (docs/layer-deltas.md).
+/// (docs/reference/layer-deltas.md).
 struct BlockCorrections {
     private static let lastFlag: UInt8 = 4
     private static let headerFlag: UInt8 = 8

@@ -8,7 +8,7 @@ import PeerExchange
 import PullThrough
 import Support
 
-/// A node's layer deltas: it computes, caches, sends, receives and applies them (docs/layer-deltas.md).
+/// A node's layer deltas: it computes, caches, sends, receives and applies them (docs/reference/layer-deltas.md).
 package final class DeltaService: LayerDeltas {
     package let sender: DeltaSender
     let context: DeltaContext

@@ -4,7 +4,7 @@ import SiteInventory
 import Support
 import Upstream
 
-/// The body of `POST /api/v1/sites`: an operator's change to the inventory (docs/http.md).
+/// The body of `POST /api/v1/sites`: an operator's change to the inventory (docs/reference/http.md).
 package struct SiteChange: Codable, Sendable {
     package enum Action: String, Codable, Sendable {
         case add, imaging, set, token, replace, remove, adopt, revoke

@@ -10,7 +10,7 @@ import struct FoundationEssentials.Data
 import class FoundationEssentials.JSONDecoder
 import class FoundationEssentials.JSONEncoder
 
-/// Serves the inventory to operators, and enrollment and profiles to sites (docs/http.md).
+/// Serves the inventory to operators, and enrollment and profiles to sites (docs/reference/http.md).
 package struct SitesResponder: Responder {
     private let service: EnrollmentService
     private let access: AccessRules

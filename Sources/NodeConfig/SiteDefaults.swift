@@ -3,7 +3,7 @@ import SiteInventory
 import Support
 import Upstream
 
-/// Translates a node's enrollment into settings that fill the gaps of its configuration (docs/joining.md).
+/// Translates a node's enrollment into settings that fill the gaps of its configuration (docs/reference/joining.md).
 struct SiteDefaults {
     /// The clients that may pull private content without a login.
     private static let networks = [

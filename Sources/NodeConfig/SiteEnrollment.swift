@@ -2,7 +2,8 @@ import Glibc
 import SiteInventory
 import Support
 
-/// What a node saves when it joins a site (docs/store-format.md). The other files in `site/` are derived from it.
+/// What a node saves when it joins a site (docs/internals/store-format.md). The other files in `site/` are derived from
+/// it.
 package struct SiteEnrollment: Codable, Sendable, Equatable {
     /// The paths in `site/` of a data directory.
     package struct Files: Sendable {

@@ -1,7 +1,7 @@
 import Gossip
 import Support
 
-/// The text that `edgenode site add` prints and `edgenode join` takes (docs/wire-formats.md).
+/// The text that `edgenode site add` prints and `edgenode join` takes (docs/internals/wire-formats.md).
 package struct SiteToken: Sendable, Equatable {
     package static let prefix = "edgenode-site-"
     private static let version: UInt8 = 1

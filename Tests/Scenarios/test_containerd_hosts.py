@@ -1,4 +1,4 @@
-"""The commands with which the chart configures and restores a machine (docs/containerd.md)."""
+"""The commands with which the chart configures and restores a machine (docs/reference/containerd.md)."""
 
 import json
 import shutil

@@ -1,4 +1,4 @@
-"""A site chooses between a delta and the plain layer by their progress (docs/layer-deltas.md)."""
+"""A site chooses between a delta and the plain layer by their progress (docs/reference/layer-deltas.md)."""
 
 import contextlib
 import functools

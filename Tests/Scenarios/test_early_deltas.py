@@ -1,4 +1,4 @@
-"""A sender does the work for a delta once, and before it is requested (docs/layer-deltas.md)."""
+"""A sender does the work for a delta once, and before it is requested (docs/reference/layer-deltas.md)."""
 
 import threading
 import time

@@ -1,4 +1,4 @@
-"""`/api/v1/fetch/` stores content without sending it (docs/http.md)."""
+"""`/api/v1/fetch/` stores content without sending it (docs/reference/http.md)."""
 
 import http.client
 import random

@@ -1,4 +1,4 @@
-"""`store.guaranteed_size` on a disk that other programs fill (docs/operations.md)."""
+"""`store.guaranteed_size` on a disk that other programs fill (docs/reference/operations.md)."""
 
 import json
 import os

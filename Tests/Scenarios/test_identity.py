@@ -1,4 +1,4 @@
-"""OIDC tokens, their keys, and rules for networks and client certificates (docs/identity.md)."""
+"""OIDC tokens, their keys, and rules for networks and client certificates (docs/reference/identity.md)."""
 
 import hashlib
 import hmac

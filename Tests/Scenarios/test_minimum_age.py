@@ -1,4 +1,4 @@
-"""`minimum_age` in the policy (docs/vulnerabilities.md)."""
+"""`minimum_age` in the policy (docs/reference/vulnerabilities.md)."""
 
 import json
 import struct

@@ -1,4 +1,4 @@
-"""New versions of a module cross the WAN as deltas (docs/layer-deltas.md)."""
+"""New versions of a module cross the WAN as deltas (docs/reference/layer-deltas.md)."""
 
 import contextlib
 import functools

@@ -1,4 +1,4 @@
-"""The setup script of an enrolled site (docs/clients.md)."""
+"""The setup script of an enrolled site (docs/reference/clients.md)."""
 
 import subprocess
 import tempfile

@@ -1,4 +1,4 @@
-"""Root runs commands on a data directory that belongs to the node's user (docs/operations.md)."""
+"""Root runs commands on a data directory that belongs to the node's user (docs/reference/operations.md)."""
 
 import os
 import pwd

@@ -1,4 +1,4 @@
-"""The names that the built-in CA certifies for cluster members (docs/tls.md)."""
+"""The names that the built-in CA certifies for cluster members (docs/reference/tls.md)."""
 
 import json
 import re

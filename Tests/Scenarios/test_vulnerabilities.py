@@ -1,4 +1,4 @@
-"""The mirror of the Go vulnerability database, `edgenode scan` and `deny_vulnerable` (docs/vulnerabilities.md)."""
+"""The mirror of the Go vulnerability database, `edgenode scan` and `deny_vulnerable` (docs/reference/vulnerabilities.md)."""
 
 import gzip
 import http.client

@@ -1,4 +1,4 @@
-"""Checks the figures in docs/benchmarks.md and docs/hit-path.md against their cells and recorded samples."""
+"""Checks the figures in docs/benchmarks.md and docs/internals/hit-path.md against their cells and recorded samples."""
 
 import json
 import os

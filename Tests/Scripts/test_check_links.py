@@ -11,7 +11,7 @@ VALID = {
     "README.md": "[a](docs/how-to/a.md#run-edgenode-gc) [web](https://example.com/x) `[code](none.md)`",
     "docs/README.md": "[a](how-to/a.md)",
     "docs/how-to/a.md": "# Run `edgenode gc`\n```\n# comment\n```\n## Limits\n## Limits\n[second](#limits-1)",
-    "Sources/A.swift": '/// See docs/how-to/a.md,\n/// "Limits".',
+    "Sources/A.swift": '/// See docs/how-to/a.md,\n/// "Limits". Also https://example.com/docs/spec.md.',
 }
 
 

@@ -12,7 +12,8 @@ public struct AccessRule: Hashable, Sendable {
         case role(AccessRole)
         case user(String)
         case token(String)
-        /// Clients with a label that matches this pattern, such as `group:corp/developers` (docs/identity.md).
+        /// Clients with a label that matches this pattern, such as `group:corp/developers`
+        /// (docs/reference/identity.md).
         case label(String)
     }
 

@@ -6,7 +6,7 @@ import Support
 import Synchronization
 import Upstream
 
-/// The node's access rules (docs/access.md).
+/// The node's access rules (docs/reference/access.md).
 ///
 /// A client is a user, a token or anonymous. A client with invalid credentials is anonymous and carries a
 /// rejection reason. The first rule that matches both the client and the requested content decides.
@@ -514,7 +514,7 @@ public final class AccessRules: AccessControl {
         let cause =
             label.hasPrefix("network:")
             ? "a network, and the client's address is unknown; the proxy must send it in X-Forwarded-For"
-            : "a group, and the provider has not reported your groups; run edgenode login, or ask the operator to see Missing groups in docs/identity.md"
+            : "a group, and the provider has not reported your groups; run edgenode login, or ask the operator to see Missing groups in docs/reference/identity.md"
         let reason = "a rule restricts \(resource) for \(cause)"
         return admission.user == nil ? .unauthorized(reason: reason) : .forbidden(reason: reason)
     }

@@ -4,7 +4,8 @@ import Support
 
 /// Collects the contents of a bundle, reference by reference.
 struct ExportPlan: Sendable {
-    /// The sort order of objects, which puts each object before the manifests that list it (docs/offline.md).
+    /// The sort order of objects, which puts each object before the manifests that list it
+    /// (docs/internals/bundle-format.md).
     enum ExportStage {
         static let proof = 0
         static let smallFile = 1

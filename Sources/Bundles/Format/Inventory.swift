@@ -1,7 +1,7 @@
 import Support
 
 /// The file format that lists a node's content, so that another node can omit that content from a bundle
-/// (docs/offline.md).
+/// (docs/internals/bundle-format.md).
 public enum Inventory {
     static let firstLine = "edgenode inventory 1"
 

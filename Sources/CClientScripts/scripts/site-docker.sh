@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# Makes docker pull hosted images from the nodes of an enrolled site (docs/clients.md).
+# Makes docker pull hosted images from the nodes of an enrolled site (docs/reference/clients.md).
 . ./etc-hosts.sh
 
 docker_remedy='Use docker 29 or later with the containerd image store, and run this again'

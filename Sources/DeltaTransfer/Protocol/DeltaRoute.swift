@@ -3,8 +3,8 @@ import LayerDelta
 import RegistryCore
 import Support
 
-/// The HTTP form of requests about deltas: `/v2/<name>/_deltas/<digest>` (docs/delta-format.md). No component of a
-/// repository name begins with an underscore.
+/// The HTTP form of requests about deltas: `/v2/<name>/_deltas/<digest>` (docs/internals/delta-format.md). No component
+/// of a repository name begins with an underscore.
 package struct DeltaRoute: Sendable {
     package static let segment = "_deltas"
 

@@ -142,7 +142,8 @@ package struct LocalAdministration: StoreAdministration {
         else {
             throw CommandFailure(
                 .configuration,
-                "no [[registry.hosted]] table has retention rules or expire_untagged; see docs/retention.md")
+                "no [[registry.hosted]] table has retention rules or expire_untagged; see docs/how-to/expire-images.md"
+            )
         }
         return report
     }

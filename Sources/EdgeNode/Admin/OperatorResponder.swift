@@ -6,7 +6,7 @@ import StatusReport
 import Support
 import Upstream
 
-/// Serves the pins and the list of peers to users with the role `operator` (docs/http.md).
+/// Serves the pins and the list of peers to users with the role `operator` (docs/reference/http.md).
 struct OperatorResponder: Responder {
     static let pinsPath = "/api/v1/pins"
     static let peersPath = "/api/v1/peers"

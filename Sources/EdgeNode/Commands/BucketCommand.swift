@@ -30,7 +30,9 @@ struct BucketCommand: ParsableCommand {
         guard let identity = try BucketIdentity.load(configuration, from: folder),
             let connection = try BucketConnection(
                 configuration.bucket.location, configuration, logger: logger, version: Version.text)
-        else { throw CommandFailure(.configuration, "bucket.url is not set; see docs/object-storage.md") }
+        else {
+            throw CommandFailure(.configuration, "bucket.url is not set; see docs/how-to/use-a-bucket.md")
+        }
         defer { withExtendedLifetime(connection) {} }
         do { try await body(connection.store, identity) } catch let error as BucketError {
             throw CommandFailure(error.kind == .credentials ? .noPermission : .unavailable, error.description)

@@ -29,7 +29,7 @@ extension NodeConfiguration {
         ]
         if origin.isLoopback, !node.listen.allSatisfy(\.isLoopback) {
             lines.append(
-                "This machine has no private address. For other machines, see \"Public addresses\" in docs/joining.md."
+                "This machine has no private address. For other machines, see \"Public addresses\" in docs/reference/joining.md."
             )
         }
         return lines

@@ -1,7 +1,8 @@
 import Gossip
 import Support
 
-/// A rollout with a valid signature (docs/wire-formats.md). Whether its signer is trusted is a separate question.
+/// A rollout with a valid signature (docs/internals/wire-formats.md). Whether its signer is trusted is a separate
+/// question.
 package struct SignedRollout: Sendable, Equatable {
     package static let byteLimit = 8 << 20
     private static let magic = Array("edgenode-rollout-v1\n".utf8)

@@ -55,7 +55,7 @@ struct SiteReports {
     private func keyWarning(_ node: FleetStatus.Node, _ row: FleetRow) -> String? {
         let remedy =
             record == nil
-            ? "give the copy a key of its own (docs/fleet.md)"
+            ? "give the copy a key of its own (docs/reference/fleet.md)"
             : "run edgenode join with a new token on the copy"
         if row.isCloned {
             return "node \(node.name) is cloned: several machines have used its key; \(remedy). "

@@ -7,8 +7,8 @@ import SiteInventory
 import Support
 import Upstream
 
-/// Replicates the inventory and the rollouts among the nodes of a head office (docs/head-office-replicas.md). Each node
-/// polls the summaries of the others and pulls the parts that are newer than its own.
+/// Replicates the inventory and the rollouts among the nodes of a head office (docs/reference/head-office-replicas.md).
+/// Each node polls the summaries of the others and pulls the parts that are newer than its own.
 actor FleetReplicator {
     static let path = "/api/v1/fleet/replica"
     private static let byteLimit = 256 << 20

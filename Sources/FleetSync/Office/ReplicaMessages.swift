@@ -1,6 +1,6 @@
 import Fleet
 
-/// What a head office node tells the others about its state (docs/wire-formats.md).
+/// What a head office node tells the others about its state (docs/internals/wire-formats.md).
 struct ReplicaSummary: Codable, Sendable {
     /// The digest of the inventory, in base64url.
     var inventory: String

@@ -11,7 +11,7 @@ import struct FoundationEssentials.Data
 import class FoundationEssentials.JSONDecoder
 import class FoundationEssentials.JSONEncoder
 
-/// Serves the API for operators: the state of the fleet, and changes to rollouts (docs/http.md).
+/// Serves the API for operators: the state of the fleet, and changes to rollouts (docs/reference/http.md).
 package struct FleetResponder: Responder {
     package static let statusPath = "/api/v1/fleet"
     package static let rolloutsPath = "/api/v1/rollouts/"

@@ -7,7 +7,8 @@ import Upstream
 
 import struct FoundationEssentials.Date
 
-/// A node's part in the fleet (docs/fleet.md). Any node can be a site, a head office, or both in a chain of parents.
+/// A node's part in the fleet (docs/reference/fleet.md). Any node can be a site, a head office, or both in a chain of
+/// parents.
 package final class FleetService: Sendable {
     let environment: Watched<FleetEnvironment>
     let library: RolloutLibrary

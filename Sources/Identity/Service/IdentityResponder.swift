@@ -15,7 +15,7 @@ package struct LoginOffer: Codable, Sendable {
     package var discovery: String?
 }
 
-/// Serves logins for commands and browsers, and the keys and revocations for other nodes (docs/http.md).
+/// Serves logins for commands and browsers, and the keys and revocations for other nodes (docs/reference/http.md).
 package struct IdentityResponder: Responder {
     package static let path = "/api/v1/login"
     private static let (pagePath, flowCookie) = ("/login", "edgenode_login_flow")

@@ -1,8 +1,9 @@
 import Deflate
 import Support
 
-/// Yields the outputs of a `LayerUnpacker`, and records them as a recipe (docs/delta-format.md). Given that recipe,
-/// it yields the same outputs by only decompressing the layer. Where a recipe does not fit, the unpacker takes over.
+/// Yields the outputs of a `LayerUnpacker`, and records them as a recipe (docs/internals/delta-format.md). Given that
+/// recipe, it yields the same outputs by only decompressing the layer. Where a recipe does not fit, the unpacker takes
+/// over.
 struct RecipeUnpacker: ~Copyable {
     private static let sizeLimit = 4 << 20
 

@@ -1,4 +1,5 @@
-/// A version of the delta format (docs/delta-format.md). A sender uses the newest one that the receiver knows.
+/// A version of the delta format (docs/internals/delta-format.md). A sender uses the newest one that the receiver
+/// knows.
 package enum DeltaFormat: UInt8, CaseIterable, Comparable, Sendable {
     case v1 = 1
     case v2 = 2

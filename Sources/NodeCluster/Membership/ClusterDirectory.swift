@@ -4,7 +4,7 @@ import Gossip
 import NodeEnvironment
 import Support
 
-/// The cluster files in a node's data directory (docs/cluster.md).
+/// The cluster files in a node's data directory (docs/reference/cluster.md).
 package struct ClusterDirectory: Sendable {
     package let path: String
 

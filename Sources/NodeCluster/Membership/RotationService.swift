@@ -5,7 +5,8 @@ import NIOPosix
 import PeerExchange
 import Support
 
-/// Rotates the cluster's root key and secret, and completes the rotations that handshakes bring (docs/cluster.md).
+/// Rotates the cluster's root key and secret, and completes the rotations that handshakes bring
+/// (docs/reference/cluster.md).
 package final class RotationService: Responder {
     package static let path = "/api/v1/cluster/rotation"
 

@@ -5,8 +5,8 @@ import Support
 import struct FoundationEssentials.Date
 
 /// A manifest that was pushed to this node for an upstream registry and is not delivered yet
-/// (docs/hosting.md). Every push that was answered with 201 has one reference in the store, and the names
-/// sort in order of arrival.
+/// (docs/reference/push-through.md). Every push that was answered with 201 has one reference in the store, and the
+/// names sort in order of arrival.
 package struct PendingPush: Hashable, Sendable {
     package static let prefix = "oci-push/"
     /// The prefix of the references that retain the blobs of such manifests, which may have no other

@@ -4,7 +4,7 @@ import GoModule
 import HTTPFront
 import OCI
 
-/// A caller of the status routes, and the names and messages that it may read (docs/http.md).
+/// A caller of the status routes, and the names and messages that it may read (docs/reference/http.md).
 package struct StatusViewer: Sendable {
     /// The caller's admission to the node as a whole.
     package let admission: Admission

@@ -8,7 +8,7 @@ import Support
 
 import struct FoundationEssentials.Date
 
-/// Fetches and pins the images that are in use, until some time after their last use (docs/fleet.md).
+/// Fetches and pins the images that are in use, until some time after their last use (docs/reference/prefetching.md).
 package actor ImageKeeper {
     package struct Plan: Sendable {
         let settings: KeepSettings

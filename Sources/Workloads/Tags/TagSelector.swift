@@ -3,7 +3,7 @@ import OCI
 import Prefetch
 import Support
 
-/// Selects tags of a repository: `till:4.*`, `till:>=4.2,<5` or `till:^4.2,newest=3` (docs/fleet.md).
+/// Selects tags of a repository: `till:4.*`, `till:>=4.2,<5` or `till:^4.2,newest=3` (docs/reference/prefetching.md).
 package struct TagSelector: Sendable {
     private enum Condition: Sendable {
         case atLeast([Int])

@@ -82,7 +82,8 @@ struct PackagingTests {
             "usr/bin/edgenode", "usr/lib/systemd/system/edgenode.service", "usr/lib/sysusers.d/edgenode.conf",
             "usr/share/edgenode/cluster.toml", "usr/share/man/man1/edgenode.1.gz",
             "usr/share/bash-completion/completions/edgenode", "usr/share/zsh/vendor-completions/_edgenode",
-            "usr/share/fish/vendor_completions.d/edgenode.fish", "usr/share/doc/edgenode/docs/operations.md",
+            "usr/share/fish/vendor_completions.d/edgenode.fish",
+            "usr/share/doc/edgenode/docs/reference/operations.md",
             "usr/share/doc/edgenode/copyright", "usr/share/doc/edgenode/THIRD-PARTY-NOTICES.md",
         ] { #expect(FileManager.default.fileExists(atPath: tree + "/" + file), "\(file) is missing") }
         #expect(try deadLinks(below: tree + "/usr/share/doc/edgenode") == [])
