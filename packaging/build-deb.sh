@@ -45,9 +45,6 @@ architecture=$(dpkg --print-architecture)
 "$here/install-files.sh" "$binary" /usr "$tree"
 strip --strip-unneeded --remove-section=.comment --remove-section=.note "$tree/usr/bin/edgenode"
 install -D -m 644 "$here/debian/copyright" "$tree/usr/share/doc/edgenode/copyright"
-# The pages and the files that they speak of lie as in the project.
-(cd "$root" && find ./*.md cluster.example.toml docs packaging/kubernetes packaging/monitoring -xtype f ! -path "docs/*.json" |
-    while read -r file; do install -D -m 644 "$file" "$tree/usr/share/doc/edgenode/$file"; done)
 printf 'edgenode (%s) unstable; urgency=medium\n\n  * See the Git history.\n\n -- edgenode maintainers <maintainers@localhost>  %s\n' \
     "$version" "$(date -R -u -d "@${SOURCE_DATE_EPOCH:-$(date +%s)}")" |
     gzip -9n >"$tree/usr/share/doc/edgenode/changelog.gz"

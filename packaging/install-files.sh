@@ -12,7 +12,9 @@ install -D -m 755 "$program" "$target/bin/edgenode"
 ln -sf edgenode "$target/bin/docker-credential-edgenode"
 install -d "$target/share/man/man1"
 gzip -9n <"$here/edgenode.1" >"$target/share/man/man1/edgenode.1.gz"
-install -D -m 644 "$project/THIRD-PARTY-NOTICES.md" "$target/share/doc/edgenode/THIRD-PARTY-NOTICES.md"
+# The manual keeps the layout of the checkout, so that its links work.
+(cd "$project" && find ./*.md cluster.example.toml docs packaging/kubernetes packaging/monitoring -xtype f ! -path "docs/*.json") |
+    while read -r file; do install -D -m 644 "$project/$file" "$target/share/doc/edgenode/$file"; done
 
 # Where each shell looks for what packages bring, and for what is installed by hand.
 zsh=site-functions
@@ -33,5 +35,4 @@ install -m 644 "$here/edgenode.sysusers" "$target/lib/sysusers.d/edgenode.conf"
 
 # debian/postinst copies the first configuration to /etc, so that no upgrade touches the operator's file.
 install -D -m 644 "$here/cluster.toml" "$target/share/edgenode/cluster.toml"
-install -D -m 644 "$project/cluster.example.toml" "$target/share/doc/edgenode/cluster.example.toml"
 [ "$prefix" = /usr ] || sed -i "s|/usr/share/|$prefix/share/|" "$target/share/edgenode/cluster.toml"

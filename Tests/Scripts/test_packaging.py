@@ -46,10 +46,11 @@ class PackagingTests(unittest.TestCase):
         output = self.directory / self.id()
         return run(sys.executable, ROOT / "packaging/merge_images.py", output, *archives), output
 
-    def test_install_includes_the_notices(self) -> None:
+    def test_install_includes_the_notices_and_the_manual(self) -> None:
         result = run(ROOT / "packaging/install-files.sh", self.stub, "/opt/edgenode", self.directory)
         self.assertEqual(result.returncode, 0, result.stderr)
         self.assertTrue((self.directory / "opt/edgenode" / NOTICES).is_file())
+        self.assertTrue((self.directory / "opt/edgenode/share/doc/edgenode/docs/tutorials/first-cache.md").is_file())
 
     def test_the_image_includes_the_notices_and_licenses(self) -> None:
         with tarfile.open(self.images[0]) as archive:

@@ -3,7 +3,9 @@
 import posixpath
 import re
 from collections.abc import Iterable, Sequence
+from pathlib import Path
 
+CHECKOUT = Path(__file__).resolve().parents[2]
 # A code span, a curl command, a TOML list or table, a quoted string, or a word without the punctuation around it.
 TOKEN = re.compile(r'`[^`]*`|curl -.*|\["[^]]*"\]|\{ .*? \}|"[^"]*"|[^\s("`](?:<[^>]*>|[^\s`])*?(?=[.,;:)]*(?:\s|$))')
 # The words that are code, or that Markdown would interpret.
@@ -20,7 +22,8 @@ def prose(text: str) -> str:
     def convert(match: re.Match[str]) -> str:
         word = match[0]
         if re.fullmatch(r"docs/\S+\.md(#\S+)?", word):
-            return f"[{posixpath.basename(word)}]({posixpath.relpath(word, 'docs/reference')})"
+            heading = (CHECKOUT / word.partition("#")[0]).read_text().partition("\n")[0].removeprefix("# ")
+            return f"[{heading}]({posixpath.relpath(word, 'docs/reference')})"
         return f"`{word}`" if CODE.search(word) and not word.startswith("`") else word
 
     return TOKEN.sub(convert, text)

@@ -23,7 +23,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is not caching new content"
-          description: The disk is full, read-only or losing writes. Run edgenode doctor for the cause and see docs/reference/operations.md.
+          description: The disk is full, read-only or losing writes. Run edgenode doctor for the cause and see docs/how-to/troubleshoot.md.
       - alert: EdgenodeDiskFull
         expr: edgenode_disk_free_bytes < 512 * 1024 * 1024
         for: 15m
