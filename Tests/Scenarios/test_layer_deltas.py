@@ -127,8 +127,9 @@ class ParentByURL(UpdateScenario):
 
     def test_whole_layers_are_counted_by_reason(self):
         old, new = builds()
-        unrelated = build(random.Random(3).randbytes(1_500_000), 2)
-        foreign = build(program(3_000_000, seed=5), 2, command("zstd", "-q", "-15", "--long=27"), "+zstd")
+        # A delta of compressible data can be small enough to count as a saving, even without a useful base.
+        noise = random.Random(3).randbytes(1_500_000)
+        unrelated, foreign = build(noise, 2), build(noise, 2, command("zstd", "-q", "--long=27"), "+zstd")
         for reason, image in ("base_unavailable", new), ("unrelated", unrelated), ("unknown_encoder", foreign):
             with self.subTest(reason):
                 self.start(old, image)
