@@ -140,6 +140,20 @@ class Chart(unittest.TestCase):
         self.assertNotIn(("Service", "cache-fallback"), objects)
         self.assertNotIn(("ClusterRole", "edge-cache"), objects)
 
+    def test_scheduling_and_volume_values_reach_the_pods(self):
+        term = {"matchExpressions": [{"key": "edge", "operator": "Exists"}]}
+        scheduling = {
+            "tolerations": [{"key": "edge", "operator": "Exists"}],
+            "affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}},
+            "priorityClassName": "cache",
+        }
+        volume, mount = {"name": "ca", "configMap": {"name": "ca"}}, {"name": "ca", "mountPath": "/ca"}
+        objects = self.render(**scheduling, extraVolumes=[volume], extraVolumeMounts=[mount])
+        pod = node_pod(objects)["spec"]
+        self.assertEqual({key: pod[key] for key in scheduling}, scheduling)
+        self.assertIn(volume, pod["volumes"])
+        self.assertIn(mount, pod["containers"][0]["volumeMounts"])
+
     def test_monitoring_uses_the_shipped_files_and_scrapes_one_service(self):
         enabled = {"enabled": True, "labels": {"release": "prometheus"}}
         objects = self.render(serviceMonitor=enabled, prometheusRule=enabled, dashboard=enabled)

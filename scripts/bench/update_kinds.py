@@ -31,7 +31,7 @@ MODULES = {
     "toolchain zip": ("opt/app/go", "golang.org/toolchain", "v0.0.1-go1.26.{}.linux-amd64"),
 }
 MODULE_PORT = 8080
-LONG_ONLY = {"layers joined", "second repository", "rebuilt layer, zstd", "containerd", "BuildKit, zstd level 7", "buildah, gzip"}
+LONG_ONLY = {"rebuilt layer, zstd", "containerd", "BuildKit, zstd level 7", "buildah, gzip"}
 # The tar files that make up each layer of an image.
 Contents = Sequence[Sequence[Path]]
 
