@@ -19,8 +19,14 @@ extension ChunkStore {
         }
     }
 
-    /// Opens a delta base without verifying it, and without preventing its eviction: on a full store, the layer that the
-    /// delta builds needs the space of its bases. A file stays readable after eviction.
+    /// Protects blobs from eviction while a delta needs them.
+    package func lease(bases: [Digest]) -> BaseLease { BaseLease(bases, in: maintenance.evictor.deltas) }
+
+    /// Lets eviction delete cached deltas. The store keeps a weak reference.
+    package func setDeltaCache(_ cache: any EvictableDeltas) { maintenance.evictor.deltas.cache = cache }
+
+    /// Opens a delta base without verifying it. Only a `BaseLease` protects it, because the layer that the delta builds
+    /// may need its share of the capacity. A file stays readable after eviction.
     package func deltaBase(_ digest: Digest) async throws -> StoredObject? {
         guard let object = try await peekObject(digest, comparedUpTo: nil) else { return nil }
         guard case .file = object.body else { return object }

@@ -84,7 +84,7 @@ extension ChunkStore {
     /// operator. Nil if the store accepts writes.
     public var refusal: String? { health.refusal?.reason.description }
 
-    /// Disk space used by blobs, packs and ingests, excluding the index.
+    /// Disk space used by blobs, packs, ingests and the files of deltas, excluding the index.
     public var usedBytes: Int64 { space.used }
 
     /// Compacts sealed packs that have too many dead bytes and deletes packs without live records.

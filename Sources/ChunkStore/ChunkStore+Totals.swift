@@ -4,7 +4,7 @@ extension ChunkStore {
         /// Whole blobs, small objects and recipes.
         public var objects: Int
         public var references: Int
-        /// Disk space used by blobs, packs and ingests, excluding the index.
+        /// Disk space used by blobs, packs, ingests and the files of deltas, excluding the index.
         public var usedBytes: Int64
     }
 

@@ -127,7 +127,9 @@ extension DeltaService {
         }
         try await expect(header.size)
         try await context.decoders.withPermit {
-            var decoder = try DeltaDecoder(header, bases: bases, try await context.resources())
+            // The target is not stored yet, so only a base shows that this is hosted content.
+            let resources = try await context.resources(for: bases.first?.digest)
+            var decoder = try DeltaDecoder(header, bases: bases, resources)
             defer { decoder.cancel() }
             while let bytes = try await decoder.next(from: { try await frames.next(waits: $0) }) {
                 try await write(bytes)

@@ -16,7 +16,7 @@ package struct Prefetcher: Sendable {
         package let size: Int64
         let id: ContentID
         /// Whether the store has the bytes under another name.
-        var isStored = false
+        package var isStored = false
     }
 
     package struct Survey: Sendable {

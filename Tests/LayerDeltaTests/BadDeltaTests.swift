@@ -125,7 +125,7 @@ struct BadDeltaTests {
     @Test func aFullDiskIsReported() async throws {
         let encoder = DeltaEncoder(
             Digest(of: Self.text), MemoryBlobSource(Self.text), bases: DeltaCheck.layers([DeltaCheck.base]),
-            effort: .normal, format: .newest, try DeltaCheck.resources(reserve: 1 << 60))
+            effort: .normal, format: .newest, try DeltaCheck.resources(hasSpace: false))
         await #expect(throws: DeltaError.noSpace) { try await encoder.run { _ in } }
     }
 

@@ -16,9 +16,18 @@ enum DeltaCheck {
     static let base = (0..<600).flatMap { Array("line \($0 * $0 % 977) of the base\n".utf8) }
     private static let pool = Result { try BlockingPool(name: "delta-check", threads: 2) }
 
-    static func resources(reserve: Int64 = 0) throws -> DeltaResources {
-        DeltaResources(
-            pool: try pool.get(), threads: 2, space: ScratchSpace(directory: "/tmp", reserve: reserve))
+    private final class Reservation: ScratchReservation {
+        private let hasSpace: Bool
+
+        init(hasSpace: Bool) { self.hasSpace = hasSpace }
+
+        func reserve(_ bytes: Int64) throws(DeltaError) { if !hasSpace { throw .noSpace } }
+        func freeSpace(for bytes: Int64) -> Bool { false }
+    }
+
+    static func resources(hasSpace: Bool = true) throws -> DeltaResources {
+        let space = ScratchSpace(directory: "/tmp") { Reservation(hasSpace: hasSpace) }
+        return DeltaResources(pool: try pool.get(), threads: 2, space: space)
     }
 
     static func layers(_ blobs: [[UInt8]]) -> [BaseLayer] {

@@ -7,6 +7,7 @@ import tarfile
 import zipfile
 from pathlib import Path
 
+from full_stores import FullStores
 from harness import basic, token, token_table, wait_until
 from layer_updates import APP, TAR, Link, UpdateScenario, below, changed, layers, metric
 from upstreams import Image, descriptor, digest_of
@@ -47,7 +48,7 @@ def joined(**options):
     return image(*([data] for data in FILES[:8]), **options), image(fixed(FILES[:8]), **options)
 
 
-class Pulls(UpdateScenario):
+class Pulls(FullStores, UpdateScenario):
     def start(self, *images):
         self.source = self.registry(*images)
         self.office = self.node(self.upstream(self.source))
@@ -142,7 +143,7 @@ class Pulls(UpdateScenario):
             self.expect(status(offer), 400)
 
 
-class OtherTransfers(UpdateScenario):
+class OtherTransfers(FullStores, UpdateScenario):
     def test_a_neighbor_has_the_base_in_another_repository(self):
         other, new = image(FILES[:12]), image(fixed(FILES[:5]))
         source = self.registry(new)

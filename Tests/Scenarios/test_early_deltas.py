@@ -3,6 +3,7 @@
 import threading
 import time
 
+from full_stores import FullStores
 from harness import wait_until
 from layer_updates import build, changed, metric, program
 from rollouts import RolloutScenario, site_of
@@ -12,7 +13,7 @@ HOSTED = '[[registry.hosted]]\nname = "site"\npush = ["anyone"]\npull = ["anyone
 GRANT = '[[access.rule]]\ncontent = "oci/site"\nwho = "anyone"\ngrant = "private"\n'
 
 
-class EarlyDeltas(RolloutScenario):
+class EarlyDeltas(FullStores, RolloutScenario):
     def setUp(self):
         super().setUp()
         data = program(1_000_000)

@@ -3,22 +3,29 @@
 import json
 import os
 import shutil
-import subprocess
-import sys
 import time
-import unittest
-from pathlib import Path
+import tomllib
 
+from full_stores import MIB, mount_disk
 from harness import wait_until
 from layer_updates import APP
+from requirements import needs_root, needs_tools
 from rollouts import RolloutScenario
+from test_chart import helm_template, parse_yaml
 from upstreams import Image
 
-MIB = 1 << 20
 PERCENT = 2 * MIB
+# How often a kubelet compares the disk's usage with its thresholds.
+KUBELET_INTERVAL = 10
 
 
-@unittest.skipUnless(os.geteuid() == 0, "mounting needs root")
+def store_settings_of_chart() -> str:
+    [files] = [item["data"] for item in parse_yaml(helm_template({}).stdout) if "defaults.toml" in item.get("data", {})]
+    return "[store]\n" + "".join(f'{key} = "{value}"\n' for key, value in tomllib.loads(files["defaults.toml"])["store"].items())
+
+
+@needs_root
+@needs_tools("checkers/bin/helm")
 class GuaranteedSize(RolloutScenario):
     def usage(self) -> float:
         return shutil.disk_usage(self.disk).used / PERCENT
@@ -28,7 +35,7 @@ class GuaranteedSize(RolloutScenario):
             os.posix_fallocate(file.fileno(), 0, int((percent - self.usage()) * PERCENT))
 
     def layers(self) -> int:
-        return sum(path.stat().st_size == PERCENT for path in (self.disk / "data/store/blobs").rglob("*"))
+        return sum(path.stat().st_size == PERCENT for path in (self.disk / "store/blobs").rglob("*"))
 
     def caches(self, tag: str) -> bool:
         """Pulls a new image of 1% of the disk, and returns whether the node has stored it."""
@@ -38,23 +45,30 @@ class GuaranteedSize(RolloutScenario):
         self.source.add("app", tag, image)
         self.pull(self.cache, tag, image)
         wait_until(lambda: not json.loads(self.cache.ask("GET", "/api/v1/status").body)["node"]["in_flight"], "the download has ended")
-        return any((self.disk / "data/store/blobs").rglob("*" + image.layer_digest[-32:]))
+        return any((self.disk / "store/blobs").rglob("*" + image.layer_digest[-32:]))
+
+    def setUp(self) -> None:
+        self.source, self.cache, self.images = self.registry(), self.node(), {}
+        self.disk = mount_disk(self, self.cache, 100 * PERCENT)
+        del self.cache.environment["EDGENODE_STORE_RESERVED_FREE"]
+        self.cache.configure(store_settings_of_chart() + self.upstream(self.source))
+        self.cache.start()
+
+    def test_an_idle_store_gives_way_before_the_kubelet_evicts_pods(self) -> None:
+        self.fill(77)
+        for number in range(6):
+            self.assertTrue(self.caches(f"a{number}"))
+        self.cache.command("pin", f"{APP}:a0")
+        self.fill(86)
+        wait_until(lambda: self.usage() <= 84, "the store has evicted", KUBELET_INTERVAL)
+        self.assertIn(self.layers(), (3, 4))
+        self.fill(95)
+        wait_until(lambda: self.layers() == 1, "only the pinned layer is left", KUBELET_INTERVAL)
+        self.source.down = True
+        self.pull(self.cache, "a0", self.images["a0"])
 
     def test_the_store_caches_without_reaching_the_eviction_threshold(self) -> None:
-        if "HAS_OWN_MOUNTS" not in os.environ:
-            words = ["unshare", "--mount", sys.executable, "-B", "-m", "unittest", self.id()]
-            subprocess.run(words, env={**os.environ, "HAS_OWN_MOUNTS": "1"}, cwd=Path(__file__).parent, check=True)
-            return
-        self.source, self.cache, self.images = self.registry(), self.node(), {}
-        node, self.disk = self.cache, self.cache.folder / "disk"
-        self.disk.mkdir()
-        subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={100 * PERCENT},mode=700", "tmpfs", self.disk], check=True)
-        self.addCleanup(subprocess.run, ["umount", "--lazy", self.disk], check=True)
-        del node.environment["EDGENODE_STORE_RESERVED_FREE"]
-        store = '[store]\nreserved_free = "20%"\nguaranteed_size = "10%"\nminimum_free = "16%"\n'
-        node.configure(f'[node]\ndata_dir = "{self.disk}/data"\n' + store + self.upstream(self.source))
-        node.start()
-
+        node = self.cache
         self.fill(89)
         self.assertFalse(self.caches("refused"))
         self.assertIn("without caching", node.command("status").stdout)
@@ -74,13 +88,12 @@ class GuaranteedSize(RolloutScenario):
         self.assertRegex(node.command("status").stdout, r"guarantee +20\S* MiB available")
         node.command("pin", f"{APP}:b0")
 
-        self.fill(89)
-        self.assertTrue(self.caches("shrinks"))
-        self.assertIn(self.layers(), (9, 10))
-        self.fill(89)
+        # The store shrinks to its guaranteed size, which keeps the disk below the threshold.
+        self.fill(88)
+        wait_until(lambda: self.layers() <= 10, "the store has shrunk")
         for number in range(3):
             self.assertTrue(self.caches(f"c{number}"))
-            self.assertLess(self.usage(), 89.5)
-            self.assertIn(self.layers(), (9, 10))
+            self.assertLess(self.usage(), 84.5)
+            self.assertIn(self.layers(), (8, 9, 10))
         self.source.down = True
         self.pull(node, "b0", self.images["b0"])

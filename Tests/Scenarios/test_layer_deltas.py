@@ -10,6 +10,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from full_stores import FullStores
 from harness import basic, token, token_table, wait_until
 from layer_updates import (
     APP,
@@ -38,7 +39,7 @@ def grant(name):
     return f'{token_table(name)}[[access.rule]]\ncontent = "oci/{APP}"\nwho = "token:{name}"\ngrant = "private"\n'
 
 
-class ParentByURL(UpdateScenario):
+class ParentByURL(FullStores, UpdateScenario):
     def start(self, old, new, more=""):
         self.source = self.registry(old, new)
         self.office = self.node(self.upstream(self.source))
@@ -159,6 +160,7 @@ class ParentByURL(UpdateScenario):
         self.assertEqual(layers(self.shop)["whole"], {"no_base": 1, "base_unavailable": 1})
 
     def test_a_parent_without_space_for_the_layer_relays_it(self):
+        self.fills_stores = False
         data = random.Random(1).randbytes(66 << 20)
         old, new = (build(tar, 1, lambda tar: gzip.compress(tar, 0)) for tar in (data, changed(data)))
         self.start(old, new)
@@ -208,7 +210,7 @@ class ParentByURL(UpdateScenario):
         self.assertEqual([path for _, path, _ in self.source.requests if "_deltas" in path], [])
 
 
-class Faults(UpdateScenario):
+class Faults(FullStores, UpdateScenario):
     def setUp(self):
         self.old, self.new = builds(added=600_000)
         self.source = self.registry(self.old, self.new)
@@ -310,7 +312,7 @@ class Faults(UpdateScenario):
         self.assertEqual(layers(shop)["whole"], {"no_base": 1, "source_has_no_deltas": 1})
 
 
-class Access(UpdateScenario):
+class Access(FullStores, UpdateScenario):
     def test_a_private_layer_from_a_parent_with_tls_and_a_token(self):
         old, new = builds()
         source = self.registry(old, new, logins=[basic("node", "secret")])
@@ -367,7 +369,7 @@ class Access(UpdateScenario):
         self.expect(status("public/app", "no-digest"), 400)
 
 
-class Cluster(UpdateScenario):
+class Cluster(FullStores, UpdateScenario):
     def test_a_parent_in_the_cluster_and_a_base_on_a_neighbour(self):
         old, new = builds()
         office = ("office", "parent = true", self.upstream(self.registry(old, new)))
@@ -411,7 +413,7 @@ class Cluster(UpdateScenario):
         self.assertLess(self.update(shop, link, new, repository="site/app"), 0.03)
 
 
-class Bundles(UpdateScenario):
+class Bundles(FullStores, UpdateScenario):
     def setUp(self):
         super().setUp()
         self.old, self.new = builds()
@@ -462,7 +464,7 @@ class Bundles(UpdateScenario):
         self.pull(self.ship, "v2", self.new)
 
 
-class ReleasedBundle(UpdateScenario):
+class ReleasedBundle(FullStores, UpdateScenario):
     def test_a_bundle_of_format_2_is_imported(self):
         folder = Path(__file__).parents[1] / "Data/releases/layer-delta"
         base = Image("base", (folder / "base.gz").read_bytes())
@@ -474,7 +476,7 @@ class ReleasedBundle(UpdateScenario):
         self.assertEqual(digest_of(self.expect(node.ask("GET", f"/v2/{APP}/blobs/{digest}"), 200).body), digest)
 
 
-class Pushes(UpdateScenario):
+class Pushes(FullStores, UpdateScenario):
     def start(self, hosted=HOSTED):
         self.office = self.node(hosted)
         self.link = self.serve(Link(self.office))

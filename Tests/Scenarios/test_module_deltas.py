@@ -12,6 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import unquote
 
 from checksum_database import ChecksumDatabase
+from full_stores import FullStores
 from harness import token, token_table, wait_until
 from layer_updates import UpdateScenario, below, layers, metric
 from upstreams import Server, digest_of
@@ -66,7 +67,7 @@ class ZipProxy(Server):
         return (200, {"Content-Type": "application/zip"}, body) if body else (404, {}, b"not found")
 
 
-class ModuleDeltas(UpdateScenario):
+class ModuleDeltas(FullStores, UpdateScenario):
     def setUp(self):
         super().setUp()
         self.source = self.serve(ZipProxy())

@@ -5,7 +5,8 @@ import signal
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import Scenario, basic, token, token_table, wait_until
+from full_stores import FullStores
+from harness import basic, token, token_table, wait_until
 from upstreams import INDEX, MANIFEST, Image, Index, Registry, descriptor, error
 
 CI, APP = token("ci"), "far.test/app"
@@ -14,7 +15,7 @@ CONTAINERD_PUSH = {"Accept": f"{MANIFEST}, */*"}
 CONTAINERD_PULL = {"Accept": f"{MANIFEST}, {INDEX}, */*"}
 
 
-class PushThrough(Scenario):
+class PushThrough(FullStores):
     def start(self, more="", push='["token:ci"]'):
         self.registry = self.serve(Registry())
         self.site = self.node(self.registry.table("far.test", f"push = {push}") + token_table("ci") + more)

@@ -8,7 +8,8 @@ import uuid
 from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import parse_qs, urlsplit
 
-from harness import Scenario, wait_until
+from full_stores import FullStores
+from harness import wait_until
 from upstreams import Image, Registry, digest_of, error
 
 APP, MIB = "far.test/app", 1 << 20
@@ -83,7 +84,7 @@ def minimum_of_5_mib(chunks, size):
     return error(400, "BLOB_UPLOAD_INVALID") if size and chunks and chunks[-1] < 5 * MIB else None
 
 
-class PushUploads(Scenario):
+class PushUploads(FullStores):
     def start(self, more="", **behavior):
         self.registry = self.serve(ChunkRegistry(**behavior))
         self.table = self.registry.table("far.test", 'push = ["anyone"]')

@@ -5,6 +5,7 @@ import random
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 
+from full_stores import FullStores
 from harness import ROOT, token_table, wait_until
 from layer_updates import APP, Link, builds
 from rollouts import RolloutScenario, hours, pins, progress, site_of
@@ -14,7 +15,7 @@ from upstreams import Image, ModuleProxy
 RELEASES = ROOT / "Tests/Data/releases"
 
 
-class RevisionScenario(RolloutScenario):
+class RevisionScenario(FullStores, RolloutScenario):
     def release(self, image, *words):
         self.source.add("app", "v1", image)
         return self.create(*words)

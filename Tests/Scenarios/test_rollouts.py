@@ -6,6 +6,7 @@ import random
 import shutil
 import time
 
+from full_stores import FullStores
 from harness import ROOT, token, token_table, wait_until
 from layer_updates import APP, below, builds, layers
 from rollouts import (
@@ -27,7 +28,7 @@ def large(seed, size):
     return Image(seed, random.Random(seed).randbytes(size))
 
 
-class Delivery(RolloutScenario):
+class Delivery(FullStores, RolloutScenario):
     def test_a_release_arrives_as_a_delta_and_survives_a_dead_link(self):
         old, new = builds()
         self.office(old, new)
@@ -105,6 +106,7 @@ class Delivery(RolloutScenario):
         self.assertEqual([self.digest(shop, tag) for tag in ("v1", "v2")], [image.digest for image in second])
 
     def test_content_outlasts_a_full_store_and_a_small_site_says_so_first(self):
+        self.fills_stores = False
         wanted = large("wanted", 20 << 20)
         others = [large(f"other{n}", 15 << 20) for n in range(4)]
         self.office(wanted, *others, large("huge", 50 << 20))
@@ -229,7 +231,7 @@ class Delivery(RolloutScenario):
         self.assertEqual([site["name"] for site in fleet(self.hq)["sites"]], ["region"])
 
 
-class Revisions(RolloutScenario):
+class Revisions(FullStores, RolloutScenario):
     def release(self, image, *words, **options):
         self.source.add("app", "v1", image)
         return self.create(*words, **options)["revision"]
@@ -298,6 +300,7 @@ class Revisions(RolloutScenario):
         self.assertEqual(pins(shop), [])
 
     def test_the_previous_revision_makes_room(self):
+        self.fills_stores = False
         self.office(Image("a"))
         shop = self.shop("shop-a", more='[store]\ncapacity = "64 MiB"\n')
         for number in range(3):
@@ -326,7 +329,7 @@ class Revisions(RolloutScenario):
         self.assertEqual(pins(self.hq), [])
 
 
-class Trust(RolloutScenario):
+class Trust(FullStores, RolloutScenario):
     def test_an_unknown_signer_is_refused_until_it_is_trusted(self):
         self.office(Image("a"))
         shop = self.shop("shop-a", trusts=False)
@@ -390,7 +393,7 @@ class Trust(RolloutScenario):
         self.assert_runs(shops["a"], "5", image, "site/till")
 
 
-class Cluster(RolloutScenario):
+class Cluster(FullStores, RolloutScenario):
     def test_a_role_signs_and_a_site_stores_as_many_replicas_as_asked(self):
         image = large("a", 3_000_000)
         self.source = self.registry(image)
@@ -432,7 +435,7 @@ class Cluster(RolloutScenario):
         self.assertIn(b'"banner bad"', shop.ask("GET", "/").body)
 
 
-class Offline(RolloutScenario):
+class Offline(FullStores, RolloutScenario):
     def ship(self, key):
         return self.node(f'[node]\nname = "shop-ship"\n[[registry.upstream]]\nname = "registry.test"\nurl = "http://127.0.0.1:1"\n[import]\ntrusted_keys = ["{key}"]\n[fleet]\ntrusted_keys = ["{key}"]\n')
 
@@ -499,7 +502,7 @@ class Offline(RolloutScenario):
         self.assertNotRegex(office.log, "corrupt|failed to read")
 
 
-class Remote(RolloutScenario):
+class Remote(FullStores, RolloutScenario):
     def test_commands_for_another_node(self):
         image = large("a", 4_000_000)
         self.office(image, more=token_table("op", "operator"))
@@ -528,7 +531,7 @@ class Remote(RolloutScenario):
             self.assertEqual((reply.returncode, complaint in reply.stderr), (78, True), reply.stderr)
 
 
-class Keep(RolloutScenario):
+class Keep(FullStores, RolloutScenario):
     def test_a_compose_file_keeps_its_images_until_after_their_last_use(self):
         old, new = Image("old"), Image("new")
         self.source = self.registry(old, new)

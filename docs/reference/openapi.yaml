@@ -1293,6 +1293,18 @@ components:
         detail: {type: string, description: The reason for a failure or for waiting.}
         wan_bytes: {type: integer, description: The bytes that crossed the WAN for this revision.}
         plain_bytes: {type: integer, description: The bytes that one plain pull of this revision would have transferred.}
+        whole_layers:
+          type: array
+          description: >-
+            The layers that crossed the WAN whole although a base existed, by reason. Absent if there are none, and for
+            sites that run release 0.4.0 or earlier.
+          items:
+            type: object
+            required: [reason, layers, lasting]
+            properties:
+              reason: {type: string, description: A value of the label `reason` of `edgenode_layers_whole_total`.}
+              layers: {type: integer, description: The number of layers.}
+              lasting: {type: boolean, description: "Whether later revisions will cross whole too, unless an operator acts."}
 
     RolloutSummary:
       type: object

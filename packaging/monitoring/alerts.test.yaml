@@ -149,3 +149,36 @@ tests:
             exp_annotations:
               summary: b has not counted the replicas of its hosted content
               description: Missing content is not reported. Check the log for repeated restarts, and run edgenode doctor.
+
+  - interval: 1m
+    input_series:
+      # Both head office nodes report the same three sites.
+      - {series: 'edgenode_rollout_sites_without_deltas{instance="a", rollout="till", reason="no_space"}', values: "3x60"}
+      - {series: 'edgenode_rollout_sites_without_deltas{instance="b", rollout="till", reason="no_space"}', values: "3x60"}
+      - {series: 'edgenode_store_full_of_hosted_images{instance="a"}', values: "1x60"}
+      - {series: 'edgenode_store_full_of_hosted_images{instance="b"}', values: "0x60"}
+      - {series: 'edgenode_layers_whole_total{instance="c", reason="no_space"}', values: "0+1x60"}
+      - {series: 'edgenode_layers_whole_total{instance="d", reason="no_base"}', values: "0+1x60"}
+    alert_rule_test:
+      - {alertname: EdgenodeRolloutWithoutDeltas, eval_time: 5m}
+      - alertname: EdgenodeRolloutWithoutDeltas
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, rollout: till, reason: no_space}
+            exp_annotations:
+              summary: Rollout till reaches 3 sites without deltas (no_space)
+              description: Whole layers cross their links. edgenode fleet shows the sites and the remedy.
+      - alertname: EdgenodeFullOfHostedImages
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: Hosted images fill the store of a
+              description: Pushes and deltas fail, or soon will. Run edgenode status for the retention rule to add.
+      - alertname: EdgenodeNoSpaceForDeltas
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: c, reason: no_space}
+            exp_annotations:
+              summary: c transfers whole layers for lack of disk space
+              description: This node or its parent has no room for temporary files. Enlarge the disk, or delete or unpin content.

@@ -26,7 +26,7 @@ RATE = 10_000_000
 WEEK = 7 * 24 * 3600
 REPORT_INTERVAL = 30
 OFFLINE_TIMEOUT = 60
-REGISTRY, IDEAL = "docker-registry", "ideal cache"
+REGISTRY, IDEAL, FULL = "docker-registry", "ideal cache", f"{OURS}, full stores"
 
 
 def measure(bench: Any) -> Result:
@@ -44,6 +44,14 @@ def measure(bench: Any) -> Result:
         # The caches mostly wait for their links, so both deployments run at the same time.
         with ThreadPoolExecutor(2) as pool:
             list(pool.map(journey.run, (OURS, REGISTRY), (sites, caches)))
+    with Network(Path(bench.folder, "full")) as network, ExitStack() as cleanup:
+        links = [SiteLink(network.office, number + 1, cleanup) for number in range(count)]
+        for link in links:
+            link.shape(RATE)
+        sites = EnrolledSites(network, links, journey.capacity)
+        for stop in sites.head_office.stop, sites.stop:
+            cleanup.callback(stop)
+        journey.run(FULL, sites)
     return journey.result
 
 
@@ -62,6 +70,8 @@ class Journey:
             image.manifest = image.manifest.replace(f'"{LAYER}"'.encode(), f'"{LAYER}+gzip"'.encode())
             write_image_directory(image, folder)
         sizes = [sum(layer.size for layer in old), *(layer.size for layer in new)]
+        # A store of this size has room for all releases and for the temporary files of a delta.
+        self.capacity = max(64 << 20, 3 * sum(sizes))
         self.record(IDEAL, [count * size for size in sizes], [size * 8 / RATE for size in sizes], 0)
 
     def record(self, name: str, traffic: list[int], seconds: list[float], idle: float) -> None:
@@ -84,7 +94,7 @@ class Journey:
             traffic.append(settled_traffic(deployment) - sum(traffic))
             self.bench.say(f"{name}, {image.name}: {traffic[-1] / 1e6:.1f} MB, {seconds[-1]:.1f} s")
         # A pull-through cache sends nothing unless a client pulls.
-        self.record(name, traffic, seconds, self.idle_rate(deployment) * WEEK if name == OURS else 0)
+        self.record(name, traffic, seconds, self.idle_rate(deployment) * WEEK if name != REGISTRY else 0)
         self.pull_offline(name, deployment)
 
     def idle_rate(self, deployment: Deployment) -> float:

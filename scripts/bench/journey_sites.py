@@ -12,6 +12,7 @@ from pathlib import Path
 
 from . import servers
 from .container_tools import run_isolated
+from .hosting import MANIFEST, Blob, Image
 from .processes import Failed, Program, run
 from .site_link import SiteLink
 from .update_network import OFFICE_ADDRESS, Network, inside
@@ -70,12 +71,39 @@ class PullThroughCaches(Deployment):
         skopeo_copy(self.network.office, "--dest-tls-verify=false", f"dir:{image}", target)
 
 
-class Machine:
-    """A node whose configuration has only its name and its data directory."""
+class Ballast:
+    """An OCI layout that fills a store of the given capacity up to its high watermark."""
 
-    def __init__(self, namespace: str, folder: Path) -> None:
+    LAYER_SIZE = 2 << 20
+
+    def __init__(self, layout: Path, capacity: int) -> None:
+        self.layout, self.capacity = layout, capacity
+        (layout / "blobs/sha256").mkdir(parents=True)
+        image = Image("ballast", [self.write(os.urandom(self.LAYER_SIZE)) for _ in range(int(0.95 * capacity) // self.LAYER_SIZE)])
+        assert isinstance(image.config.content, bytes)
+        self.write(image.config.content)
+        index = {"schemaVersion": 2, "manifests": [self.write(image.manifest).descriptor(MANIFEST)]}
+        (layout / "index.json").write_text(json.dumps(index))
+        (layout / "oci-layout").write_text('{"imageLayoutVersion": "1.0.0"}')
+
+    def write(self, content: bytes) -> Blob:
+        digest = Blob.of(content).digest
+        path = self.layout / "blobs" / digest.replace(":", "/")
+        path.write_bytes(content)
+        return Blob(digest, len(content), path)
+
+
+class Machine:
+    """A node whose configuration has only its name, its data directory and, with ballast, the capacity that it fills."""
+
+    def __init__(self, namespace: str, folder: Path, ballast: Ballast | None) -> None:
         self.namespace, self.log = namespace, folder / "node.log"
-        self.config = servers.write(str(folder / "cluster.toml"), f'[node]\nname = "{folder.name}"\ndata_dir = "{folder}/data"\n')
+        settings = f'[node]\nname = "{folder.name}"\ndata_dir = "{folder}/data"\n'
+        if ballast:
+            settings += f"[store]\ncapacity = {ballast.capacity}\n"
+        self.config = servers.write(str(folder / "cluster.toml"), settings)
+        if ballast:
+            self.command("import", "--as", "ballast.example/old:1", str(ballast.layout))
 
     def command(self, *words: str) -> str:
         with inside(self.namespace):
@@ -90,12 +118,14 @@ class Machine:
 
 
 class EnrolledSites(Deployment):
-    def __init__(self, network: Network, links: Sequence[SiteLink]) -> None:
+    def __init__(self, network: Network, links: Sequence[SiteLink], capacity: int | None = None) -> None:
+        """With a capacity, the stores of the head office and of all sites start full."""
         super().__init__(network, links)
-        self.office = Machine(network.office, network.folder / "office")
+        ballast = Ballast(network.folder / "ballast", capacity) if capacity else None
+        self.office = Machine(network.office, network.folder / "office", ballast)
         self.token = re.findall(r"token +(edgenode_\S+)", self.office.command("setup", "--name", OFFICE_ADDRESS))[0]
         self.head_office = self.office.start()
-        self.sites = {link.name: Machine(link.namespace, network.folder / link.name) for link in links}
+        self.sites = {link.name: Machine(link.namespace, network.folder / link.name, ballast) for link in links}
         for name, site in self.sites.items():
             site.command("join", json.loads(self.office.command("site", "add", name, "--json"))["token"])
 

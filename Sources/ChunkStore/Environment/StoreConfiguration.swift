@@ -9,9 +9,9 @@ public struct StoreConfiguration: Sendable {
     public var lowWater: Double
     /// Bytes that the store leaves free on the file system, regardless of `capacity`.
     public var reservedFree: Int64
-    /// The size in bytes up to which the store may use `reservedFree`, and does not shrink for other programs.
+    /// The size in bytes up to which the store may use `reservedFree`.
     package var guaranteedSize: Int64 = 0
-    /// The free bytes at which the store stops growing towards `guaranteedSize`.
+    /// The free bytes below which the store evicts unpinned content even within `guaranteedSize`.
     package var minimumFree: Int64 = 0
     /// Objects of at most this many bytes are stored in packs; larger ones get their own file.
     public var smallObjectLimit: Int
@@ -57,9 +57,6 @@ public struct StoreConfiguration: Sendable {
         self.threads = threads
         self.groupCommitDelay = groupCommitDelay
     }
-
-    /// The free bytes that neither content nor temporary files may use.
-    package var freeSpaceFloor: Int64 { guaranteedSize > 0 ? min(minimumFree, reservedFree) : reservedFree }
 
     /// Copies the capacity and retention settings from `other`.
     mutating func applyLimits(of other: StoreConfiguration) {

@@ -34,11 +34,14 @@ extension Evictor {
             guard try await canDelete() else { return false }
             try await learn()
             // Free some extra space, so that the next write does not fail immediately.
-            let target = blobWriter.space.used - bytes - max(bytes, blobWriter.space.used / 64)
-            let dropped = try await dropFiles { $0 < Self.leastFiles || self.blobWriter.space.used > target }
+            let (space, before) = (blobWriter.space, blobWriter.space.used)
+            let target = before - bytes - max(bytes, before / 64)
+            await evictDeltas(includesRecent: false) { space.used > target }
+            let dropped = try await dropFiles { $0 < Self.leastFiles || space.used > target }
+            if dropped == 0 { await evictDeltas(includesRecent: true) { space.used > target } }
             // With space available again, the index can write the evictions to disk.
             try? await index.writer.transaction { _ in }
-            return dropped > 0
+            return dropped > 0 || space.used <= before - max(1, bytes)
         } catch {
             environment.logger.error("eviction failed", metadata: ["reason": "\(error)"])
             return false

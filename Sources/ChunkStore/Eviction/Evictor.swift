@@ -38,6 +38,7 @@ final class Evictor: SpaceReclaimer {
     private let chunkIndexer: ChunkIndexer
     let throttle: Throttle
     private let faults: InjectedFaults
+    let deltas = DeltaFiles()
     let gate = AsyncMutex()
     let state: Mutex<State>
     /// How many times space was freed after the disk rejected a write.
@@ -75,6 +76,38 @@ final class Evictor: SpaceReclaimer {
         }
     }
 
+    func reclaimFromDeltas(for bytes: Int64, includesBases: Bool) async -> Bool {
+        let space = blobWriter.space
+        return await throttle.hurrying {
+            await gate.locked {
+                await evictDeltas(includesRecent: true) { (try? space.fits(bytes)) == false }
+                // Evicting an open file frees none of the disk, so it helps only with the capacity.
+                let capacity = space.watermarks.capacity
+                if includesBases, deltas.hasBases, capacity > 0, space.used + bytes > capacity {
+                    await free(incoming: bytes, sparesBases: false)
+                }
+                return (try? await environment.pool.run { try space.fits(bytes) }) ?? false
+            }
+        }
+    }
+
+    /// Evicts at once if the store exceeds its share of the disk, as it does when other programs take space.
+    /// - Returns: false if that state persists.
+    func yieldDiskSpace() async -> Bool {
+        let space = blobWriter.space
+        let isOverLimit = try? await environment.pool.run {
+            try !space.fits(0) && space.excess(incoming: 0) > 0
+        }
+        guard isOverLimit == true else { return true }
+        await throttle.hurrying { await trim() }
+        return await reclaimFromDeltas(for: 0, includesBases: false)
+    }
+
+    func evictDeltas(includesRecent: Bool, while isNeeded: @escaping @Sendable () -> Bool) async {
+        guard let cache = deltas.cache else { return }
+        _ = try? await environment.pool.run { cache.evict(includesRecent: includesRecent, while: isNeeded) }
+    }
+
     /// Repeats an attempt to free space, and gives up more deleted originals each time that it fails.
     func releasingDeleted(_ bytes: Int64, until attempt: () async -> Bool) async -> Bool {
         var released = max(bytes, 1)
@@ -106,20 +139,26 @@ final class Evictor: SpaceReclaimer {
     /// The space that a detached index may need when its log is written back to disk.
     private static let indexRoom: Int64 = 1 << 20
 
-    private func free(incoming: Int64) async {
+    private func free(incoming: Int64, sparesBases: Bool = true) async {
         let isDetached = index.databases.isDetached(environment.layout.index)
-        let incoming = incoming + (isDetached ? Self.indexRoom : 0)
+        let (incoming, space) = (incoming + (isDetached ? Self.indexRoom : 0), blobWriter.space)
         do {
             try await ingests.discardNeedlessPartials()
             let lacksFiles = try await lacksFiles()
             guard try await excess(incoming) > 0 || lacksFiles, try await canDelete() else { return }
             try await learn()
             if lacksFiles { try await freeFiles() }
+            // The excess is 0 as soon as usage is below the high watermark, so the target must be remembered.
+            var lowWater = Int64.max
             for _ in 0..<3 {
-                let ranOut = try await evict(incoming)
-                let freed = try await packRewriter.rewritePacks(toFree: try await excess(incoming))
-                let left = try await excess(incoming)
-                if left <= 0 || ranOut && freed == 0 { return }
+                let surplus = try await excess(incoming)
+                if surplus > 0 { lowWater = min(lowWater, space.used - surplus) }
+                let target = lowWater
+                guard space.used > target else { return }
+                await evictDeltas(includesRecent: false) { space.used > target }
+                let ranOut = try await evict(downTo: target, incoming: incoming, sparesBases: sparesBases)
+                let freed = try await packRewriter.rewritePacks(toFree: space.used - target)
+                if ranOut && freed == 0 { return }
             }
         } catch {
             if throttle.isStopped { return }
@@ -128,27 +167,21 @@ final class Evictor: SpaceReclaimer {
     }
 
     private func excess(_ incoming: Int64) async throws -> Int64 {
-        let marks = blobWriter.space.watermarks
-        return try await environment.pool.run {
-            let free = try storing { () throws(FileError) in
-                try self.environment.files.freeSpace(at: self.environment.layout.root)
-            }
-            return marks.excess(used: self.blobWriter.space.used, free: free, incoming: incoming)
-        }
+        try await environment.pool.run { try self.blobWriter.space.excess(incoming: incoming) }
     }
 
-    /// Evicts until the freed space, plus the space that compaction will free, is enough.
+    /// Evicts until usage, less the space that compaction will free, is at most `target`.
     /// - Returns: true if nothing evictable is left.
-    private func evict(_ incoming: Int64) async throws -> Bool {
+    private func evict(downTo target: Int64, incoming: Int64, sparesBases: Bool) async throws -> Bool {
         var pins: PinnedContent?
         var evictsSmallObjects = false
         state.withLock { $0.policy.reconsider() }
-        while try await excess(incoming)
+        while blobWriter.space.used - target
             > (try await packRewriter.compactionCandidates().reduce(0) { $0 + $1.dead })
         {
             let now = try await self.pins(since: pins)
             pins = now
-            switch try await chooseVictim(pins: now) {
+            switch try await chooseVictim(pins: now, sparesBases: sparesBases) {
             case nil: return true
             case .partial(let digest): try await ingests.discardParked(digest)
             case .blob(let victim):
@@ -156,7 +189,8 @@ final class Evictor: SpaceReclaimer {
                     // If pinned or open layers fill the store, removing every manifest would not reach the watermark.
                     let bytes = state.withLock { $0.policy.metadataBytes } + victim.size
                     let dead = try await packRewriter.compactionCandidates().reduce(0) { $0 + $1.dead }
-                    evictsSmallObjects = try await excess(incoming) <= bytes + dead
+                    let surplus = try await excess(incoming)
+                    evictsSmallObjects = surplus > 0 && surplus <= bytes + dead
                     if !evictsSmallObjects, try await !fits(incoming - dead, onlyAfterFreeing: bytes) {
                         state.withLock { $0.policy.insert(Self.candidate(victim, size: victim.size)) }
                         return true
@@ -174,7 +208,7 @@ final class Evictor: SpaceReclaimer {
         return try await environment.pool.run { try !space.fits(incoming) && space.fits(incoming - bytes) }
     }
 
-    func chooseVictim(pins: PinnedContent) async throws -> Victim? {
+    func chooseVictim(pins: PinnedContent, sparesBases: Bool = true) async throws -> Victim? {
         return try await index.readers.read { connection in
             while true {
                 var failure: (any Error)?
@@ -183,6 +217,7 @@ final class Evictor: SpaceReclaimer {
                         do {
                             guard key > 0, let row = try connection.blob(id: key) else { return true }
                             if self.blobReader.isInUse(row.digest) { return false }
+                            if sparesBases, self.deltas.isBase(row.digest) { return false }
                             if try connection.isPinned(row, by: pins) { return false }
                             return pins.originals.remoteCopy(of: row.digest) != .unavailable
                         } catch {

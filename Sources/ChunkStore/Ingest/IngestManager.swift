@@ -21,6 +21,13 @@ final class IngestManager: Sendable {
         self.registry = Mutex(registry)
     }
 
+    /// The disk space that the running ingests of known size still need.
+    var outstandingBytes: Int64 {
+        // The last reference to an ingest must not be released under the registry's lock.
+        let running = registry.withLock { $0.running.values.compactMap(\.ingest) }
+        return running.reduce(0) { sum, ingest in sum + ingest.state.withLock { $0.outstandingBytes } }
+    }
+
     func forget(_ ingest: Ingest) {
         registry.withLock { $0.running[ingest.id] = nil }
     }

@@ -62,6 +62,13 @@ struct IngestState: Sendable {
     /// Whether the partial has a map file.
     var hasMap = false
 
+    /// The free disk space that the remaining writes need; 0 if the size is unknown.
+    var outstandingBytes: Int64 {
+        guard let size, phase == .open, refusal == nil else { return 0 }
+        // A write into a preallocated range takes no space, but its reservation still looks for some.
+        return max(0, min(size - claimed.count, min(size, 1 << 40) - setAside + 2 << 20))
+    }
+
     mutating func plan(_ range: Range<Int64>) throws -> Plan {
         if let failure { throw failure }
         guard phase == .open else { throw StoreError.released }

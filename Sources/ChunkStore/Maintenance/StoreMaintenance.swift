@@ -152,7 +152,20 @@ final class StoreMaintenance: Sendable {
         let scrub = Task { await self.scrub() }
         let copies = Task { await catalog.follow() }
         let repairs = Task { await self.watchQuarantine() }
-        state.withLock { $0.tasks = [rounds, news, scrub, copies, repairs] }
+        let disk = Task { await self.watchDisk() }
+        state.withLock { $0.tasks = [rounds, news, scrub, copies, repairs, disk] }
+    }
+
+    /// Gives space back when other programs fill the disk. A round is too late for that: a kubelet checks every ten
+    /// seconds whether to evict pods.
+    private func watchDisk() async {
+        await sweeper.swept.wait()
+        var backoff = Backoff(initial: .seconds(1), maximum: .seconds(30))
+        await PeriodicTask.run(after: .seconds(1)) {
+            guard environment.configuration.guaranteedSize > 0 else { return .seconds(10) }
+            if await evictor.yieldDiskSpace() { backoff.reset() }
+            return backoff.next()
+        }
     }
 
     func checkQuarantineSoon() { quarantineChecks.continuation.yield() }

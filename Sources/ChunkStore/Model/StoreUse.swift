@@ -3,6 +3,8 @@
 package enum StoreUse {
     /// Whether the current task's lookups count as use. Detached tasks do not inherit the value.
     @TaskLocal package static var isRecorded = true
+    /// Whether the current task needs space to deliver an original, for which deleted originals may be given up.
+    @TaskLocal package static var isForOriginal = false
 
     /// Runs `body` without counting its lookups as use. Content that it adds still starts with the current time.
     package static func unrecorded<Value, Failure>(

@@ -8,28 +8,39 @@ package protocol SpaceReclaimer: Sendable {
     /// is exceeded.
     /// - Returns: false if nothing was freed.
     func makeSpace(to bytes: Int64) async -> Bool
+    /// The last resort: deletes deltas that were used recently, and returns whether `bytes` then fit.
+    /// - Parameter includesBases: whether to evict the bases of running deltas, too.
+    func reclaimFromDeltas(for bytes: Int64, includesBases: Bool) async -> Bool
 }
 
 extension SpaceReclaimer {
     package func makeSpace(to bytes: Int64) async -> Bool { await reclaimSpace(for: bytes) }
+    package func reclaimFromDeltas(for bytes: Int64, includesBases: Bool) async -> Bool { false }
 }
 
-/// Tracks the store's disk usage against its capacity and the disk's free space.
+/// Tracks the disk usage of content and of temporary files against the store's capacity and the disk's free space.
+///
+/// Temporary files count against the capacity as long as eviction can make room for them. Otherwise they may exceed it,
+/// because the alternative is to send a whole layer over the WAN while the disk has room.
 package final class SpaceAccount: Sendable {
     private struct State {
         var used: Int64 = 0
+        /// The part of `used` that belongs to temporary files.
+        var temporary: Int64 = 0
         var configured: Watermarks
-        /// The size at which a write last needed an eviction.
-        var full: (size: Int64, expires: ContinuousClock.Instant)?
+        /// Until this time, temporary files do not count against the capacity.
+        var exemption: ContinuousClock.Instant?
         /// The bytes that may still be reserved before free space is queried again.
         var allowance: Int64 = 0
+        var allowanceExpiry = ContinuousClock.now
         var reclaimer: (any SpaceReclaimer)?
 
         var capacity: Int64 { configured.capacity }
+        var isExempt: Bool { capacity > 0 && exemption.map { $0 > .now } == true }
 
         var watermarks: Watermarks {
             var marks = configured
-            if let full, full.expires > .now { marks.sizeBeforeEviction = full.size }
+            if isExempt { marks.capacity += temporary }
             return marks
         }
     }
@@ -37,10 +48,12 @@ package final class SpaceAccount: Sendable {
     private let files: any FileSystem
     private let state: Mutex<State>
 
-    /// Free space is queried once per this many bytes.
+    /// Free space is queried once per this many bytes, and at least this often, because other programs take space too.
     private static let allowance: Int64 = 64 << 20
-    /// How long evicted space stays the store's own. Later, other programs may depend on it.
-    private static let reusePeriod = Duration.seconds(60)
+    private static let allowanceLifetime = Duration.seconds(1)
+    private static let exemptionPeriod = Duration.seconds(60)
+    /// How long content that does not fit waits for temporary files to be deleted.
+    private static let temporaryFileTimeout = Duration.seconds(10)
 
     init(_ watermarks: Watermarks, directory: String, files: any FileSystem) {
         state = Mutex(State(configured: watermarks))
@@ -48,7 +61,7 @@ package final class SpaceAccount: Sendable {
         self.files = files
     }
 
-    /// The total size of blob files, packs and ingests.
+    /// The total size of blob files, packs, ingests and temporary files.
     package var used: Int64 { state.withLock { $0.used } }
 
     var watermarks: Watermarks { state.withLock { $0.watermarks } }
@@ -68,32 +81,113 @@ package final class SpaceAccount: Sendable {
     /// - Throws: `StoreError.noSpace`, in which case nothing is counted.
     package func reserve(_ bytes: Int64) async throws(StoreError) {
         if try tryReserve(bytes) { return }
-        let reclaimer = state.withLock { state in
-            if state.used >= state.watermarks.sizeBeforeEviction {
-                state.full = (state.used, .now + Self.reusePeriod)
+        guard let reclaimer = state.withLock({ $0.reclaimer }), try couldFit(bytes) else { throw .noSpace }
+        let deadline = ContinuousClock.now + Self.temporaryFileTimeout
+        while true {
+            let attempt = { () throws(StoreError) -> Bool in try self.tryReserve(bytes) }
+            if try await reclaim(bytes, with: reclaimer, until: attempt) { return }
+            if exemptTemporaryFiles(), try attempt() { return }
+            if await reclaimer.reclaimFromDeltas(for: bytes, includesBases: true), try attempt() { return }
+            // A running delta ends, or fails at its next write, which leaves room for the running ingests.
+            guard state.withLock({ $0.temporary > 0 }), .now < deadline,
+                (try? await Task.sleep(for: .milliseconds(250))) != nil
+            else { throw .noSpace }
+        }
+    }
+
+    /// Counts `bytes` of a temporary file as used, freeing space first if that is needed.
+    /// - Parameters:
+    ///   - headroom: the bytes that must remain available on the disk afterwards.
+    ///   - isForOriginal: whether deleted originals may be given up, as for a push.
+    /// - Throws: `StoreError.noSpace`, in which case nothing is counted.
+    func reserveTemporary(_ bytes: Int64, headroom: Int64, isForOriginal: Bool) async throws(StoreError) {
+        let attempt = { () throws(StoreError) -> Bool in
+            try self.tryReserveTemporary(bytes, headroom: headroom)
+        }
+        if try attempt() { return }
+        let needed = bytes + headroom
+        guard let reclaimer = state.withLock({ $0.reclaimer }), try diskCouldFit(needed) else {
+            throw .noSpace
+        }
+        if try await reclaim(needed, with: reclaimer, until: attempt) { return }
+        if exemptTemporaryFiles(), try attempt() { return }
+        if isForOriginal {
+            let isFreed = await StoreUse.$isForOriginal.withValue(true) {
+                await reclaimer.reclaimSpace(for: needed)
             }
-            return state.reclaimer
+            if isFreed, try attempt() { return }
         }
-        if let reclaimer, try couldFit(bytes), await reclaimer.reclaimSpace(for: bytes), try tryReserve(bytes)
-        {
-            return
+        _ = await reclaimer.reclaimFromDeltas(for: needed, includesBases: false)
+        guard try attempt() else { throw .noSpace }
+    }
+
+    /// Like `reserveTemporary`, but returns false instead of freeing space. Blocks.
+    func tryReserveTemporary(_ bytes: Int64, headroom: Int64) throws(StoreError) -> Bool {
+        let free = try freeSpace()
+        return state.withLock { state in
+            guard state.used + bytes + headroom <= state.configured.diskLimit(used: state.used, free: free),
+                state.capacity == 0 || state.used + bytes <= state.capacity || state.isExempt
+            else { return false }
+            state.allowance = max(0, state.allowance - bytes)
+            state.used += bytes
+            state.temporary += bytes
+            return true
         }
-        throw .noSpace
+    }
+
+    /// Counts temporary files that already exist or, with a negative number, that were deleted.
+    func addTemporary(_ bytes: Int64) {
+        state.withLock {
+            $0.used += bytes
+            $0.temporary += bytes
+        }
+    }
+
+    /// Frees space until `attempt` succeeds. It tries again if another writer has taken the space first.
+    private func reclaim(
+        _ bytes: Int64, with reclaimer: any SpaceReclaimer, until attempt: () throws(StoreError) -> Bool
+    ) async throws(StoreError) -> Bool {
+        for _ in 0..<3 {
+            let isFreed = await reclaimer.reclaimSpace(for: bytes)
+            if try attempt() { return true }
+            if !isFreed { break }
+        }
+        return false
+    }
+
+    /// - Returns: false if there is no capacity from which to exempt them.
+    private func exemptTemporaryFiles() -> Bool {
+        state.withLock { state in
+            state.exemption = .now + Self.exemptionPeriod
+            return state.capacity > 0
+        }
+    }
+
+    private func freeSpace() throws(StoreError) -> Int64 {
+        try storing { () throws(FileError) in try files.freeSpace(at: directory) }
+    }
+
+    /// Returns `Watermarks.excess` for the current usage. Blocks.
+    func excess(incoming: Int64) throws(StoreError) -> Int64 {
+        let free = try freeSpace()
+        return state.withLock { $0.watermarks.excess(used: $0.used, free: free, incoming: incoming) }
     }
 
     /// Whether `bytes` more fit without eviction. Reserves nothing. Blocks.
     func fits(_ bytes: Int64) throws(StoreError) -> Bool {
-        let free = try storing { () throws(FileError) in try files.freeSpace(at: directory) }
+        let free = try freeSpace()
         return state.withLock { $0.watermarks.fits(used: $0.used, free: free, incoming: bytes) }
     }
 
     /// Whether `bytes` would fit if everything were evicted. Blocks.
     func couldFit(_ bytes: Int64) throws(StoreError) -> Bool {
-        let free = try storing { () throws(FileError) in try files.freeSpace(at: directory) }
-        return state.withLock { state in
-            (state.capacity == 0 || bytes <= state.capacity)
-                && bytes <= state.watermarks.diskLimit(used: state.used, free: free)
-        }
+        guard isWithinCapacity(bytes) else { return false }
+        return try diskCouldFit(bytes)
+    }
+
+    private func diskCouldFit(_ bytes: Int64) throws(StoreError) -> Bool {
+        let free = try freeSpace()
+        return state.withLock { bytes <= $0.configured.diskLimit(used: $0.used, free: free) }
     }
 
     /// Whether `bytes` is within the configured capacity.
@@ -127,8 +221,10 @@ package final class SpaceAccount: Sendable {
     private func tryReserve(_ bytes: Int64) throws(StoreError) -> Bool {
         let free: Int64?
         // With a guarantee, the store works close to a threshold that an outdated allowance could cross.
-        if state.withLock({ $0.allowance < bytes || $0.configured.guaranteedSize > 0 }) {
-            free = try storing { () throws(FileError) in try files.freeSpace(at: directory) }
+        if state.withLock({
+            $0.allowance < bytes || $0.allowanceExpiry < .now || $0.configured.guaranteedSize > 0
+        }) {
+            free = try freeSpace()
         } else {
             free = nil
         }
@@ -136,8 +232,10 @@ package final class SpaceAccount: Sendable {
             if let free {
                 let limit = state.watermarks.diskLimit(used: state.used, free: free)
                 state.allowance = min(max(0, limit - state.used), max(bytes, Self.allowance))
+                state.allowanceExpiry = .now + Self.allowanceLifetime
             }
-            guard state.allowance >= bytes, state.capacity == 0 || state.used + bytes <= state.capacity
+            guard state.allowance >= bytes,
+                state.capacity == 0 || state.used + bytes <= state.watermarks.capacity
             else { return false }
             state.allowance -= bytes
             state.used += bytes

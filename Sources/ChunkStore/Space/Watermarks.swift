@@ -6,12 +6,14 @@ package struct Watermarks: Sendable, Equatable {
     package var low: Double
     /// Bytes of the file system that are left free.
     package var reservedFree: Int64
-    /// The size up to which the store may use the reserve, and does not shrink for other programs.
+    /// The size up to which the store may use the reserve.
     package var guaranteedSize: Int64 = 0
-    /// The part of the reserve that the store never grows into.
+    /// The part of the reserve that the store never grows into, and restores by evicting.
     package var minimumFree: Int64 = 0
-    /// The store's size before it evicted for the writes in progress, which may reuse that space.
-    package var sizeBeforeEviction: Int64 = 0
+
+    /// Without a capacity, the distance between the watermarks is a fraction of at least this size. It does not grow with
+    /// the disk, because a write waits for the eviction.
+    private static let defaultScale: Int64 = 1 << 30
 
     package init(capacity: Int64, high: Double, low: Double, reservedFree: Int64) {
         self.capacity = capacity
@@ -31,11 +33,8 @@ package struct Watermarks: Sendable, Equatable {
     /// reserve and there is no guarantee.
     package func diskLimit(used: Int64, free: Int64) -> Int64 {
         let limit = used + free - reservedFree
-        return guaranteedSize > 0 ? max(limit, availableGuarantee(used: used, free: free)) : limit
-    }
-
-    private func availableGuarantee(used: Int64, free: Int64) -> Int64 {
-        min(guaranteedSize, max(used + free - minimumFree, used, sizeBeforeEviction))
+        guard guaranteedSize > 0 else { return limit }
+        return max(0, limit, min(guaranteedSize, used + free - minimumFree))
     }
 
     /// Returns the bytes to free before `incoming` more are written: 0 below the high watermark, and
@@ -51,19 +50,14 @@ package struct Watermarks: Sendable, Equatable {
             excess = wanted - Int64(low * Double(capacity))
         }
         let limit = diskLimit(used: used, free: free)
+        // A write that cannot fit must not keep the store from restoring `minimumFree`.
+        if guaranteedSize > 0, incoming > limit { return self.excess(used: used, free: free) }
         // If even an empty store would not restore the reserve, other programs use the space, and keeping the
         // content is worth more.
         if wanted > limit, incoming <= limit {
-            // The margin between the watermarks keeps the next write from triggering eviction again. The
-            // capacity may be far larger than this disk.
-            let margin = Int64((high - low) * Double(max(min(capacity, used), reservedFree)))
-            var target = limit - margin
-            if guaranteedSize > 0 {
-                // Other programs may take what is freed, so the margin within the guarantee is small.
-                let guarantee = availableGuarantee(used: used, free: free)
-                target = max(target, guarantee - guarantee / 64)
-            }
-            excess = max(excess, wanted - target)
+            // The margin between the watermarks keeps the next write from triggering eviction again.
+            let scale = min(limit, max(capacity, reservedFree, Self.defaultScale))
+            excess = max(excess, wanted - limit + Int64((high - low) * Double(scale)))
         }
         return excess
     }

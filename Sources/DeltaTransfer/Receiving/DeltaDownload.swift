@@ -48,6 +48,8 @@ final class DeltaDownload: Sendable {
         (self.channel, self.target, self.bases, self.context) = (channel, target, bases, context)
         let running = Task {
             do { try await run(request, status) } catch { state.update { $0.failure = error } }
+            // The base's temporary files take space that the rest of the layer may need.
+            state.update { $0.prepared = nil }
         }
         task.withLock { $0 = running }
     }
@@ -106,6 +108,8 @@ final class DeltaDownload: Sendable {
         guard case .available(_, _, let used) = status else { throw WholeLayerReason.failed }
         try request.accept(used, among: bases)
         state.update { $0.hasBases = true }
+        let lease = context.store.lease(bases: used)
+        defer { withExtendedLifetime(lease) {} }
         let (key, cache) = (request.key, context.cache)
         if let file = await cache.complete(key) {
             do { return try await rebuild(from: file) } catch {
@@ -113,7 +117,9 @@ final class DeltaDownload: Sendable {
                 throw error
             }
         }
-        guard let file = try await cache.begin(key, .receiving) else { throw WholeLayerReason.busy }
+        guard let file = try await cache.begin(key, .receiving, for: target.name.digest) else {
+            throw WholeLayerReason.busy
+        }
         let receiving = Task { [request, status] in
             do {
                 try await receive(request, status, into: file)
@@ -206,7 +212,7 @@ final class DeltaDownload: Sendable {
     private func prepareLikelyBase(_ format: DeltaFormat) async {
         guard context.isClientWaiting, let base = bases.first(where: { $0.rank == .likely }),
             let layer = try? await context.open(base.name.digest),
-            let resources = try? await context.resources(isUrgent: true)
+            let resources = try? await context.resources(for: target.name.digest, isUrgent: true)
         else { return }
         state.update { $0.prepared = layer }
         await layer.prepare(format, resources)
@@ -222,7 +228,8 @@ final class DeltaDownload: Sendable {
         try await withBases(used[...], []) { bases in
             try await context.decoders.withPermit {
                 var decoder = try DeltaDecoder(
-                    header, bases: bases, try await context.resources(isUrgent: context.isClientWaiting))
+                    header, bases: bases,
+                    try await context.resources(for: target.name.digest, isUrgent: context.isClientWaiting))
                 defer { decoder.cancel() }
                 while let bytes = try await decoder.next(from: { try await frames.next(waits: $0) }) {
                     context.store.postponeIndexing()

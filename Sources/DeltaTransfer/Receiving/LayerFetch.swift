@@ -46,12 +46,16 @@ actor LayerFetch: LayerTransfer {
     private var mode = Mode.undecided {
         didSet {
             switch mode {
-            case .undecided, .whole: usesDelta.store(false, ordering: .relaxed)
+            case .undecided, .whole:
+                usesDelta.store(false, ordering: .relaxed)
+                lease = nil
             case .measuring, .requesting, .delta: usesDelta.store(true, ordering: .relaxed)
             }
         }
     }
     private var use: SenderLink.Use?
+    /// Keeps the likely bases while the first bytes of the layer need space.
+    private var lease: BaseLease?
     /// Set if the plain layer may be faster than the delta.
     private var pacing: (channel: any DeltaChannel, request: DeltaRequest, size: Int64)?
     /// Whether the layer's readers were admitted before the sender replied, and as to a public layer.
@@ -93,6 +97,7 @@ actor LayerFetch: LayerTransfer {
                 mode = .whole(nil)
                 return
             }
+            context.wholeLayers.begin(target, hasBase: zipBases.map { !$0.isEmpty })
             guard let channel = channels.first else { throw WholeLayerReason.sourceHasNoDeltas }
             let link = context.link(to: channel.name)
             use = SenderLink.Use(link, size: target.size)
@@ -109,6 +114,8 @@ actor LayerFetch: LayerTransfer {
                     await context.finder.bases(
                         for: target, includesPrivate: !isPublic, searchesWidely: true)
                 }
+            context.wholeLayers.begin(target, hasBase: bases.contains { $0.rank != .other })
+            lease = context.store.lease(bases: bases.filter { $0.rank == .likely }.map(\.name.digest))
             let candidate = Candidate(target: target, bases: bases, settings: settings, channels: channels)
             let probe = DeltaRequest(target: name, bases: [], effort: settings.effort)
             hasOnlyUnlikelyBases =

@@ -62,10 +62,12 @@ final class DeltaJobs: Sendable {
 
     private func run(_ job: Job, _ request: DeltaRequest) async {
         let (key, cache) = (request.key, context.cache)
+        let lease = context.store.lease(bases: ([request.target] + request.bases).map(\.digest))
+        defer { withExtendedLifetime(lease) {} }
         var file = await cache.complete(key)
         if file == nil {
             do {
-                file = try await cache.begin(key, .computing)
+                file = try await cache.begin(key, .computing, for: request.target.digest)
                 if let file {
                     job.file.fulfil(file)
                     queue.update { $0.enqueue(key) }
@@ -102,7 +104,7 @@ final class DeltaJobs: Sendable {
         else { throw StoreError.unknownDigest(digest) }
         context.store.postponeIndexing()
         let layers = try await bases.take(for: request)
-        let resources = try await context.resources().using(
+        let resources = try await context.resources(for: digest).using(
             context.resources(isUrgent: true).pool, while: isRequested)
         let known = await context.cache.recipe(of: digest, request.format)
         if known != nil {

@@ -29,7 +29,7 @@ final class PreparedBases: Sendable {
             return entries[target] == nil && entries.count < Self.limit
         }
         guard hasRoom, let name = request.bases.first, let base = try? await context.open(name.digest),
-            let resources = try? await context.resources()
+            let resources = try? await context.resources(for: name.digest)
         else { return }
         entries.withLock { entries in
             guard entries[target] == nil, entries.count < Self.limit else { return }

@@ -21,6 +21,8 @@ package struct DeltaSettings: Sendable, Equatable {
 
 /// What the sending and the receiving side of a node share.
 final class DeltaContext: Sendable {
+    static let decoderCount = 2
+
     let store: ChunkStore
     let peers: (any PeerClient)?
     let cache: DeltaCache
@@ -29,9 +31,10 @@ final class DeltaContext: Sendable {
     let logger: Logger
     let settings: Mutex<DeltaSettings>
     /// Bounds the memory of all deltas that are being applied.
-    let decoders = AsyncSemaphore(2)
+    let decoders = AsyncSemaphore(DeltaContext.decoderCount)
     /// The layers for which a delta failed. They are fetched whole for a while.
     let failures = Mutex(ExpiringCache<Digest, Void>(limit: 1024))
+    let wholeLayers = WholeLayerLog()
     private let links = Mutex(ExpiringCache<String, SenderLink>(limit: 256))
     private let bandwidth: BandwidthLimiter?
     private let threads: Int
@@ -67,8 +70,10 @@ final class DeltaContext: Sendable {
         }
     }
 
-    /// - Parameter isUrgent: whether a client waits for the work. Other work runs at a low priority.
-    func resources(isUrgent: Bool = false) async throws -> DeltaResources {
+    /// - Parameters:
+    ///   - subject: the layer for which temporary files are needed.
+    ///   - isUrgent: whether a client waits for the work. Other work runs at a low priority.
+    func resources(for subject: Digest? = nil, isUrgent: Bool = false) async throws -> DeltaResources {
         await cache.prepare()
         let pool = try pools.withLock { pools in
             let running =
@@ -76,20 +81,22 @@ final class DeltaContext: Sendable {
             pools[isUrgent] = running
             return running
         }
-        return DeltaResources(pool: pool, threads: threads, space: cache.space)
+        return DeltaResources(pool: pool, threads: threads, space: cache.scratchSpace(for: subject))
     }
 
     /// Opens a stored layer. The caller must have checked that its use is allowed.
     func open(_ digest: Digest) async throws -> BaseLayer? {
+        let lease = store.lease(bases: [digest])
         // The checksums in a delta reveal a corrupt base.
         guard let object = try await store.deltaBase(digest),
             let sources = store.sources(of: object)
         else { return nil }
-        return BaseLayer(digest, blob: sources.blob, uncompressed: sources.uncompressed)
+        return BaseLayer(digest, blob: sources.blob, uncompressed: sources.uncompressed, lease: lease)
     }
 
     func count(_ reason: WholeLayerReason, _ layer: LayerName) {
         metrics.whole.add(reason)
+        wholeLayers.record(reason, for: layer)
         let isNotable = [.failed, .noSpace, .busy, .baseUnavailable, .unknownEncoder].contains(reason)
         logger.log(
             level: isNotable ? .notice : .debug,

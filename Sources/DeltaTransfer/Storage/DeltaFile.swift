@@ -1,3 +1,4 @@
+import ChunkStore
 import Glibc
 import LayerDelta
 import Support
@@ -13,12 +14,12 @@ package final class DeltaFile: Sendable {
 
     package let file: OpenFile
     let state: Watched<State>
-    private let space: ScratchSpace
+    let space: TemporarySpace
     private let io: BlockingPool
 
     /// Blocks.
     /// - Parameter io: the threads for reads and writes.
-    init(path: String, flags: Int32, isComplete: Bool, space: ScratchSpace, io: BlockingPool)
+    init(path: String, flags: Int32, isComplete: Bool, space: TemporarySpace, io: BlockingPool)
         throws(DeltaError)
     {
         let descriptor = open(path, flags | O_CLOEXEC, 0o600)
@@ -30,9 +31,17 @@ package final class DeltaFile: Sendable {
     package var size: Int64 { state.value.size }
 
     func append(_ bytes: [UInt8]) async throws {
+        try await space.grow(by: Int64(bytes.count))
+        do { try await write(bytes) } catch DeltaError.noSpace {
+            guard await space.makeSpace(for: Int64(bytes.count)) else { throw DeltaError.noSpace }
+            try await write(bytes)
+        }
+    }
+
+    private func write(_ bytes: [UInt8]) async throws {
         // The size is updated even if the caller is canceled, so that it always matches the file.
         try await io.run { [self] in
-            try bytes.withUnsafeBytes { try space.write($0, to: file, at: size) }
+            try bytes.withUnsafeBytes { try file.write($0, at: size) }
             state.update { $0.size += Int64(bytes.count) }
         }
     }

@@ -133,6 +133,15 @@ struct FleetComponents: Sendable {
             await deltas.precompute($0, of: $1, in: $2, destination: $3)
         }
         environment.isWorthDelta = { [deltas = persistent.deltas] in deltas.isWorthDelta($0) }
+        environment.temporaryBytes = { [deltas = persistent.deltas] parts in
+            await deltas.temporaryBytes(
+                for: parts.filter { !$0.isStored }.compactMap { part in
+                    part.digest.map { (name: part.name, digest: $0, size: part.size) }
+                })
+        }
+        environment.wholeLayerReason = { [deltas = persistent.deltas] in
+            await deltas.takeWholeLayerReason(of: $0.name)?.label
+        }
         environment.siteReported = { [deltas = persistent.deltas] in deltas.expectRequests() }
         environment.checkIn = { [sites = serving.enrollment] in await sites.checkIn($0, address: $1) }
         if let profile = configuration.siteProfile {
@@ -205,7 +214,11 @@ struct FleetComponents: Sendable {
                 + [enrollmentProblem, profiles.problem.value].compactMap(\.self)
         )
         if !rollouts.isEmpty || !problems.isEmpty {
-            status.site = NodeStatus.Site(name: service.siteName, rollouts: rollouts, problems: problems)
+            let lostDeltas = rollouts.sorted { $0.key < $1.key }.flatMap { name, progress in
+                (progress.wholeLayers ?? []).compactMap { $0.problem(in: name) }
+            }
+            status.site = NodeStatus.Site(
+                name: service.siteName, rollouts: rollouts, problems: problems + lostDeltas)
         }
         status.keep = keeper.status.value.map {
             NodeStatus.Keep(

@@ -175,7 +175,8 @@ final class NodeComponents: Sendable {
         status = NodeStatusSource(
             coordinator: persistent.coordinator, upstreams: serving.upstreams, cluster: persistent.cluster,
             name: serving.configuration.node.shownName, hosted: persistent.hosting.content, health: health,
-            fleet: fleet, metrics: persistent.metrics, output: persistent.output
+            hostedSpace: persistent.hosting.space, fleet: fleet, metrics: persistent.metrics,
+            output: persistent.output
         )
         metrics = persistent.metrics
         (self.persistent, self.fleet, self.auditFile) = (persistent, fleet, auditFile)

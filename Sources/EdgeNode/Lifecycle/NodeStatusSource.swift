@@ -21,6 +21,7 @@ final class NodeStatusSource: StatusSource {
     private let store: ChunkStore
     private let coordinator: FetchCoordinator
     private let health: HostedHealthMonitor
+    private let hostedSpace: HostedSpace
     private let asked: Mutex<Upstreams>
     private let cluster: ClusterRuntime?
     private let fleet: FleetComponents
@@ -52,10 +53,11 @@ final class NodeStatusSource: StatusSource {
     init(
         coordinator: FetchCoordinator, upstreams: Upstreams, cluster: ClusterRuntime? = nil,
         name: String? = nil, hosted: ReplicatedContent, health: HostedHealthMonitor,
+        hostedSpace: HostedSpace,
         fleet: FleetComponents, metrics: Metrics, output: LogOutput
     ) {
         (self.name, self.health, self.fleet) = (name, health, fleet)
-        self.cluster = cluster
+        (self.cluster, self.hostedSpace) = (cluster, hostedSpace)
         if let cluster {
             metrics.peers.set(zone: cluster.report.zone) { cluster.peers }
             metrics.gossip.set { cluster.gossipCounts }
@@ -143,6 +145,7 @@ final class NodeStatusSource: StatusSource {
         let checks = asked.withLock { $0 }.checks()
         if !checks.isEmpty { status.checks = checks }
         if let guarantee = await guaranteeCheck() { status.checks = checks + [guarantee] }
+        if let full = await hostedSpace.check() { status.checks = (status.checks ?? []) + [full] }
         if let containerd = await containerdCheck() { status.checks = (status.checks ?? []) + [containerd] }
         await fleet.complete(&status, joinProblems: restarts.withLock { $0 }?.problems ?? [])
         return status

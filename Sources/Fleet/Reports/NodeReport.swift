@@ -75,7 +75,9 @@ package struct SignedReport: Sendable, Equatable {
         writer.writeNumber(report.sequence)
         writer.writeNumber(Int(report.interval / .milliseconds(1)))
         let parts: UInt8 = (report.namesInUse == nil ? 0 : 2) | (report.origin == nil ? 0 : 4)
-        writer.write(parts | (report.isRelay ? 1 : 0))
+        let hasWholeLayers =
+            detailLimit > 0 && report.rollouts.values.contains { $0.progress.wholeLayers != nil }
+        writer.write(parts | (hasWholeLayers ? 8 : 0) | (report.isRelay ? 1 : 0))
         let health = report.health
         for text in [report.name, report.site.name, health.version] { writer.writeTruncated(text, limit: 63) }
         writer.writeNumber(report.site.labels.count)
@@ -99,6 +101,9 @@ package struct SignedReport: Sendable, Equatable {
                 writer.writeOptional(detailLimit == 0 ? nil : entry.progress.wanBytes)
                 writer.writeOptional(detailLimit == 0 ? nil : entry.progress.plainBytes)
             }
+        }
+        for (_, entry) in entries where hasWholeLayers {
+            WholeLayers.write(entry.progress.wholeLayers ?? [], to: &writer)
         }
         return writer.bytes
     }
@@ -148,6 +153,9 @@ package struct SignedReport: Sendable, Equatable {
                 report.rollouts[name]?.progress.wanBytes = try reader.readOptional()
                 report.rollouts[name]?.progress.plainBytes = try reader.readOptional()
             }
+        }
+        for name in report.rollouts.keys.sorted() where flags & 8 != 0 {
+            report.rollouts[name]?.progress.wholeLayers = try WholeLayers.read(from: &reader)
         }
         (self.report, self.node, self.bytes) = (report, node, bytes)
     }

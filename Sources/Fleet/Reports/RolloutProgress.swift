@@ -32,6 +32,8 @@ package struct RolloutProgress: Codable, Sendable, Equatable {
     package var wanBytes: Int64?
     /// The bytes that one plain pull of this revision would have transferred.
     package var plainBytes: Int64?
+    /// Nil if there are none, and from release 0.4.0 and earlier.
+    package var wholeLayers: [WholeLayers]?
 
     package init(_ state: State, _ detail: String? = nil) { (self.state, self.detail) = (state, detail) }
 

@@ -119,6 +119,8 @@ struct SiteReports {
             if online.isEmpty { worst?.secondsLeft = nil }
             worst?.wanBytes = wan.isEmpty ? nil : wan.reduce(0, +)
             worst?.plainBytes = plain.max()
+            let whole = WholeLayers.merging(all.flatMap { $0.wholeLayers ?? [] })
+            worst?.wholeLayers = whole.isEmpty ? nil : whole
             site.rollouts[rollout.name] = worst
         }
         site.state =

@@ -146,12 +146,7 @@ struct RolloutInstaller: Sendable {
         }
         if !survey.missing.isEmpty, isReplica(of: revision) {
             try await checkSpace(for: survey, of: content)
-            let isFetched = try await records.transfers.measure(
-                revision, limit: survey.neededBytes, counter: environment.wanBytes
-            ) {
-                try await fetch(survey, during: window(of: revision), report: report)
-            }
-            guard isFetched else {
+            guard try await fetchRecording(survey, of: revision, report: report) else {
                 return Self.progress(.waiting, survey, waitingForWindow(of: revision).detail)
             }
             survey = try await prefetcher.survey(content.imageReferences, files: files)
@@ -241,20 +236,32 @@ struct RolloutInstaller: Sendable {
         throw Prefetcher.Failure("this node's policy denies \(image): \(reason)", isDenial: true)
     }
 
-    /// Gives up the previous revision if only that makes room.
+    /// Gives up the previous revision if only that makes room for the content, or for the temporary files of its deltas.
+    /// If just the content fits, the rollout continues, and reports the layers that cross whole.
     private func checkSpace(for survey: Prefetcher.Survey, of content: Rollout.Content) async throws {
-        func room() async throws -> Int64 { max(0, try await store.sizeLimit() - store.pinnedBytes()) }
+        let needed = survey.neededBytes
+        let temporary = await environment.temporaryBytes(survey.missing)
+        func room() async throws -> (content: Int64, fitsDeltas: Bool) {
+            let pinned = try await store.pinnedBytes()
+            let (limit, disk) = (try await store.sizeLimit(), try await store.diskLimit())
+            // Temporary files may exceed the capacity.
+            return (max(0, limit - pinned), needed + temporary <= disk - pinned)
+        }
         var available = try await room()
-        guard survey.neededBytes > available else { return }
+        let fitsContent = needed <= available.content
+        if fitsContent, available.fitsDeltas { return }
         if var next = record, next.previous != nil {
             try await pin(pending: content, withPrevious: false)
             available = try await room()
             next.previous = nil
-            if survey.neededBytes <= available { return try await records.set(next, for: rollout.name) }
+            if needed <= available.content, available.fitsDeltas || !fitsContent {
+                return try await records.set(next, for: rollout.name)
+            }
         }
-        try await pin(pending: nil)
+        try await pin(pending: fitsContent ? content : nil)
+        if fitsContent { return }
         throw Prefetcher.Failure(
-            "not enough space: needs \((survey.neededBytes >> 20) + 1) MiB, has \(available >> 20) MiB; "
+            "not enough space: needs \((needed >> 20) + 1) MiB, has \(available.content >> 20) MiB; "
                 + "raise store.capacity or free disk space")
     }
 
@@ -289,6 +296,25 @@ struct RolloutInstaller: Sendable {
     }
 
     // MARK: fetching
+
+    /// Fetches the missing parts of a revision, and records the traffic and the layers that crossed whole.
+    /// - Returns: false if the window is closed, or closed before the end.
+    private func fetchRecording(
+        _ survey: Prefetcher.Survey, of revision: Rollout,
+        report: @escaping @Sendable (RolloutProgress) -> Void
+    ) async throws -> Bool {
+        let result: Result<Bool, any Error>
+        do {
+            result = .success(
+                try await records.transfers.measure(
+                    revision, limit: survey.neededBytes, counter: environment.wanBytes
+                ) { try await fetch(survey, during: window(of: revision), report: report) })
+        } catch { result = .failure(error) }
+        var reasons: [String: String] = [:]
+        for part in survey.missing { reasons[part.name.text] = await environment.wholeLayerReason(part) }
+        await records.transfers.record(wholeLayers: reasons, of: revision)
+        return try result.get()
+    }
 
     /// - Returns: false if the window is closed, or closed before the end.
     private func fetch(

@@ -201,6 +201,7 @@ actor SiteAgent {
         progress.activeRevision = records.records.value[rollout.name]?.active.revision
         let transfer = records.transfers.entry(for: rollout)
         (progress.wanBytes, progress.plainBytes) = (transfer?.wanBytes, transfer?.plainBytes)
+        progress.wholeLayers = transfer?.groupedWholeLayers
         let entry =
             rollout.removed && progress.state != .failed
             ? nil : NodeReport.Entry(serial: rollout.serial, progress)

@@ -2,7 +2,8 @@ import Fleet
 import Logging
 import Support
 
-/// Counts the bytes that this node has fetched for the newest revision of each rollout, across restarts.
+/// Counts the bytes and the whole layers that this node has fetched for the newest revision of each rollout, across
+/// restarts.
 final class TransferLedger: Sendable {
     struct Entry: Codable, Sendable {
         /// The revision's `Rollout.id`.
@@ -10,6 +11,15 @@ final class TransferLedger: Sendable {
         /// The size of the layers and files that the node lacked at the start.
         var plainBytes: Int64
         var wanBytes: Int64 = 0
+        /// For each layer that crossed whole although a base existed: the reason, by reference name.
+        var wholeLayers: [String: String]?
+        /// The reasons of the last earlier revision that fetched anything.
+        var earlierReasons: [String]?
+
+        /// Nil if there are none.
+        var groupedWholeLayers: [WholeLayers]? {
+            wholeLayers.map { WholeLayers.grouping($0.values, after: earlierReasons ?? []) }
+        }
     }
 
     private let entries: Watched<[String: Entry]>
@@ -32,7 +42,23 @@ final class TransferLedger: Sendable {
     /// Starts counting for a revision, unless an earlier attempt has.
     func begin(_ revision: Rollout, plainBytes: Int64) async {
         guard entry(for: revision) == nil else { return }
-        entries.update { $0[revision.name] = Entry(id: revision.id, plainBytes: plainBytes) }
+        entries.update { all in
+            var entry = Entry(id: revision.id, plainBytes: plainBytes)
+            if let last = all[revision.name] {
+                entry.earlierReasons =
+                    last.wanBytes > 0 || last.wholeLayers != nil
+                    ? last.groupedWholeLayers?.map(\.reason) : last.earlierReasons
+            }
+            all[revision.name] = entry
+        }
+        await save()
+    }
+
+    /// Records why layers of a revision crossed whole. A resumed layer keeps the reason of its first attempt.
+    func record(wholeLayers reasons: [String: String], of revision: Rollout) async {
+        guard !reasons.isEmpty, let known = entry(for: revision) else { return }
+        let merged = (known.wholeLayers ?? [:]).merging(reasons) { first, _ in first }
+        entries.update { $0[revision.name]?.wholeLayers = merged }
         await save()
     }
 

@@ -72,6 +72,10 @@ package struct FleetEnvironment: Sendable {
         _, _, _, _ in
     }
     package var isWorthDelta: @Sendable (Descriptor) -> Bool = { _ in false }
+    /// Estimates the disk space that the deltas of some missing parts take while they are applied.
+    package var temporaryBytes: @Sendable ([Prefetcher.Part]) async -> Int64 = { _ in 0 }
+    /// Returns why a part was just fetched whole although a base existed.
+    package var wholeLayerReason: @Sendable (Prefetcher.Part) async -> String? = { _ in nil }
     package var siteReported: @Sendable () -> Void = {}
     package var inventoryExchange = InventoryExchange()
     package var failoverOffer: @Sendable () async throws -> FailoverOffer = { FailoverOffer() }

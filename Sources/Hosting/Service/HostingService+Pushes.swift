@@ -45,6 +45,14 @@ extension HostingService {
         throw RegistryError(HostingRefusal.quota(registry: registry.host, used: used, limit: registry.quota))
     }
 
+    func lackOfSpace(_ reason: String, in repository: Repository) -> RegistryError {
+        logger.error("failed to store a push to \(repository): \(reason)")
+        return RegistryError(
+            Status(507, reason: "Insufficient Storage"), .unavailable,
+            "not enough space on this node: \(reason)",
+            headers: ["Retry-After": "60"])
+    }
+
     /// Returns the client error for a failed change.
     func refusal(_ error: any Error, in repository: Repository) -> RegistryError {
         switch error {
@@ -60,10 +68,7 @@ extension HostingService {
                 "\(failure)", headers: ["Retry-After": "10"])
         case is UploadSession.Ended: return .unknownUpload
         case StoreError.noSpace:
-            logger.error("failed to store a push to \(repository): \(error)")
-            return RegistryError(
-                Status(507, reason: "Insufficient Storage"), .unavailable,
-                "not enough space on this node: \(error)", headers: ["Retry-After": "60"])
+            return lackOfSpace(space.pushWasRefused() ?? "\(error)", in: repository)
         default:
             logger.error("failed to store a push to \(repository): \(error)")
             return RegistryError(

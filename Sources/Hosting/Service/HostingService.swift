@@ -24,6 +24,7 @@ package final class HostingService: Sendable {
     let clock: StoreClock
     let logger: Logger
     package let retention: RetentionRunner
+    package let space: HostedSpace
     /// The repositories whose last push was refused for lack of quota or space.
     private let refused = Mutex<Set<Repository>>([])
 
@@ -35,6 +36,7 @@ package final class HostingService: Sendable {
         self.deltas = deltas
         content = try await ReplicatedContent(
             tables, bucket: bucket, coordinator: coordinator, audit: audit, logger: logger)
+        space = HostedSpace(content)
         uploads = UploadSessions(in: coordinator.store)
         retention = RetentionRunner(
             content, uploads: uploads, clock: coordinator.clock, audit: audit, logger: logger)

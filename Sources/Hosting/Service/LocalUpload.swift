@@ -32,7 +32,7 @@ struct LocalUpload: BlobUpload {
             if bytes > MemoryBudget.smallInputSize,
                 await !service.content.store.couldHold(isOverflow ? .max : total)
             {
-                throw service.refusal(StoreError.noSpace, in: session.repository)
+                throw service.lackOfSpace("\(StoreError.noSpace)", in: session.repository)
             }
         } catch {
             await cancel()

@@ -12,11 +12,32 @@ package struct BaseLayer: Sendable {
     package let digest: Digest
     let blob: any BlobSource
     let uncompressed: (any BlobSource)?
+    private let lease: (any Sendable)?
     private let shared = Shared()
 
-    /// - Parameter uncompressed: the result of decompressing a gzip layer, if reading that is faster.
-    package init(_ digest: Digest, blob: any BlobSource, uncompressed: (any BlobSource)? = nil) {
-        (self.digest, self.blob, self.uncompressed) = (digest, blob, uncompressed)
+    /// - Parameters:
+    ///   - uncompressed: the result of decompressing a gzip layer, if reading that is faster.
+    ///   - lease: an object that is kept as long as the layer may be read.
+    package init(
+        _ digest: Digest, blob: any BlobSource, uncompressed: (any BlobSource)? = nil,
+        lease: (any Sendable)? = nil
+    ) {
+        (self.digest, self.blob, self.uncompressed, self.lease) = (digest, blob, uncompressed, lease)
+    }
+
+    /// Estimates the bytes of the layer's temporary files, without the contents of inner streams. Blocks.
+    package func estimateExpandedSize() throws -> Int64 {
+        if let uncompressed { return uncompressed.size }
+        guard blob.size > GzipHeader.trailerCount else { return blob.size }
+        let start = try blob.read(0..<4)
+        let typical = 3 * blob.size
+        if start.starts(with: Zstd.magic) { return typical }
+        guard start.starts(with: GzipHeader.magic) else { return blob.size }
+        // The trailer has the size of the last member only, modulo 4 GiB.
+        let stated = try blob.read(blob.size - 4..<blob.size).reversed().reduce(Int64(0)) {
+            $0 << 8 | Int64($1)
+        }
+        return stated > blob.size / 2 ? stated : typical
     }
 
     func expansion(_ format: DeltaFormat, isOpaque: Bool, in space: ScratchSpace) -> BaseExpansion {
@@ -25,7 +46,7 @@ package struct BaseLayer: Sendable {
                 return known
             }
             // A copy of `self` would be a reference cycle.
-            let layer = BaseLayer(digest, blob: blob, uncompressed: uncompressed)
+            let layer = BaseLayer(digest, blob: blob, uncompressed: uncompressed, lease: lease)
             let expansion = BaseExpansion(layer, format, isOpaque: isOpaque, in: space)
             known = expansion
             return expansion

@@ -1,30 +1,21 @@
 import Glibc
 import Support
 
-/// A directory for temporary files.
+/// The disk space of one temporary file, which is given back when this object is released.
+package protocol ScratchReservation: AnyObject, Sendable {
+    /// Reserves bytes that are about to be written. Blocks.
+    func reserve(_ bytes: Int64) throws(DeltaError)
+    /// Frees space after the disk rejected a write, and returns whether that succeeded. Blocks.
+    func freeSpace(for bytes: Int64) -> Bool
+}
+
+/// A directory for temporary files, and the account from which they get their space.
 package struct ScratchSpace: Sendable {
-    package let directory: String
-    /// The free disk space in bytes that temporary files must not use.
-    package let reserve: Int64
+    let directory: String
+    let makeReservation: @Sendable () -> any ScratchReservation
 
-    package init(directory: String, reserve: Int64) { (self.directory, self.reserve) = (directory, reserve) }
-
-    /// Writes `bytes` to a file in the directory. Blocks.
-    package func write(_ bytes: UnsafeRawBufferPointer, to file: OpenFile, at offset: Int64)
-        throws(DeltaError)
-    {
-        var disk = statvfs()
-        if fstatvfs(file.descriptor, &disk) == 0, disk.f_blocks > 0,
-            Int64(clamping: disk.f_bavail) < (reserve + Int64(bytes.count)) / Int64(max(1, disk.f_frsize))
-        {
-            throw .noSpace
-        }
-        var done = 0
-        while let start = bytes.baseAddress, done < bytes.count {
-            let count = pwrite(file.descriptor, start + done, bytes.count - done, Int(offset) + done)
-            guard count > 0 || errno == EINTR else { throw DeltaError(errno, in: directory) }
-            done += max(0, count)
-        }
+    package init(directory: String, makeReservation: @escaping @Sendable () -> any ScratchReservation) {
+        (self.directory, self.makeReservation) = (directory, makeReservation)
     }
 }
 
@@ -37,6 +28,16 @@ extension DeltaError {
 }
 
 extension OpenFile {
+    /// Writes all of `bytes` at `offset`. Blocks.
+    package func write(_ bytes: UnsafeRawBufferPointer, at offset: Int64) throws(DeltaError) {
+        var done = 0
+        while let start = bytes.baseAddress, done < bytes.count {
+            let count = pwrite(descriptor, start + done, bytes.count - done, Int(offset) + done)
+            guard count > 0 || errno == EINTR else { throw DeltaError(errno, in: "a temporary file") }
+            done += max(0, count)
+        }
+    }
+
     /// Fills `buffer` with the bytes at `offset`. Blocks.
     package func read(into buffer: UnsafeMutableRawBufferPointer, at offset: Int64) throws(DeltaError) {
         var done = 0
@@ -53,20 +54,25 @@ extension OpenFile {
 struct ScratchFile: Sendable {
     let file: OpenFile
     private(set) var size: Int64 = 0
-    private let space: ScratchSpace
+    private let reservation: any ScratchReservation
 
     init(in space: ScratchSpace) throws(DeltaError) {
         let path = "\(space.directory)/\(UInt64.random(in: 0 ... .max)).tmp"
         let descriptor = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw DeltaError(errno, in: space.directory) }
         unlink(path)
-        (file, self.space) = (OpenFile(owning: descriptor), space)
+        (file, reservation) = (OpenFile(owning: descriptor), space.makeReservation())
     }
 
     mutating func append(_ bytes: [UInt8]) throws { try write(bytes[...], at: size) }
 
     mutating func write(_ bytes: ArraySlice<UInt8>, at offset: Int64) throws {
-        try bytes.withUnsafeBytes { try space.write($0, to: file, at: offset) }
-        size = max(size, offset + Int64(bytes.count))
+        let end = offset + Int64(bytes.count)
+        if end > size { try reservation.reserve(end - size) }
+        do { try bytes.withUnsafeBytes { try file.write($0, at: offset) } } catch DeltaError.noSpace {
+            guard reservation.freeSpace(for: Int64(bytes.count)) else { throw DeltaError.noSpace }
+            try bytes.withUnsafeBytes { try file.write($0, at: offset) }
+        }
+        size = max(size, end)
     }
 }

@@ -62,13 +62,16 @@ package struct MachineChecks {
                 free >= min(reserved, configuration.store.minimumFree.bytes(of: total))
                     ? .good("disk", room)
                     : .warning(
-                        "disk", "\(room): less than store.minimum_free, so the store cannot grow",
+                        "disk", "\(room): less than store.minimum_free, so only pinned content is kept",
                         "free disk space, or move the data directory to a dedicated volume"))
         } else if free < reserved {
             findings.append(
                 .bad(
                     "disk", "\(room): less than store.reserved_free, so nothing new is cached",
-                    "free disk space, or lower store.capacity"))
+                    configuration.hostedTables.isEmpty
+                        ? "free disk space, or remove pins"
+                        : "free disk space, or delete old releases with a retention rule (docs/how-to/expire-images.md)"
+                ))
         } else if free < reserved * 2 || free * 20 < total {
             findings.append(
                 .warning(

@@ -30,11 +30,13 @@ extension LocalReplica {
         return try await body()
     }
 
-    /// Lets the store evict the oldest deleted content, if hosted content is being written.
+    /// Lets the store evict the oldest deleted content, if hosted content is being written or needs a delta.
     /// - Returns: false if there is none.
     func releaseTrash(bytes: Int64) -> Bool {
         let isReleased = memory.withLock { memory -> Bool in
-            guard memory.activePushes > 0 || !memory.reserved.isEmpty else { return false }
+            guard memory.activePushes > 0 || !memory.reserved.isEmpty || StoreUse.isForOriginal else {
+                return false
+            }
             let uses = memory.state.uses
             return memory.trash.removeOldest(bytes: bytes) { uses.size(of: $0) != nil }
         }

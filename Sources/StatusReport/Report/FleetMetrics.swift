@@ -83,6 +83,20 @@ public final class FleetMetricsFamily: Metric {
                     )
                 }
             })
+        var lasting: [String: [String: Int64]] = [:]
+        for (rollout, progress) in fleet.sites.flatMap(\.rollouts) {
+            for whole in progress.wholeLayers ?? [] where whole.lasting {
+                lasting[rollout, default: [:]][whole.reason, default: 0] += 1
+            }
+        }
+        gauge(
+            "edgenode_rollout_sites_without_deltas",
+            "Sites that got whole layers of the current revision for a lasting reason; absent if none reports one.",
+            lasting.sorted { $0.key < $1.key }.flatMap { rollout, counts in
+                counts.sorted { $0.key < $1.key }.map {
+                    ([("rollout", rollout), ("reason", $0.key)], $0.value)
+                }
+            })
         gauge(
             "edgenode_keep_images",
             "Images that [keep] finds in use; absent while one of its sources cannot be read.",

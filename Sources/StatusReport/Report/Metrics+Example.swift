@@ -40,7 +40,10 @@ extension Metrics {
     private static let exampleFleet = """
         {
           "sites": [{
-            "name": "*", "labels": [], "state": "ok", "lastSeenSeconds": 0, "rollouts": {}, "enrolled": true,
+            "name": "*", "labels": [], "state": "ok", "lastSeenSeconds": 0, "enrolled": true,
+            "rollouts": {
+              "*": {"state": "complete", "bytes": 0, "wholeLayers": [{"reason": "*", "layers": 1, "lasting": true}]}
+            },
             "nodes": [{
               "key": "", "name": "", "state": "ok", "clockSkewSeconds": 0, "cloned": false,
               "health": {"version": "", "alarms": 0, "storeBytes": 0, "storeLimit": 0, "wanBytes": 0}

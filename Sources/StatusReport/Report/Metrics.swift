@@ -44,6 +44,9 @@ public final class Metrics: MetricGroup {
     public let storeObjects = Gauge("edgenode_store_objects", "Objects in the store.")
     public let storeWritable = Gauge(
         "edgenode_store_writable", "1 if new content is cached, 0 if it is only passed through.")
+    public let storeFullOfReleases = Gauge(
+        "edgenode_store_full_of_hosted_images",
+        "1 if hosted images, which are never evicted, fill the store or nearly fill it, 0 otherwise.")
     public let diskBytes = Gauge("edgenode_disk_bytes", "Size of the disk that the store is on.")
     public let diskFree = Gauge("edgenode_disk_free_bytes", "Free bytes on the store's disk.")
     public let imageRepositories = Gauge(

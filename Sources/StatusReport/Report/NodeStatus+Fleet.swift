@@ -52,6 +52,7 @@ extension RolloutProgress {
     package func summary(time: (Int) -> String) -> String {
         var text = label
         if state == .fetching, let secondsLeft { text += ", \(time(secondsLeft)) left" }
-        return text + (detail.map { (state == .waiting ? " " : ": ") + $0 } ?? "")
+        if let detail { text += (state == .waiting ? " " : ": ") + detail }
+        return text + (wholeLayersText.map { "; \($0)" } ?? "")
     }
 }

@@ -152,6 +152,8 @@ extension Metrics {
         storeCapacity.set(Int(clamping: status.store.capacity))
         storeObjects.set(status.store.objects)
         storeWritable.set(status.store.notKeptBecause == nil ? 1 : 0)
+        storeFullOfReleases.set(
+            status.checks?.contains { $0.name == NodeStatus.Check.hostedSpace } == true ? 1 : 0)
         diskBytes.set(Int(clamping: status.store.diskBytes ?? 0))
         diskFree.set(Int(clamping: status.store.diskFreeBytes ?? 0))
         metadata.update(status)

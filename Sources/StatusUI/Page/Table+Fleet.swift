@@ -53,7 +53,8 @@ extension Table.Cell {
     }
 
     init(detailOf progress: RolloutProgress) {
-        self.init(progress.detail ?? progress.secondsLeft.map { "\(Markup.duration($0)) left" } ?? "")
+        let detail = progress.detail ?? progress.secondsLeft.map { "\(Markup.duration($0)) left" }
+        self.init([detail, progress.wholeLayersText].compactMap(\.self).joined(separator: "; "))
     }
 
     init(age seconds: Int?) {

@@ -93,13 +93,28 @@ struct EvictionPolicyTests {
         arguments: [
             (used: 70, free: 1000, incoming: 5, excess: 0), (used: 75, free: 1000, incoming: 1, excess: 26),
             (used: 95, free: 1000, incoming: 0, excess: 45), (used: 10, free: 60, incoming: 0, excess: 0),
-            (used: 10, free: 45, incoming: 0, excess: 17), (used: 10, free: 60, incoming: 20, excess: 22),
-            (used: 10, free: 39, incoming: 0, excess: 0), (used: 80, free: 0, incoming: 0, excess: 70),
+            (used: 10, free: 45, incoming: 0, excess: 6), (used: 10, free: 60, incoming: 20, excess: 15),
+            (used: 10, free: 39, incoming: 0, excess: 0), (used: 80, free: 0, incoming: 0, excess: 57),
         ] as [(used: Int64, free: Int64, incoming: Int64, excess: Int64)])
     func appliesHighAndLowWatermarks(_ row: (used: Int64, free: Int64, incoming: Int64, excess: Int64)) {
         let marks = Watermarks(capacity: 100, high: 0.75, low: 0.5, reservedFree: 50)
         #expect(marks.excess(used: row.used, free: row.free, incoming: row.incoming) == row.excess)
         let open = Watermarks(capacity: 0, high: 0.75, low: 0.5, reservedFree: 0)
         #expect(open.excess(used: row.used, free: row.free, incoming: row.incoming) == 0)
+    }
+
+    @Test(
+        arguments: [
+            (used: 80, free: 170, incoming: 0, excess: 0), (used: 80, free: 160, incoming: 0, excess: 0),
+            (used: 80, free: 140, incoming: 0, excess: 35), (used: 80, free: 50, incoming: 0, excess: 80),
+            (used: 80, free: 50, incoming: 5, excess: 80), (used: 150, free: 170, incoming: 0, excess: 60),
+            (used: 150, free: 120, incoming: 0, excess: 75),
+        ] as [(used: Int64, free: Int64, incoming: Int64, excess: Int64)])
+    func aGuaranteeEndsAtTheMinimumOfFreeSpace(
+        _ row: (used: Int64, free: Int64, incoming: Int64, excess: Int64)
+    ) {
+        var marks = Watermarks(capacity: 0, high: 0.75, low: 0.5, reservedFree: 200)
+        (marks.guaranteedSize, marks.minimumFree) = (100, 160)
+        #expect(marks.excess(used: row.used, free: row.free, incoming: row.incoming) == row.excess)
     }
 }

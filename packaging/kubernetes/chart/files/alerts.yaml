@@ -40,6 +40,12 @@ groups:
         annotations:
           summary: "The store of {{ $labels.instance }} has been full for an hour"
           description: Too much content is pinned, or the store is too small. Review edgenode pins, or raise store.capacity.
+      - alert: EdgenodeNoSpaceForDeltas
+        expr: increase(edgenode_layers_whole_total{reason="no_space"}[1d]) > 2
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} transfers whole layers for lack of disk space"
+          description: This node or its parent has no room for temporary files. Enlarge the disk, or delete or unpin content.
       - alert: EdgenodeDiskDamaged
         expr: increase(edgenode_store_damaged_total[1d]) > 0
         labels: {severity: warning}
@@ -161,6 +167,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot write its log of hosted content"
           description: Changes from peers are kept only in memory. Free disk space or repair the disk.
+      - alert: EdgenodeFullOfHostedImages
+        expr: edgenode_store_full_of_hosted_images == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Hosted images fill the store of {{ $labels.instance }}"
+          description: Pushes and deltas fail, or soon will. Run edgenode status for the retention rule to add.
       - alert: EdgenodeWebhookFailing
         expr: edgenode_webhook_failing_seconds > 600
         labels: {severity: warning}
@@ -203,6 +216,13 @@ groups:
         annotations:
           summary: Rollout {{ $labels.rollout }} has failed at {{ $value }} sites
           description: edgenode rollout status shows each site's reason.
+      - alert: EdgenodeRolloutWithoutDeltas
+        expr: max by (rollout, reason) (edgenode_rollout_sites_without_deltas) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Rollout {{ $labels.rollout }} reaches {{ $value }} sites without deltas ({{ $labels.reason }})
+          description: Whole layers cross their links. edgenode fleet shows the sites and the remedy.
       - alert: EdgenodeRunningImageNotStored
         expr: edgenode_keep_stored_images unless edgenode_keep_stored_images >= edgenode_keep_images
         for: 2h

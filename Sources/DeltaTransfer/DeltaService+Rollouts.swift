@@ -1,0 +1,41 @@
+import ChunkStore
+import LayerDelta
+import OCI
+import PullThrough
+import RegistryCore
+import Support
+
+/// What a site's rollouts need to know about the deltas of their layers.
+extension DeltaService {
+    /// Estimates the disk space that the deltas of some missing layers take while they are applied.
+    package func temporaryBytes(for layers: [(name: ReferenceName, digest: Digest, size: Int64)]) async
+        -> Int64
+    {
+        guard sender.isEnabled else { return 0 }
+        var total: Int64 = 0
+        for layer in layers.sorted(by: { $0.size > $1.size }).prefix(DeltaContext.decoderCount) {
+            guard layer.size >= TargetLayer.smallest, let repository = RepositoryKey(layer.name.text)?.value
+            else { continue }
+            let target = TargetLayer(name: LayerName(repository, layer.digest), size: layer.size)
+            guard let name = await likelyBase(of: target), let base = try? await context.open(name.digest),
+                let size = try? await context.store.environment.pool.run({ try base.estimateExpandedSize() })
+            else { continue }
+            // The rest is for the delta and its uncompressed sections.
+            total += size + size / 16 + layer.size / 8
+        }
+        return total
+    }
+
+    /// Returns why a layer was just fetched whole although a base existed, and nil in any other case.
+    package func takeWholeLayerReason(of name: ReferenceName) async -> WholeLayerReason? {
+        guard let entry = context.wholeLayers.take(name), entry.reason != .noBase, entry.reason != .small
+        else { return nil }
+        let hasBase = if let known = entry.hasBase { known } else { await likelyBase(of: entry.layer) != nil }
+        return hasBase ? entry.reason : nil
+    }
+
+    private func likelyBase(of target: TargetLayer) async -> LayerName? {
+        let bases = await context.finder.bases(for: target, includesPrivate: true, searchesWidely: false)
+        return bases.first { $0.rank == .likely }?.name
+    }
+}

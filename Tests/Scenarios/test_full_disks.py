@@ -1,0 +1,173 @@
+"""Releases through a head office and a site whose disks are full (docs/reference/operations.md)."""
+
+import json
+import os
+import random
+import re
+import shutil
+from typing import Any
+
+from full_stores import MIB, RESERVE, data_directory, leave_room, mount_disk
+from harness import Node, wait_until
+from layer_updates import APP, build, layers
+from requirements import IS_SOAK, needs_root
+from rollouts import RolloutScenario, progress, site_of
+from sites import SiteScenario
+from upstreams import Image
+
+RELEASES = int(os.environ.get("EDGENODE_RELEASES") or (500 if IS_SOAK else 24))
+RETENTION = "\n[[registry.hosted.retention]]\nkeep_last = 4\n"
+
+
+def release(number: int, size: int, padding: int = 0) -> Image:
+    """A build with `size` incompressible bytes, of which 2 kB are its own, and `padding` bytes that compress to nothing."""
+    data = bytearray(random.Random(0).randbytes(size))
+    offset = number * 7919 % (size - 2000)
+    data[offset : offset + 2000] = random.Random(f"release {number}").randbytes(2000)
+    return build(bytes(data) + bytes(padding), number)
+
+
+def status(node: Node) -> dict[str, Any]:
+    return json.loads(node.command("status", "--json").stdout)
+
+
+def metrics(node: Node) -> str:
+    return node.ask("GET", "/metrics").body.decode()
+
+
+def room(node: Node) -> int:
+    return shutil.disk_usage(data_directory(node)).free - RESERVE
+
+
+@needs_root
+class Enrolled(SiteScenario):
+    def node(self, configuration: str | None = None) -> Node:
+        node = super().node()
+        mount_disk(self, node)
+        return node
+
+    def add_to_setup(self, text: str) -> None:
+        with open(self.hq.folder / "conf.d/setup.toml", "a") as file:
+            file.write(text)
+        self.hq.command("reload")
+
+    def push(self, number: int, image: Image) -> Any:
+        return self.hq.push(f"{self.hq.host}/site/app", str(number), image, self.hq.ci)
+
+    def roll_out(self, number: int) -> None:
+        self.hq.command("rollout", "create", "app", "--from", f"{self.hq.host}/site/app:{number}", "--to", "shop-*")
+
+    def test_every_release_after_the_first_is_a_delta(self) -> None:
+        """Set EDGENODE_RELEASES to choose their number."""
+        hq = self.head_office()
+        self.add_to_setup(RETENTION)
+        shop = self.enrolled_shop("shop-a")
+        full_by = min(50, RELEASES // 2)
+        size = max(300_000, 13 * MIB // (full_by - 2))
+        for node in hq, shop:
+            leave_room(node, 13 * MIB)
+        for number in range(1, RELEASES + 1):
+            self.expect(self.push(number, release(number, size)), 201)
+            self.roll_out(number)
+
+            def arrived(number: int = number) -> dict[str, Any] | None:
+                now = progress(hq, "shop-a", "app")
+                self.assertNotEqual(now.get("state"), "failed", now)
+                return now if (now.get("state"), now.get("active_revision")) == ("complete", number) else None
+
+            cost = wait_until(arrived, f"release {number} arrives")
+            if number > 1:
+                self.assertLess(cost["wan_bytes"], size / 20, f"release {number}: {cost}")
+            if number % 3 == 0:
+                # This stands for the hourly run. Deleted releases stay on the disk until their space is needed.
+                hq.command("retention", "--yes")
+            if number == full_by:
+                for node in hq, shop:
+                    self.assertGreater(status(node)["node"]["store"]["evicted_objects"], 0)
+        counts = status(shop)["traffic"]["layers"]
+        self.assertEqual((counts["deltas"], counts["whole"]), (RELEASES - 1, {"no_base": 1}))
+        self.assertEqual(site_of(hq, "shop-a")["state"], "ok")
+        for node in hq, shop:
+            self.assertGreater(room(node), -4 * MIB)
+
+    def test_a_full_head_office_names_a_retention_rule_that_works(self) -> None:
+        hq = self.head_office()
+        leave_room(hq, 14 * MIB)
+        for number in range(1, 30):
+            image = Image(str(number), random.Random(number).randbytes(MIB))
+            if (refusal := self.push(number, image)).status != 201:
+                break
+            self.roll_out(number)
+        message = json.loads(self.expect(refusal, 507).body)["errors"][0]["message"]
+        advice = message[message.index("hosted images fill the store") :]
+        self.assertIn(advice, hq.command("status").stdout)
+        self.assertIn(advice, " ".join(hq.command("doctor", check=False).stdout.split()))
+        header, key, *commands = re.findall(r"`(.*?)`", advice.replace("`edgenode setup`", ""))
+        self.add_to_setup(f"\n{header}\n{key}\n")
+        for command in commands:
+            hq.command(*command.split()[1:])
+        self.assertNotIn("hosted images fill", hq.command("status").stdout)
+        self.expect(self.push(number, image), 201)
+
+
+@needs_root
+class SmallSite(RolloutScenario):
+    def node(self, configuration: str | None = None) -> Node:
+        node = super().node(configuration)
+        # Only the site is configured later.
+        if configuration is None:
+            mount_disk(self, node)
+        return node
+
+    def start(self, *images: Image, more: str = "") -> Node:
+        self.office(*images)
+        return self.shop("shop-a", more=more)
+
+    def install(self, number: int) -> dict[str, Any]:
+        self.create(source=f"{APP}:v{number}")
+        wait_until(lambda: progress(self.hq, "shop-a").get("active_revision") == number, f"revision {number} is active")
+        return self.reaches("shop-a", "complete")
+
+    def test_a_lack_of_space_for_temporary_files_is_a_problem_until_deltas_return(self) -> None:
+        shop = self.start(*(release(number, MIB, padding=12 * MIB) for number in range(1, 4)))
+        self.assertNotIn("whole_layers", self.install(1))
+        leave_room(shop, 6 * MIB)
+        self.assertEqual(self.install(2)["whole_layers"], [{"reason": "no_space", "layers": 1, "lasting": True}])
+        self.restart(shop)
+        self.assertIn("1 layer without a delta (no_space)", self.hq.command("rollout", "status", "till").stdout)
+        problem = "rollout till gets whole layers instead of deltas (no_space)"
+        wait_until(lambda: problem in shop.command("status").stdout, "the site has the problem")
+        self.assertIn(problem, " ".join(shop.command("doctor", check=False).stdout.split()))
+        wait_until(lambda: problem in self.hq.command("fleet").stdout, "the head office shows the problem")
+        self.assertIn('edgenode_rollout_sites_without_deltas{rollout="till",reason="no_space"} 1', metrics(self.hq))
+
+        leave_room(shop, 30 * MIB)
+        self.assertNotIn("whole_layers", self.install(3))
+        wait_until(lambda: site_of(self.hq, "shop-a")["state"] == "ok", "the problem has ended")
+        self.assertNotIn("edgenode_rollout_sites_without_deltas{", metrics(self.hq))
+
+    def test_the_previous_revision_makes_room_for_temporary_files(self) -> None:
+        shop = self.start(*(release(number, 6 * MIB) for number in range(1, 4)))
+        self.install(1)
+        self.install(2)
+        leave_room(shop, 10 * MIB)
+        self.assertNotIn("whole_layers", self.install(3))
+        self.assertEqual(layers(shop)["deltas"], 2)
+
+    def test_temporary_files_exceed_the_capacity_only_for_a_while(self) -> None:
+        shop = self.start(*(release(number, MIB, padding=70 * MIB) for number in (1, 2)), more='[store]\ncapacity = "64 MiB"\n')
+        self.install(1)
+        self.assertNotIn("whole_layers", self.install(2))
+        self.assertEqual(layers(shop)["deltas"], 1)
+        wait_until(lambda: status(shop)["node"]["store"]["bytes"] < 3 * MIB, "the temporary files are no longer counted")
+
+
+class Reasons(RolloutScenario):
+    def test_a_parent_without_deltas_is_a_reason_but_no_problem(self) -> None:
+        self.office(*(release(number, MIB) for number in (1, 2, 3)), more="[bandwidth]\ndeltas = false\n")
+        self.shop("shop-a")
+        for number in 1, 2, 3:
+            self.create(source=f"{APP}:v{number}")
+            found = self.reaches("shop-a", "complete")
+        self.assertEqual(found["whole_layers"], [{"reason": "source_has_no_deltas", "layers": 1, "lasting": False}])
+        self.assertEqual(site_of(self.hq, "shop-a")["state"], "ok")
