@@ -19,19 +19,19 @@ package final class ClientGateResponder: Responder {
         func use(for client: String?) -> Bool {
             guard gate.source?.generation == generation else { return false }
             let known = gate.client(client)
-            return !known.isProxy && known.labels == labels && gate.delay(for: known) == nil
+            return known.mayReuse && known.labels == labels && gate.delay(for: known) == nil
                 && inner.use(for: client)
         }
     }
 
     private final class Client: Sendable {
         let labels: [String]
-        /// A proxy's clients are not in its networks.
-        let isProxy: Bool
+        /// False for a proxy, whose clients are not in its networks, and for a client that needs a login.
+        let mayReuse: Bool
         /// When its allowance is full again, in nanoseconds of the monotonic clock.
         let full = Atomic<Int>(0)
 
-        init(labels: [String], isProxy: Bool) { (self.labels, self.isProxy) = (labels, isProxy) }
+        init(labels: [String], mayReuse: Bool) { (self.labels, self.mayReuse) = (labels, mayReuse) }
     }
 
     private static let second = 1_000_000_000
@@ -40,6 +40,7 @@ package final class ClientGateResponder: Responder {
     private static let clientLimit = 65_536
 
     private let inner: any Responder
+    private let settings: AccessSettings
     private let networks: NamedNetworks
     private let proxies: [IPNetwork]
     private let source: (any PolicyGeneration.Source)?
@@ -54,18 +55,17 @@ package final class ClientGateResponder: Responder {
         _ inner: any Responder, settings: AccessSettings, proxies: [IPNetwork], rate: Int,
         source: (any PolicyGeneration.Source)?
     ) -> any Responder {
-        let networks = NamedNetworks(settings)
-        return networks.isEmpty && rate == 0 && source == nil
-            ? inner : ClientGateResponder(inner, networks, proxies, rate: rate, source)
+        NamedNetworks(settings).isEmpty && settings.anonymousNetworks == nil && rate == 0 && source == nil
+            ? inner : ClientGateResponder(inner, settings, proxies, rate: rate, source)
     }
 
     private init(
-        _ inner: any Responder, _ networks: NamedNetworks, _ proxies: [IPNetwork], rate: Int,
+        _ inner: any Responder, _ settings: AccessSettings, _ proxies: [IPNetwork], rate: Int,
         _ source: (any PolicyGeneration.Source)?
     ) {
-        self.proxies = proxies
-        (self.inner, self.networks, self.source, interval) = (
-            inner, networks, source, rate > 0 ? Self.second / rate : 0
+        (self.settings, self.proxies) = (settings, proxies)
+        (self.inner, networks, self.source, interval) = (
+            inner, NamedNetworks(settings), source, rate > 0 ? Self.second / rate : 0
         )
     }
 
@@ -94,7 +94,8 @@ package final class ClientGateResponder: Responder {
             if clients.count >= Self.clientLimit { clients.removeAll(keepingCapacity: true) }
             let client = Client(
                 labels: networks.labels(of: address),
-                isProxy: TrustedProxyResponder.isOnlyProxy(address, among: proxies))
+                mayReuse: settings.allowsAnonymous(from: address)
+                    && !TrustedProxyResponder.isOnlyProxy(address, among: proxies))
             clients[address ?? ""] = client
             return client
         }

@@ -81,10 +81,15 @@ package struct ClientConfigResponder: Responder {
             urls = metadata.nodes(startingWith: address)
         }
         let name = request.target.dropFirst(ClientSetupInfo.path.count + 1)
+        // go does not use the login of docker or edgenode, and must keep working until it has one.
+        let needsFallback =
+            !request.bringsCredentials && !access.allowsAnonymous(request)
+            && !fields.values("fallback").contains("no")
+        let proxies = urls + (needsFallback ? ["https://proxy.golang.org"] : [])
         if name == "go" {
             for url in urls { _ = try MirrorSettings.url(url) }
             let form = fields.values("form").first.flatMap(ClientSettings.Form.init) ?? .shell
-            return ClientScript(ClientSettings(metadata, nodes: urls), form: form)
+            return ClientScript(ClientSettings(metadata, nodes: proxies), form: form)
         }
         let client = ContainerClient(rawValue: String(name))
         guard client != nil || name.isEmpty else {
@@ -105,7 +110,7 @@ package struct ClientConfigResponder: Responder {
         if let client { return try ClientScript(client, settings) }
         let query = request.query.map { "?" + $0 } ?? ""
         return ClientScript(
-            everyClientOf: settings, go: ClientSettings(metadata, nodes: urls),
+            everyClientOf: settings, go: ClientSettings(metadata, nodes: proxies),
             goCommand:
                 "eval \"$(curl -fsS \(ShellText.argument("\(settings.nodes[0])\(ClientSetupInfo.path)/go\(query)")))\""
         )

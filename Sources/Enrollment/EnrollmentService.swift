@@ -1,3 +1,4 @@
+import Access
 import Fleet
 import Glibc
 import Gossip
@@ -23,6 +24,10 @@ package final class EnrollmentService: Sendable {
         package var signers: @Sendable () -> [NodeID] = { [] }
         package var registryHosts: [String] = []
         package var hostedContent: [String] = []
+        /// The mode of the sites that have none, and the patterns of all sites.
+        package var defaultScope = SiteScope()
+        /// Returns why a pattern matches nothing at this head office.
+        package var patternComplaint: @Sendable (ContentPattern) -> String? = { _ in nil }
 
         package init(address: @escaping @Sendable () -> Address) { self.address = address }
     }
@@ -119,12 +124,13 @@ package final class EnrollmentService: Sendable {
                 sites: id.map { [$0] } ?? Array(index.inventory.sites.keys),
                 tokens: Array((id.map(index.tokens) ?? index.inventory.tokens).keys), in: index, now: Self.now
             )
-            return listing
+            return listing.applying(office.defaultScope)
         }
     }
 
     func apply(_ change: SiteChange, reports: Reports) async throws -> SiteListing {
         try await StateFile.onThread { try change.checkTimeZone() }
+        try change.checkPatterns(office.patternComplaint)
         let (address, pattern, now) = (try await address(), TextPattern(change.name), Self.now)
         var (records, reply) = (Inventory(), SiteListing())
         try await store.update { index in
@@ -132,12 +138,13 @@ package final class EnrollmentService: Sendable {
             let edit = try InventoryEdit(
                 change, of: index, reports: unenrolled(matching, in: index), address: address, now: now)
             (records, reply) = (edit.records, edit.reply)
+            try records.addScopes(of: change, to: index.inventory, now: now)
             return records
         }
         store.read {
             reply.list(sites: Array(records.sites.keys), tokens: Array(records.tokens.keys), in: $0, now: now)
         }
-        return reply
+        return reply.applying(office.defaultScope)
     }
 
     /// Leaves out the head office's own nodes, and keys that are or were in the inventory.

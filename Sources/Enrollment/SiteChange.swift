@@ -25,6 +25,10 @@ package struct SiteChange: Codable, Sendable {
     package var timeZone: String?
     /// An empty string restores the default.
     package var parent: String?
+    /// `all`, `rollouts`, or `default` for the head office's `access.site_scope`.
+    package var scope: String?
+    package var allow: [String]?
+    package var removeAllow: [String]?
     package var validSeconds: Int64?
     package var singleUse: Bool?
 

@@ -31,6 +31,9 @@ package struct SiteListing: Codable, Sendable {
         package let certificateNames: [String]
         package let parent: String?
         package let nodes: [Node]
+        /// The scope that is in effect. Both fields are nil in a response of release 0.4.0.
+        package var scope: SiteScope.Mode?
+        package var allow: [String]?
 
         init?(id: String, in index: InventoryIndex) {
             guard let site = index.site(id: id) else { return nil }
@@ -40,6 +43,8 @@ package struct SiteListing: Codable, Sendable {
                 site.name, site.created, site.settings.labels, site.settings.parent
             )
             (timeZone, certificateNames) = (site.settings.timeZone, site.settings.certificateNames)
+            let own = index.inventory[scopeOf: id]?.value
+            (scope, allow) = (own?.mode, own?.patterns)
         }
     }
 
@@ -52,6 +57,8 @@ package struct SiteListing: Codable, Sendable {
         package let expires: Int64
         package let singleUse: Bool
         package let uses: Int
+        /// For an imaging token: the scope that the sites that it creates get.
+        package var scope: SiteScope.Mode?
 
         package static func id(hash: String) -> String { String(hash.prefix(12)) }
 
@@ -65,6 +72,7 @@ package struct SiteListing: Codable, Sendable {
             }
             (id, expires, singleUse) = (Self.id(hash: hash), token.expires, token.singleUse)
             uses = index.allMembers(.token(hash)).count
+            scope = index.inventory[scopeOf: hash]?.value.mode
         }
     }
 
@@ -82,6 +90,19 @@ package struct SiteListing: Codable, Sendable {
     package var joinedNodes: [Node]?
 
     package init() {}
+
+    /// Completes the scopes with the head office's settings.
+    func applying(_ defaults: SiteScope) -> SiteListing {
+        var listing = self
+        for (index, site) in sites.enumerated() {
+            listing.sites[index].scope = site.scope ?? defaults.mode ?? .all
+            listing.sites[index].allow = Set((site.allow ?? []) + defaults.patterns).sorted()
+        }
+        for (index, token) in tokens.enumerated() where token.imaging {
+            listing.tokens[index].scope = token.scope ?? defaults.mode ?? .all
+        }
+        return listing
+    }
 
     mutating func list(sites ids: [String], tokens hashes: [String], in index: InventoryIndex, now: Int64) {
         sites = ids.compactMap { Site(id: $0, in: index) }.sorted { $0.name < $1.name }

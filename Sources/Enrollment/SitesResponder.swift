@@ -78,9 +78,9 @@ package struct SitesResponder: Responder {
         let change = try decoder.decode(SiteChange.self, from: Self.body(of: request))
         let reply = try await service.apply(change, reports: reports)
         let adopted = change.action == .adopt ? reply.sites.flatMap(\.nodes) : []
-        let details =
+        let details: [String] =
             ["\(change.action.rawValue) by \(admission.user ?? "an anonymous client")"]
-            + reply.tokens.map { "new token \($0.id)" }
+            + change.scopeChanges + reply.tokens.map { "new token \($0.id)" }
             + (reply.revokedNodes ?? []).map { "revoked \($0.key)" }
             + adopted.map { "\($0.site) has \($0.key)" }
         audit.record(

@@ -1,6 +1,7 @@
 import Access
 import FeatureSettings
 import OCI
+import SiteInventory
 import Support
 import Upstream
 
@@ -33,6 +34,10 @@ extension AccessSection: RebuiltSection {
         credentialsFile = section.read("credentials_file", .path, or: nil)
         settings.showsStatusToAnyone =
             section.read("status", .choice, or: StatusFor.anyone) == .anyone
+        settings.anonymousNetworks = section.read("anonymous_networks", .clientNetworks, or: nil)
+        if section.read("require_login", .flag, or: false) { settings.anonymousNetworks = [] }
+        settings.limitsSites = section.read("site_scope", .choice, or: SiteScope.Mode.all) == .rollouts
+        settings.sitePatterns = section.read("site_allow", .optionalContentPatterns, or: [])
         settings.challenges = section.read("challenge", .flag, or: settings.challenges)
         settings.acceptsPlaintextRegistryCredentials = section.read(
             "plaintext_registry_credentials", .flag, or: false)
@@ -57,6 +62,10 @@ extension AccessSection: RebuiltSection {
             settings.tokens.append(token)
         }
         let patterns = PatternChecks(registry)
+        for pattern in settings.sitePatterns {
+            guard let complaint = patterns.complaint(of: pattern) else { continue }
+            section.refuse("site_allow", "\"\(pattern)\" matches nothing: \(complaint)")
+        }
         for table in section.list("rule") {
             guard let rule = readRule(table) else { continue }
             for pattern in rule.content {
@@ -81,7 +90,9 @@ extension AccessSection: RebuiltSection {
                     "oidc", "\"\(label)\" matches no client, because no [[access.oidc]] is named \(name)")
             }
         }
-        if Self.requiresLogin(registry) || !identity.providers.isEmpty { settings.challenges = true }
+        if Self.requiresLogin(registry) || !identity.providers.isEmpty || settings.anonymousNetworks != nil {
+            settings.challenges = true
+        }
         section.finish()
     }
 
@@ -174,7 +185,34 @@ extension SettingKind where Value == [IPNetwork] {
     }
 }
 
+extension SettingKind where Value == [IPNetwork]? {
+    /// Networks, among which "private" stands for all private ranges.
+    fileprivate static var clientNetworks: SettingKind {
+        SettingKind<[String]>.strings.map { (texts: [String]) throws(InvalidSetting) -> [IPNetwork]? in
+            guard !texts.isEmpty else {
+                throw InvalidSetting(
+                    "must list a network or \"private\"; to allow none, set access.require_login = true")
+            }
+            var networks: [IPNetwork] = []
+            for text in texts.flatMap({ $0 == "private" ? IPNetwork.privateRanges : [$0] }) {
+                guard let network = IPNetwork(text) else {
+                    throw InvalidSetting(
+                        "\"\(text)\" is not an IP address or a network; use \"private\" or a form such as \"10.42.0.0/16\""
+                    )
+                }
+                networks.append(network)
+            }
+            return networks
+        }
+    }
+}
+
 extension NodeConfiguration {
+    /// Returns why a pattern can match none of this node's content, or nil if it can.
+    package func complaint(of pattern: ContentPattern) -> String? {
+        PatternChecks(registry).complaint(of: pattern)
+    }
+
     /// The registries that verify credentials which match no local user or token; nil if those are not
     /// verified.
     ///

@@ -68,10 +68,13 @@ extension SettingKind where Value == Digest? {
 }
 
 extension SettingKind where Value == [ContentPattern] {
-    static var contentPatterns: SettingKind {
+    static var contentPatterns: SettingKind { contentPatterns(orNone: "must list at least one pattern") }
+    static var optionalContentPatterns: SettingKind { contentPatterns(orNone: nil) }
+
+    private static func contentPatterns(orNone refusal: String?) -> SettingKind {
         SettingKind<String>.string.map { (text: String) throws(InvalidSetting) -> ContentPattern in
             try parsed { () throws(ContentPatternError) in try ContentPattern(text) }
-        }.list(orNone: "must list at least one pattern")
+        }.list(orNone: refusal)
     }
 }
 

@@ -1,3 +1,4 @@
+import Access
 import Gossip
 import SiteInventory
 import Support
@@ -5,11 +6,6 @@ import Upstream
 
 /// Translates a node's enrollment into settings that fill the gaps of its configuration (docs/reference/joining.md).
 struct SiteDefaults {
-    /// The clients that may pull private content without a login.
-    private static let networks = [
-        "127.0.0.0/8", "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "::1/128", "fc00::/7",
-    ]
-
     /// The keys for which `text` has a value even if the configuration has an invalid one.
     static let replacedKeys = ["upstream.parent", "upstream.ca_files", "fleet.trusted_keys"]
 
@@ -144,7 +140,7 @@ struct SiteDefaults {
         guard !content.isEmpty else { return }
         text += "[[access.rule]]\n"
         set("content", content)
-        set("who", Self.networks.map { "network:" + $0 })
+        set("who", IPNetwork.privateRanges.map { "network:" + $0 })
         set("grant", "private")
     }
 

@@ -104,8 +104,21 @@ package struct Inventory: Codable, Sendable, Equatable {
     package var members: [String: Entry<Member>] = [:]
     /// By the hash of the secret.
     package var tokens: [String: Entry<Token>] = [:]
+    /// By the ID of a site, or by the hash of an imaging token. This is a table of its own, because release 0.4.0
+    /// drops unknown fields of the entries that it replicates. It is nil rather than empty, so that an inventory
+    /// without scopes has the same bytes in that release.
+    private var scopes: [String: Entry<SiteScope>]?
 
     package init() {}
+
+    package subscript(scopeOf id: String) -> Entry<SiteScope>? {
+        get { scopes?[id] }
+        set {
+            var table = scopes.take() ?? [:]
+            table[id] = newValue
+            scopes = table.isEmpty ? nil : table
+        }
+    }
 
     /// Merges lines of JSON. An unterminated line after the first is an interrupted append, and is ignored.
     package init(parsing bytes: [UInt8]) throws(FormatError) {
@@ -125,7 +138,7 @@ package struct Inventory: Codable, Sendable, Equatable {
     /// One line of JSON. Equal inventories have equal bytes.
     package var encoded: [UInt8] { Self.json(self) + [UInt8(ascii: "\n")] }
 
-    package var count: Int { sites.count + members.count + tokens.count }
+    package var count: Int { sites.count + members.count + tokens.count + (scopes?.count ?? 0) }
     package var isEmpty: Bool { count == 0 }
 
     /// Returns the entries that would change `other` in a merge.
@@ -134,6 +147,9 @@ package struct Inventory: Codable, Sendable, Equatable {
         change.sites = sites.filter { $1.supersedes(other.sites[$0]) }
         change.members = members.filter { $1.supersedes(other.members[$0]) }
         change.tokens = tokens.filter { $1.supersedes(other.tokens[$0]) }
+        for (id, scope) in scopes ?? [:] where scope.supersedes(other[scopeOf: id]) {
+            change[scopeOf: id] = scope
+        }
         return change
     }
 
@@ -142,6 +158,7 @@ package struct Inventory: Codable, Sendable, Equatable {
         sites.merge(change.sites) { $1 }
         members.merge(change.members) { $1 }
         tokens.merge(change.tokens) { $1 }
+        for (id, scope) in change.scopes ?? [:] { self[scopeOf: id] = scope }
     }
 
     static func json(_ value: some Encodable) -> [UInt8] {

@@ -67,6 +67,7 @@ extension InventoryIndex {
             let site = Inventory.Site(
                 name: name, created: now, origin: .imaged, secret: newSite.secret, settings: settings)
             change.sites[siteID] = Inventory.Entry(site, now: now)
+            change[scopeOf: siteID] = inventory[scopeOf: hash]
         }
         if let other = current?.value.value.site, other != siteID, let name = site(id: other)?.name {
             throw .keyInUse(site: name)

@@ -82,7 +82,10 @@ package struct InventoryIndex: Sendable {
     package var directory: SiteDirectory {
         let records = inventory.sites.keys.compactMap(record)
         let keys = Set(inventory.members.values.map(\.value.node.key))
-        return SiteDirectory(records, revokedKeys: keys.subtracting(records.flatMap(\.nodes).map(\.key)))
+        var directory = SiteDirectory(
+            records, revokedKeys: keys.subtracting(records.flatMap(\.nodes).map(\.key)))
+        for site in records { directory.scopes[site.name] = inventory[scopeOf: site.id]?.value }
+        return directory
     }
 
     /// Returns why a token cannot enroll another node, as a phrase that follows "the token", or nil if it can.

@@ -2,6 +2,8 @@
 package struct SiteDirectory: Sendable {
     /// The current sites by name.
     package let sites: [String: SiteRecord]
+    /// The scopes that an operator has set, by the site's name.
+    package var scopes: [String: SiteScope] = [:]
     /// The keys of replaced nodes and of the nodes of removed sites.
     package let revokedKeys: Set<String>
     /// Why the inventory could not be read. If set, the sites are unknown rather than absent.

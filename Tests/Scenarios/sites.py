@@ -11,11 +11,11 @@ from ports import free_port
 from rollouts import FAST, site_of
 
 
-def ask_tls(node, method, path, login=None, body=None, headers=None):
+def ask_tls(node, method, path, login=None, body=None, headers=None, source="127.0.0.1"):
     """Like `Node.ask`, over TLS without verification."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-    connection = http.client.HTTPSConnection("127.0.0.1", node.port, timeout=120, context=context)
+    connection = http.client.HTTPSConnection("127.0.0.1", node.port, timeout=120, source_address=(source, 0), context=context)
     try:
         connection.request(method, path, body, {**({"Authorization": login} if login else {}), **(headers or {})})
         response = connection.getresponse()
@@ -25,13 +25,13 @@ def ask_tls(node, method, path, login=None, body=None, headers=None):
 
 
 class SiteScenario(Scenario):
-    def head_office(self, more=""):
+    def head_office(self, more="", options=()):
         """Starts `self.hq`, which keeps its port across restarts. `hq.ci` may push to `{hq.host}/site/...`."""
         self.hq = hq = self.node()
         del hq.environment["EDGENODE_NODE_LISTEN"]
         port = free_port()
         hq.configure(f'[node]\nname = "hq"\nlisten = ["127.0.0.1:{port}"]\n{more}')
-        hq.setup_output = hq.command("setup", "--name", "localhost").stdout
+        hq.setup_output = hq.command("setup", "--name", "localhost", *options).stdout
         hq.ci_token = re.search(r"^token\s+(\S+)", hq.setup_output, re.MULTILINE)[1]
         hq.ci, hq.host, hq.ask = basic("ci", hq.ci_token), f"localhost:{port}", partial(ask_tls, hq)
         hq.start()

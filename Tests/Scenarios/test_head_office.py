@@ -216,6 +216,21 @@ class Replicated(OfficeScenario):
         node.start()
         return node
 
+    def test_either_node_applies_a_sites_scope(self):
+        one, two = self.hq, self.member("hq-2", "private", "rollout")
+        shop = self.enrolled_shop("shop-a", "--scope", "rollouts")
+        login = "Bearer " + (data(shop) / "site/login.token").read_text().strip()
+        wait_until(lambda: "rollouts" in two.command("site", "list").stdout, "the scope is replicated", 30)
+        for build in 1, 2:
+            self.release(one, build)
+        self.expect(one.push(TILL, "stable", BUILDS[3], one.ci), 201)
+        for office in one, two:
+            statuses = [office.ask("GET", f"/v2/{TILL}/blobs/{BUILDS[build].layer_digest}", login).status for build in (1, 2, 3)]
+            self.assertEqual(statuses, [200, 200, 403])
+        one.write("conf.d/scope.toml", '[access]\nsite_scope = "rollouts"\n')
+        one.command("reload")
+        self.shows(one, 'set access.site_scope = "rollouts" there too')
+
     def test_either_node_runs_the_fleet(self):
         one = self.hq
         shop, offline = self.enrolled_shop("shop-a"), self.enrolled_shop("shop-b")

@@ -1392,6 +1392,8 @@ components:
           description: Additional DNS names and IP addresses for the site's TLS certificates.
         parent: {type: string, description: "The URL at which the site reaches the head office, if it is not the default."}
         nodes: {type: array, items: {$ref: "#/components/schemas/SiteNode"}, description: The site's nodes.}
+        scope: {type: string, enum: [all, rollouts], description: "The site's own scope, or else `access.site_scope`."}
+        allow: {type: array, items: {type: string}, description: The site's patterns and those of `access.site_allow`.}
 
     SiteNode:
       type: object
@@ -1416,6 +1418,7 @@ components:
         expires: {type: integer, description: "The expiry, in seconds since 1970."}
         single_use: {type: boolean, description: Whether the token enrolls only one node.}
         uses: {type: integer, description: The number of times that the token was used.}
+        scope: {type: string, enum: [all, rollouts], description: The scope of the sites that an imaging token creates.}
 
     SiteChange:
       type: object
@@ -1439,6 +1442,9 @@ components:
         parent:
           type: string
           description: The head office's HTTPS URL for this site, without a path. An empty string restores the default.
+        scope: {type: string, enum: [all, rollouts, default], description: The private content that the site may pull.}
+        allow: {type: array, items: {type: string}, description: "Content patterns to add to the scope, such as `oci/site/tools`. A site has at most 64."}
+        remove_allow: {type: array, items: {type: string}, description: Content patterns to remove.}
         valid_seconds: {type: integer, description: "The lifetime of the new token. The default is 7 days, and the maximum 730."}
         single_use: {type: boolean, description: Whether the token enrolls only one node.}
       examples: [{action: add, name: shop-oslo, labels: [region=north]}]

@@ -51,7 +51,8 @@ class Story:
 
     def set_up_head_office(self) -> None:
         self.office_port = free_port()
-        output = self.office.run(f"edgenode setup --name localhost --listen 127.0.0.1:{self.office_port}", show="^(admin )?token")
+        command = f"edgenode setup --name localhost --listen 127.0.0.1:{self.office_port} --site-scope rollouts"
+        output = self.office.run(command, show="^((admin )?token|site scope)")
         self.admin_token = find(r"^admin token +(\S+)", output)
         self.office.start_node()
         shutil.copy(self.office.home / "data/tls/ca.crt", self.ci.home)

@@ -53,6 +53,8 @@ public struct Admission: Sendable, Equatable {
     package var maySendPlaintext = false
     /// For the node as a whole: the client's groups, claims, networks and certificate names.
     package var labels: [String] = []
+    /// Set for a site whose scope covers at most a part of the resource.
+    package var scope: ScopeLimit?
 
     public init(
         user: String? = nil, role: AccessRole? = nil, includesPrivate: Bool = false,

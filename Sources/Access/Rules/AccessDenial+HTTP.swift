@@ -92,6 +92,7 @@ extension Admission {
     public func refusal(ofPrivate subject: String, to request: Request, passesCredentials: Bool = false)
         -> AccessDenial
     {
+        if let scope { return scope.denial(of: subject) }
         if let rejectionReason { return rejectionReason }
         if let user {
             return .forbidden(reason: "\(subject) is private, and no access rule grants it to \(user)")

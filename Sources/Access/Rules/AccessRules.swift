@@ -20,8 +20,8 @@ public final class AccessRules: AccessControl {
         case command
     }
 
-    private struct RolloutSource {
-        let resources: @Sendable (_ site: String) -> [RolloutResources]
+    private struct GrantSource {
+        let grants: @Sendable (_ site: String) -> SiteGrants
     }
 
     private struct RegistryFilter {
@@ -35,7 +35,7 @@ public final class AccessRules: AccessControl {
     private let authorizer: Authorizer
     private let siteAuthorizer: Authorizer
     private let sites = Mutex<(any SiteLogins)?>(nil)
-    private let rollouts = Mutex(RolloutSource { _ in [] })
+    private let siteGrants = Mutex(GrantSource { _ in SiteGrants(isLimited: true) })
     /// The names of the users and tokens that were revoked after these rules were created.
     private let revoked = Mutex<Set<String>>([])
     private let commandToken: AccessToken?
@@ -46,7 +46,7 @@ public final class AccessRules: AccessControl {
     private let networks: NamedNetworks
     /// Whether any rule denies public content to some client.
     private let withholds: Bool
-    /// Whether any rule denies it to a network, whose clients a shared HTTP cache would serve all the same.
+    /// Whether it is denied to some network, whose clients a shared HTTP cache would serve all the same.
     private let withholdsFromNetworks: Bool
     private let logger: Logger
 
@@ -94,9 +94,10 @@ public final class AccessRules: AccessControl {
         }
         self.checker = checker
         withholds = settings.rules.contains { $0.grant == .nothing }
-        withholdsFromNetworks = settings.rules.contains {
+        let deniesNetwork = settings.rules.contains {
             $0.grant == .nothing && $0.who.contains { $0.text.hasPrefix("network:") }
         }
+        withholdsFromNetworks = deniesNetwork || settings.anonymousNetworks != nil
         self.logger = logger
     }
 
@@ -106,10 +107,23 @@ public final class AccessRules: AccessControl {
     /// Starts accepting the tokens of enrolled sites.
     package func connect(sites logins: any SiteLogins) { sites.withLock { $0 = logins } }
 
-    /// Lets each enrolled site pull the content of its rollouts. `resources` is called on the event loop.
-    package func connect(rollouts resources: @escaping @Sendable (_ site: String) -> [RolloutResources]) {
-        rollouts.withLock { $0 = RolloutSource(resources: resources) }
+    /// Lets each enrolled site pull the content of its scope. `grants` is called on the event loop.
+    package func connect(grants: @escaping @Sendable (_ site: String) -> SiteGrants) {
+        siteGrants.withLock { $0 = GrantSource(grants: grants) }
     }
+
+    /// Returns a site's grants with the node's defaults applied.
+    private func grants(ofSite name: String) -> SiteGrants {
+        var grants = siteGrants.withLock { $0 }.grants(name)
+        grants.isLimited = grants.isLimited ?? settings.limitsSites
+        grants.patterns += settings.sitePatterns
+        return grants
+    }
+
+    /// Returns whether a request may pass `LoginGate` without a login.
+    package func allowsAnonymous(_ request: Request) -> Bool { settings.allowsAnonymous(request) }
+
+    var requiresLoginFromAll: Bool { settings.anonymousNetworks?.isEmpty == true }
 
     /// Withholds the private content of some registries from clients that the rules know only by their network.
     /// `registries` is called on the event loop.
@@ -130,7 +144,9 @@ public final class AccessRules: AccessControl {
         token.hasPrefix(AccessToken.sitePrefix) ? sites.withLock { $0 }?.site(forToken: token) : nil
     }
 
-    public var isOpen: Bool { settings.rules.isEmpty && settings.lists.isEmpty }
+    public var isOpen: Bool {
+        settings.rules.isEmpty && settings.lists.isEmpty && settings.anonymousNetworks == nil
+    }
 
     /// Revokes every user and token that is not listed with the same secret and at least its role. A later call can
     /// restore them; none can add any.
@@ -222,7 +238,7 @@ public final class AccessRules: AccessControl {
         }
         if let site = principal, site.kind == .site {
             var scope = AccessScope(siteAuthorizer.summary, for: located(site, request))
-            scope.rollouts = { [source = rollouts.withLock { $0 }] in source.resources(site.name) }
+            scope.site = grants(ofSite: site.name)
             return .success(scope)
         }
         let scope = AccessScope(authorizer.summary, for: located(principal, request))
@@ -471,7 +487,12 @@ public final class AccessRules: AccessControl {
             }
         case .module, .repository:
             principal = located(principal, request)
-            let rights = rights(of: principal, on: resource)
+            let rights: Authorizer.Rights
+            if let site = principal, site.kind == .site {
+                rights = self.rights(ofSite: site, on: resource, limiting: &admission)
+            } else {
+                rights = self.rights(of: principal, on: resource)
+            }
             if let label = rights.assumedLabel, admission.rejectionReason == nil {
                 admission.rejectionReason = Self.refusal(assuming: label, admission, resource)
             }
@@ -489,23 +510,48 @@ public final class AccessRules: AccessControl {
     }
 
     private func rights(of principal: Principal?, on resource: AccessResource) -> Authorizer.Rights {
-        guard let site = principal, site.kind == .site else {
-            var rights = authorizer.rights(of: principal, on: resource)
-            if rights.includesPrivate, let principal, principal.kind == .client,
-                case .repository(let repository) = resource,
-                principal.labels.allSatisfy({ $0.hasPrefix("network:") }),
-                loginRequired.withLock({ $0 }).contains(repository.registry)
-            {
-                rights.includesPrivate = authorizer.rights(of: nil, on: resource).includesPrivate
-            }
-            return rights
+        var rights = authorizer.rights(of: principal, on: resource)
+        if rights.includesPrivate, let principal, principal.kind == .client,
+            case .repository(let repository) = resource,
+            principal.labels.allSatisfy({ $0.hasPrefix("network:") }),
+            loginRequired.withLock({ $0 }).contains(repository.registry)
+        {
+            rights.includesPrivate = authorizer.rights(of: nil, on: resource).includesPrivate
         }
-        let rights = siteAuthorizer.rights(of: site, on: resource)
-        if rights.includesPrivate { return rights }
-        let found = rollouts.withLock { $0 }.resources(site.name).compactMap { $0[resource] }
-        if found.isEmpty { return rights }
-        return siteAuthorizer.rights(
-            of: site, on: resource, rolledOut: found.contains(true) ? .private : .public)
+        return rights
+    }
+
+    /// A limited scope is an upper bound: no rule or list gives the site other private content.
+    private func rights(
+        ofSite site: Principal, on resource: AccessResource, limiting admission: inout Admission
+    )
+        -> Authorizer.Rights
+    {
+        let grants = grants(ofSite: site.name)
+        if grants.patterns.contains(where: { $0.matches(resource) }) {
+            return siteAuthorizer.rights(of: site, on: resource, rolledOut: .private)
+        }
+        guard grants.isLimited == true else {
+            let rights = siteAuthorizer.rights(of: site, on: resource)
+            if rights.includesPrivate { return rights }
+            let found = grants.rollouts().compactMap { $0[resource] }
+            if found.isEmpty { return rights }
+            return siteAuthorizer.rights(
+                of: site, on: resource, rolledOut: found.contains(true) ? .private : .public)
+        }
+        let released = grants.released(resource)
+        var rights = siteAuthorizer.rights(of: site, on: resource, rolledOut: released.grant)
+        // If a rule withholds the content, a wider scope would not help, and the refusal must not suggest one.
+        if siteAuthorizer.rights(of: site, on: resource, rolledOut: .private).includesPrivate {
+            admission.scope = ScopeLimit(
+                site: site.name, resource, released, hasPrivateContent: released.grant == .private)
+        }
+        // A site that could push could attach any blob of the repository to a released image.
+        if rights.mayPush || rights.mayDelete {
+            admission.rejectionReason = admission.scope?.denial(of: "changing \(resource)")
+        }
+        (rights.includesPrivate, rights.mayPush, rights.mayDelete) = (false, false, false)
+        return rights
     }
 
     private static func refusal(assuming label: String, _ admission: Admission, _ resource: AccessResource)

@@ -6,8 +6,9 @@ import Support
 package struct AccessScope: Sendable {
     /// The rules that apply to the client, or might because some of its labels are unknown.
     private var matches: [(rule: AccessRule, isCertain: Bool)] = []
-    /// For a site: the content of the rollouts that target it.
-    var rollouts: @Sendable () -> [RolloutResources] = { [] }
+    /// For a site: its rollouts and patterns. A limited site still learns the names of registries and modules, so
+    /// that it does not request them from public upstreams.
+    var site = SiteGrants()
 
     /// - Parameter principal: nil for an anonymous client.
     init(_ rules: [AccessRule], for principal: Principal?) {
@@ -32,6 +33,7 @@ package struct AccessScope: Sendable {
     package func gives(_ wanted: AccessRule.Grant, of registry: RegistryHost) -> Bool {
         let location = PathPattern(path: registry.text)
         return gives(wanted) { $0.coverage(ofRegistry: location) }
+            || site.patterns.contains { $0.coverage(ofRegistry: location) != .none }
             || isRolledOut(wanted) {
                 if case .repository(let repository) = $0 { repository.registry == registry } else { false }
             }
@@ -40,13 +42,14 @@ package struct AccessScope: Sendable {
     /// Returns whether the client has the wanted access to some of the modules that a pattern matches.
     package func gives(_ wanted: AccessRule.Grant, of modules: ModulePattern) -> Bool {
         gives(wanted) { $0.coverage(of: modules) }
+            || site.patterns.contains { $0.coverage(of: modules) != .none }
             || isRolledOut(wanted) {
                 if case .module(let path) = $0 { modules.pattern.matches(path.text) } else { false }
             }
     }
 
     private func isRolledOut(_ wanted: AccessRule.Grant, where matches: (AccessResource) -> Bool) -> Bool {
-        rollouts().joined().contains { resource, isPrivate in
+        site.rollouts().joined().contains { resource, isPrivate in
             (isPrivate ? AccessRule.Grant.private : .public).includes(wanted) && matches(resource)
         }
     }
@@ -58,6 +61,7 @@ package struct AccessScope: Sendable {
 
     /// Whether the client may read all content, including private content.
     package var givesEverything: Bool {
+        if site.isLimited == true { return false }
         var (modules, repositories) = (false, false)
         for rule in rules(deciding: .private) {
             for pattern in rule.content {

@@ -1,4 +1,5 @@
 import Support
+import Upstream
 
 /// All settings of access control.
 public struct AccessSettings: Sendable, Equatable {
@@ -16,6 +17,12 @@ public struct AccessSettings: Sendable, Equatable {
     public var acceptsPlaintextRegistryCredentials = false
     /// How long a correct password is accepted without being hashed again.
     public var rememberFor: Duration = .seconds(600)
+    /// The networks whose clients may use the node without a login; nil for all clients. See `LoginGate`.
+    package var anonymousNetworks: [IPNetwork]?
+    /// Whether a site without a scope of its own gets only the private content of its rollouts and patterns.
+    package var limitsSites = false
+    /// The content that every enrolled site may pull besides its rollouts.
+    package var sitePatterns: [ContentPattern] = []
 
     public init() {}
 }

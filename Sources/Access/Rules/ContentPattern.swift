@@ -58,6 +58,15 @@ public struct ContentPattern: Hashable, Sendable, CustomStringConvertible {
     /// Whether it matches all images, all modules, or both.
     var isBlanket: Bool { ["*", "oci", "oci/", "oci/*", "go", "go/", "go/*"].contains(text) }
 
+    func matches(_ resource: AccessResource) -> Bool {
+        switch (form, resource) {
+        case (.everything, _): true
+        case (.modules(let pattern), .module(let path)): pattern?.matches(path.text) ?? true
+        case (.repositories(let pattern), .repository(let name)): pattern?.matches(name.description) ?? true
+        default: false
+        }
+    }
+
     /// Returns how much of a registry's content the pattern covers.
     /// - Parameter location: the registry's name as a path.
     func coverage(ofRegistry location: PathPattern) -> PatternCoverage {

@@ -60,7 +60,7 @@ package struct TrustedProxyResponder: Responder {
     }
 
     /// Parses `ADDRESS`, `IPV4:PORT`, `[IPV6]` and `[IPV6]:PORT`.
-    private static func address(_ entry: [UInt8]) -> SocketAddress? {
+    fileprivate static func address(_ entry: [UInt8]) -> SocketAddress? {
         let words = entry.split { $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t") }
         guard words.count == 1 else { return nil }
         var host = words[0]
@@ -87,6 +87,21 @@ extension Request {
     fileprivate var isForwarded: Bool {
         headers.contains("X-Forwarded-For") || headers.contains("X-Forwarded-Proto")
             || headers.contains("Forwarded") || headers.contains("X-Real-IP")
+    }
+
+    /// Whether `client` may be the address of a proxy that is not trusted, rather than that of the client behind it.
+    var hidesClient: Bool {
+        guard let list = headers["X-Forwarded-For"] else {
+            let others = ["X-Forwarded-Host", "X-Client-IP", "True-Client-IP", "CF-Connecting-IP"]
+            // Child nodes name themselves in `Via` too, but apply their own rules to their clients.
+            let via = headers["Via"] ?? ""
+            return isForwarded || others.contains { headers.contains($0) }
+                || via.split(separator: ",").count > RequestChain(via: via).hops.count
+        }
+        let hops = list.utf8.split(separator: UInt8(ascii: ","), omittingEmptySubsequences: false)
+        guard hops.count <= 16, let remoteAddress else { return true }
+        // Only an address that `TrustedProxyResponder` took from the list has the port 0, and so equals an entry.
+        return hops.map { TrustedProxyResponder.address(Array($0)) }.lastIndex(of: remoteAddress) != 0
     }
 
     /// Whether `X-Forwarded-Proto` reports TLS for every hop. A proxy may append to a value that its client

@@ -29,6 +29,7 @@ struct DoctorCommand: AsyncParsableCommand {
     func run() async throws {
         let (configuration, file) = try options.load()
         var findings = [Finding.good("configuration", file ?? "no file; using the defaults")]
+        let isSetUp = file != nil && (try? SetupFile(beside: file))?.exists == true
         let machine = MachineChecks(configuration: configuration)
         try machine.folder.becomeOwner(permanently: true)
         if access(machine.folder.path, R_OK | X_OK) != 0, errno == EACCES {
@@ -47,6 +48,7 @@ struct DoctorCommand: AsyncParsableCommand {
         findings += machine.git()
         let cluster = ClusterChecks(configuration: configuration, key: key)
         findings += cluster.papers() + SiteChecks(configuration).local
+        findings += AccessChecks.findings(configuration, isSetUp: isSetUp)
         findings += await node(configuration, machine, cluster)
         if !offline {
             findings += await SiteChecks(configuration).login()

@@ -4,7 +4,10 @@ import Certificates
 import NodeConfig
 import NodeEnvironment
 import NodeHealth
+import SiteInventory
 import Support
+
+extension SiteScope.Mode: ExpressibleByArgument {}
 
 struct SetupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -12,10 +15,11 @@ struct SetupCommand: AsyncParsableCommand {
         discussion: """
             Writes conf.d/setup.toml beside the configuration file: the node listens on all addresses and hosts a \
             registry and Go modules. One token lets CI push and roll out, and another is for administrators; both are \
-            shown only once. Then runs `edgenode tls init`, and starts the systemd service.
+            shown only once. Clients outside private networks need a login. Then runs `edgenode tls init`, and \
+            starts the systemd service.
 
             EXAMPLE
-              sudo edgenode setup --name edge.corp.example
+              sudo edgenode setup --name edge.corp.example --site-scope rollouts
             """)
 
     @Option(help: "The name of the registry, which is the first part of its images' names.") var registry =
@@ -34,6 +38,11 @@ struct SetupCommand: AsyncParsableCommand {
             valueName: "pattern"))
     var modules: [String] = []
     @Flag(help: "Host no Go modules.") var noModules = false
+    @Option(
+        help: ArgumentHelp(
+            "The hosted content that each site may pull: only that of its own rollouts, or all. The default is all.",
+            valueName: "scope"))
+    var siteScope: SiteScope.Mode?
     @OptionGroup var names: AuthorityOptions
     @OptionGroup var options: ConfigurationOptions
 
@@ -64,6 +73,11 @@ struct SetupCommand: AsyncParsableCommand {
             )
         }
         let after = try options.load().configuration
+        Terminal.show(
+            after.access.settings.limitsSites
+                ? "site scope   rollouts: each site's network can read public content and that site's own releases"
+                : "site scope   all: every device on each site's network can read all images and Go modules hosted "
+                    + "here; to limit that, set access.site_scope = \"rollouts\"")
         if after.tls == nil, after.tlsDirectory.hasCertificate, !after.tlsDirectory.isIssuer {
             try after.describeTLS().forEach(Terminal.show)
         } else if after.tls == nil {
@@ -94,6 +108,8 @@ struct SetupCommand: AsyncParsableCommand {
             admin: AccessToken(secret: adminSecret, name: "setup-admin", role: .admin))
         settings.listen = listen ?? (parsed.isSet(["node", "listen"]) ? nil : "0.0.0.0:4890")
         settings.restrictsStatus = !parsed.isSet(["access", "status"])
+        settings.restrictsAnonymous = !parsed.isSet(["access", "anonymous_networks"])
+        settings.siteScope = siteScope
         if !name.isEmpty {
             settings.names = name + current.https.names.map(\.description).filter { !name.contains($0) }
         }

@@ -1,4 +1,5 @@
 import Access
+import SiteInventory
 import Support
 import Upstream
 
@@ -11,6 +12,8 @@ struct SetupSettings {
     var names: [String] = []
     var modules: [String] = []
     var restrictsStatus = true
+    var restrictsAnonymous = true
+    var siteScope: SiteScope.Mode?
 
     /// Returns the domain directly above a host, which is narrower than the registrable one: a cloud provider's
     /// host name must not hide that provider's public modules.
@@ -38,10 +41,18 @@ struct SetupSettings {
         if !modules.isEmpty {
             tables.append("[[go.hosted]]\nmodules = \(list(modules))\n\(push)\npull = [\"role:admin\"]")
         }
+        var access = ["[access]"]
         if restrictsStatus {
-            tables.append(
-                "[access]\n# The web pages, the status and the metrics need a login.\nstatus = \"viewer\"")
+            access += ["# The web pages, the status and the metrics need a login.", "status = \"viewer\""]
         }
+        if restrictsAnonymous {
+            access += ["# Clients in other networks need a login.", "anonymous_networks = [\"private\"]"]
+        }
+        access += [
+            "# With \"rollouts\", a site may pull only the hosted content of its own rollouts.",
+            siteScope.map { "site_scope = \"\($0.rawValue)\"" } ?? "#site_scope = \"rollouts\"",
+        ]
+        tables.append(access.joined(separator: "\n"))
         for token in [deployer, admin] {
             tables.append(
                 """

@@ -13,6 +13,7 @@ struct SiteCommand: AsyncParsableCommand {
             EXAMPLES
               sudo edgenode site add shop-oslo --label region=north --time-zone Europe/Oslo
               sudo edgenode site add 'shop-*' --imaging --valid 90d
+              sudo edgenode site set shop-oslo --scope rollouts --allow oci/site/tools
               sudo edgenode site replace shop-oslo --node oslo-2
             """,
         subcommands: [
@@ -35,11 +36,22 @@ struct SiteCommand: AsyncParsableCommand {
             help: ArgumentHelp(
                 "The URL at which the site reaches the head office, if not the default.", valueName: "url"))
         var parent: String?
+        @Option(
+            help: ArgumentHelp(
+                "The private content that the site may pull: rollouts (only that of its rollouts), all (all hosted "
+                    + "content too), or default (access.site_scope).", valueName: "scope"))
+        var scope: String?
+        @Option(
+            help: ArgumentHelp(
+                "Further content that the site may pull, such as oci/site/tools. May be repeated.",
+                valueName: "pattern"))
+        var allow: [String] = []
 
         func change(_ action: SiteChange.Action, _ name: String) -> SiteChange {
             var change = SiteChange(action, name)
             (change.labels, change.certificateNames) = (label, certificateName)
             (change.timeZone, change.parent) = (timeZone, parent)
+            (change.scope, change.allow) = (scope, allow)
             return change
         }
     }
@@ -99,7 +111,8 @@ struct SiteCommand: AsyncParsableCommand {
 
     struct Update: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "set", abstract: "Change a site's labels, time zone, certificate names or parent.",
+            commandName: "set",
+            abstract: "Change a site's labels, scope, time zone, certificate names or parent.",
             discussion: "An empty --time-zone or --parent restores the default.")
 
         @Argument(help: "The site's name.") var name: String
@@ -108,11 +121,14 @@ struct SiteCommand: AsyncParsableCommand {
         var removeLabel: [String] = []
         @Option(help: ArgumentHelp("A certificate name to remove. May be repeated.", valueName: "host"))
         var removeCertificateName: [String] = []
+        @Option(help: ArgumentHelp("A pattern of --allow to remove. May be repeated.", valueName: "pattern"))
+        var removeAllow: [String] = []
         @OptionGroup var options: FleetOptions
 
         func run() async throws {
             var change = settings.change(.set, name)
             (change.removeLabels, change.removeCertificateNames) = (removeLabel, removeCertificateName)
+            change.removeAllow = removeAllow
             try await options.send(change)
         }
     }
@@ -197,9 +213,9 @@ extension FleetOptions {
         change.node = node
         let body = try FleetResponder.encoder().encode(change)
         do {
-            try show(try await location.client().api(SiteChange.path, method: .post, body: body)) {
-                SiteText.outcome(of: change, $0)
-            }
+            let response = try await location.client().api(SiteChange.path, method: .post, body: body)
+            try show(response) { SiteText.outcome(of: change, $0) }
+            try change.checkScope(in: try FleetResponder.decoder().decode(SiteListing.self, from: response))
         } catch var error as NodeClient.Unreachable {
             if location.url == nil, let (configuration, file) = try? location.options.load(),
                 configuration.secureOrigin == nil, (try? SetupFile(beside: file))?.exists != true

@@ -1,5 +1,6 @@
 import Enrollment
 import FoundationEssentials
+import SiteInventory
 import Support
 
 /// Formats the site inventory for a terminal.
@@ -8,13 +9,13 @@ enum SiteText {
         let rows = listing.sites.map {
             [
                 $0.name, $0.state.rawValue, "\($0.nodes.count)", $0.timeZone ?? "-",
-                $0.labels.joined(separator: ","),
+                $0.labels.joined(separator: ","), scope(of: $0),
             ]
         }
         let sites =
             rows.isEmpty
             ? ["the inventory has no sites; add one with edgenode site add NAME"]
-            : TextTable.lines([["SITE", "STATE", "NODES", "TIME ZONE", "LABELS"]] + rows)
+            : TextTable.lines([["SITE", "STATE", "NODES", "TIME ZONE", "LABELS", "SCOPE"]] + rows)
         return sites + table(listing.tokens)
     }
 
@@ -23,6 +24,7 @@ enum SiteText {
             let rows: [[String]] = [
                 ["site", site.name], ["state", site.state.rawValue], ["created", time(site.created)],
                 ["labels", site.labels.joined(separator: ", ")],
+                ["scope", scope(of: site)],
                 ["time zone", site.timeZone ?? "that of each machine"],
                 ["certificate names", site.certificateNames.joined(separator: ", ")],
                 ["parent", site.parent ?? ""],
@@ -53,6 +55,12 @@ enum SiteText {
                     "", "If one is not yours, it has its site's secret: remove that site and add it again.",
                 ]
         }
+    }
+
+    private static func scope(of site: SiteListing.Site) -> String {
+        let text = ([site.scope?.rawValue ?? "all"] + (site.allow ?? [])).joined(separator: " + ")
+        // A node that is configured by hand does not log in as its site.
+        return site.state == .adopted && text != "all" ? "\(text) (not for adopted nodes)" : text
     }
 
     private static func joining(_ reply: SiteListing) -> [String] {

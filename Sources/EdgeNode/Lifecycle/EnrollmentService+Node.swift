@@ -1,7 +1,9 @@
+import Access
 import Enrollment
 import Gossip
 import NodeConfig
 import NodeEnvironment
+import SiteInventory
 
 extension EnrollmentService {
     convenience init(_ configuration: NodeConfiguration, over persistent: PersistentComponents) {
@@ -18,6 +20,14 @@ extension EnrollmentService {
         office.hostedContent =
             configuration.registry.hosted.map { "oci/\($0.host.text)" }
             + configuration.go.hosted.flatMap(\.modules.patterns).map { "go/\($0.text)" }
+        office.defaultScope.mode = configuration.access.settings.limitsSites ? .rollouts : .all
+        office.defaultScope.patterns = configuration.access.settings.sitePatterns.map(\.text)
+        office.patternComplaint = { [hosts = configuration.registryHosts] pattern in
+            guard let host = hosts.first(where: { "\(pattern.text)/".hasPrefix("oci/\($0)/") }) else {
+                return configuration.complaint(of: pattern)
+            }
+            return "name hosted images without \(host), as in oci/site/tools"
+        }
         self.init(persistent.sites, office: office, logger: persistent.output.logger("fleet"))
     }
 }

@@ -18,6 +18,7 @@ extension FleetEnvironment {
         failoverOffer = {
             var offer = FailoverOffer()
             (offer.hosted, offer.isReplicated) = (enrollment.hostedNames, isReplicated)
+            if configuration.access.settings.limitsSites { offer.limitsSites = true }
             offer.url = try await enrollment.ownURL()
             let host = try offer.url.map { try UpstreamURL(parsing: $0).origin.host }
             offer.isLoopback = HostName.loopback.contains { "\($0)" == host }

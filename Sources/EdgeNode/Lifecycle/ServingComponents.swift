@@ -229,26 +229,22 @@ struct ServingComponents: Sendable {
         let fetch = Router.Route(
             .prefix(FetchRoute.path), about: "fetch content without receiving it",
             FetchResponder(content, content: Router(contentRoutes)))
+        let scanner = ModuleScanner(persistent.store, mirror: persistent.contentPolicy.mirror)
+        let scan = ScanResponder(access: access, scan: scanner.report)
         var pages = statusRoutes(status, fleet).filter {
             configuration.metrics.enabled || $0.path != "/metrics"
         }
-        let hasSignOn = configuration.access.identity.providers.contains { $0.clientID != nil }
-        for index in pages.indices where hasSignOn && !["/healthz", "/readyz"].contains(pages[index].path) {
-            pages[index] = pages[index].wrapped { CookieResponder($0) }
-        }
-        let scanner = ModuleScanner(persistent.store, mirror: persistent.contentPolicy.mirror)
-        let scan = ScanResponder(access: access, scan: scanner.report)
-        pages += [
-            Router.Route(.exact(ScanReport.path), about: "vulnerable and outdated modules as JSON", scan),
-            Router.Route(
-                .exact(ScanResponder.pagePath), about: "vulnerable and outdated modules",
-                hasSignOn ? CookieResponder(scan) : scan),
-        ]
+        pages.append(
+            Router.Route(.exact(ScanResponder.pagePath), about: "vulnerable and outdated modules", scan))
         let sites = SitesResponder(enrollment, access: access, audit: persistent.audit) {
             [service = fleet.service] in service.reports(ofSites: $0)
         }
-        pages += sites.routes
-        return pages + (identity.map { $0.loginRoutes + $0.nodeRoutes } ?? [])
+        var others = [
+            Router.Route(.exact(ScanReport.path), about: "vulnerable and outdated modules as JSON", scan)
+        ]
+        others += sites.routes
+        others +=
+            (identity.map { $0.loginRoutes + $0.nodeRoutes } ?? [])
             + ClientConfigResponder.routes(clientOffer, access: access)
             + ContentsResponder.routes(contents, access: access)
             + OperatorResponder(
@@ -256,6 +252,16 @@ struct ServingComponents: Sendable {
             ).routes
             + FleetResponder.routes(fleet.service, audit: persistent.audit) + [fetch]
             + NewMachineGate.guarding(contentRoutes, fleet.service)
+        var routes = pages + others
+        if configuration.access.settings.anonymousNetworks != nil {
+            routes = PublicRoutes.closingOthers(routes, access: access)
+        }
+        // A browser's cookie becomes its login before the gate looks for one.
+        let hasSignOn = configuration.access.identity.providers.contains { $0.clientID != nil }
+        for index in pages.indices where hasSignOn && !["/healthz", "/readyz"].contains(pages[index].path) {
+            routes[index] = routes[index].wrapped { CookieResponder($0) }
+        }
+        return routes
     }
 
     /// Nil unless a policy rule has requirements.

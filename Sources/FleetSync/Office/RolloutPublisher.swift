@@ -56,7 +56,9 @@ actor RolloutPublisher {
     private let file: StateFile
     let logger: Logger
     let lock = AsyncMutex()
-    private(set) var records: [String: Record] = [:]
+    /// Access checks read the records on the event loop.
+    nonisolated let savedRecords = Watched<[String: Record]>([:])
+    var records: [String: Record] { savedRecords.value }
     private var deltas = RolloutDeltas()
     private var refreshed: [String: ContinuousClock.Instant] = [:]
     /// The candidates whose canaries are complete, since when, and how long they must stay so.
@@ -75,7 +77,10 @@ actor RolloutPublisher {
         )
         self.table = table
         file = StateFile("\(directory)/drafts.json")
-        do { records = try file.read([String: Record].self) ?? [:] } catch {
+        do {
+            let saved = try file.read([String: Record].self) ?? [:]
+            savedRecords.update { $0 = saved }
+        } catch {
             logger.critical("\(directory)/drafts.json is corrupt; create the rollouts again: \(error)")
         }
     }
@@ -415,7 +420,7 @@ actor RolloutPublisher {
         var next = records
         next[name] = record
         try await file.save(json: next)
-        records = next
+        savedRecords.update { [next] in $0 = next }
         if record == nil { refreshFailures[name] = nil }
         if record == nil || record?.history.last?.restores != nil { deltas.cancel(name) }
     }

@@ -50,7 +50,7 @@ package final class FleetService: Sendable {
             logger: logger)
         reporter = Reporter(
             key: key, library: library, agent: agent, table: table, environment: environment, logger: logger)
-        RolloutGrants.connect(library, to: environment)
+        RolloutGrants.connect(library, publisher.savedRecords, to: environment)
     }
 
     static var now: Int64 { Int64(Date.now.timeIntervalSince1970 * 1000) }
@@ -61,7 +61,7 @@ package final class FleetService: Sendable {
             current = next
             current.clock = clock
         }
-        RolloutGrants.connect(library, to: environment)
+        RolloutGrants.connect(library, publisher.savedRecords, to: environment)
         agent.wake()
         Task { await reporter.forgetRejections() }
     }

@@ -108,7 +108,7 @@ package struct SyncResponder: Responder {
         for (repository, patterns) in names.patterns(in: hosted) {
             let admission = try? await environment.access.admit(request, to: .repository(repository))
                 .verdict().get()
-            if admission?.includesPrivate == true {
+            if admission?.includesSomePrivate == true {
                 allowed += patterns
             } else {
                 denied.insert("\(repository)")

@@ -7,6 +7,8 @@ package struct FailoverOffer: Codable, Sendable {
     package var hosted: [String] = []
     /// Whether all hosted content is replicated or in a bucket.
     package var isReplicated = true
+    /// True if `access.site_scope` is `rollouts`, and otherwise nil.
+    package var limitsSites: Bool?
 
     package init() {}
 
@@ -18,6 +20,9 @@ package struct FailoverOffer: Codable, Sendable {
         }
         if hosted != own.hosted {
             return "give both nodes the same registry.hosts, [[registry.hosted]] and [[go.hosted]]"
+        }
+        if own.limitsSites == true, limitsSites != true {
+            return "it lets sites pull all hosted content; set access.site_scope = \"rollouts\" there too"
         }
         return isReplicated && own.isReplicated ? nil : "set replicas = 2 in the hosted tables of both nodes"
     }

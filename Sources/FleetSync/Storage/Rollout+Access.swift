@@ -27,7 +27,7 @@ extension Rollout.Content {
     {
         for (resource, isPrivate) in try resources(prefetcher) {
             let admission = try? await access.admit(request, to: resource).verdict().get()
-            guard let admission, !isPrivate || admission.includesPrivate else { return resource }
+            guard let admission, !isPrivate || admission.includesSomePrivate else { return resource }
         }
         return nil
     }
@@ -48,11 +48,7 @@ extension Rollout.Content {
         let patterns = try content.resources(environment.prefetcher).compactMap {
             resource, isPrivate -> String? in
             guard !environment.access.servesAnyClient(resource, isPrivate: isPrivate) else { return nil }
-            return switch resource {
-            case .repository(let repository): "oci/\(repository)"
-            case .module(let path): "go/\(path.text)"
-            case .registry, .node: nil
-            }
+            return resource.pattern
         }
         guard let first = patterns.min() else { return }
         throw Prefetcher.Failure(

@@ -62,7 +62,8 @@ extension GoModuleResponder {
 
     /// Serves the request if the module is allowed.
     func permitted(_ target: GoTarget, _ request: Request, _ admission: Admission) -> Answer {
-        let (decision, exceptions) = decision(on: target.resource, admission)
+        let (decision, exceptions) = decision(
+            on: target.resource, admission.applyingScope(to: target.resource))
         switch decision {
         case .now(.allow): return allowed(target, exceptions, request, admission)
         case .now(.deny(let reason)): return .now(denied(reason, target.resource, request))
@@ -77,13 +78,15 @@ extension GoModuleResponder {
     }
 
     private func allowed(
-        _ target: GoTarget, _ exceptions: VersionExceptions, _ request: Request, _ admission: Admission
+        _ target: GoTarget, _ exceptions: VersionExceptions, _ request: Request, _ general: Admission
     ) -> Answer {
+        let admission = general.applyingScope(to: target.resource)
         if !admission.includesPrivate, sources.check.isPrivate(target.resource.module) {
             return .now(refusedPrivate(target.resource, request, admission))
         }
-        if request.query != nil, let answer = delta(of: target.resource, request, admission) { return answer }
-        if exceptions == .none { return answer(target, request, admission) }
+        // The scope applies to each base of a delta on its own.
+        if request.query != nil, let answer = delta(of: target.resource, request, general) { return answer }
+        if exceptions == .none, admission.listedVersions == nil { return answer(target, request, admission) }
         return later(request) {
             let found = await self.permittedVersions(target.resource, request, admission)
             return await self.response(found, target.resource, request, admission)
@@ -100,6 +103,12 @@ extension GoModuleResponder {
     func refusedPrivate(
         _ module: ModulePath, _ name: String, _ request: Request, _ admission: Admission
     ) -> Response {
+        if let scope = admission.scope {
+            let denial = scope.denial(of: ContentTarget.text(name))
+            // To find a package, the go command tries its path as a module first, and continues only after a 404.
+            guard scope.released.isBelowModule else { return refused(denial, name, request) }
+            return GoResponses.problem(404, "not found: \(denial.reason)").given(to: admission, as: .private)
+        }
         let subject = "\(AccessResource.module(module))"
         return refused(admission.refusal(ofPrivate: subject, to: request), name, request)
     }
@@ -107,7 +116,7 @@ extension GoModuleResponder {
     /// Returns the response to a checksum database lookup of a private module. The database is not queried,
     /// because that would leak the module's name.
     func unrecorded(_ module: ModulePath, _ request: Request, _ admission: Admission) -> Response {
-        guard admission.includesPrivate else {
+        guard admission.includesSomePrivate else {
             return refusedPrivate(module, module.text, request, admission)
         }
         return GoResponses.problem(

@@ -17,6 +17,7 @@ extension GoModuleResponder {
         guard let module = asked.module else { throw GoProxyError(.text(.notFound, "not found")) }
         let admission = try await caller.admission(to: .module(module), by: access)
             .mapError { GoProxyError(refused($0, module.text, context)) }.get()
+            .applyingScope(toLookup: asked)
         if let reason = reservation(of: module) { throw GoProxyError(GoResponses.denied(reason)) }
         if let resource = try? GoResource(asked) { return try await open(resource, context, admission) }
         guard case .sumDB(let name, .lookup(let version)) = asked, let sumDatabases else {
@@ -41,6 +42,7 @@ extension GoModuleResponder {
     func open(_ resource: GoResource, _ context: Request, _ admission: Admission, isAudited: Bool = true)
         async throws(GoProxyError) -> OpenedContent
     {
+        let admission = admission.applyingScope(to: resource)
         let (decision, exceptions) = decision(on: resource, admission)
         if case .deny(let reason) = await decision.value {
             throw GoProxyError(denied(reason, resource, context))
@@ -49,7 +51,7 @@ extension GoModuleResponder {
             throw GoProxyError(refusedPrivate(resource, context, admission))
         }
         let found =
-            await exceptions == .none
+            await exceptions == .none && admission.listedVersions == nil
             ? find(resource, context, admission) : permittedVersions(resource, context, admission)
         switch found {
         case .content(let content, let stale):

@@ -167,7 +167,8 @@ public final class GoModuleResponder: Responder {
                 return sumDatabases.respond(to: asked, of: name, request)
                     .asked(by: request, at: sources.pool.localHop, or: GoResponses.loop)
             }
-            return admitting(request, to: module) { admission in
+            return admitting(request, to: module) { [parsed] general in
+                let admission = general.applyingScope(toLookup: parsed)
                 if self.sources.check.isPrivate(module) {
                     return .now(self.unrecorded(module, request, admission))
                 }
@@ -354,6 +355,9 @@ public final class GoModuleResponder: Responder {
     func permittedVersions(
         _ resource: GoResource, _ request: Request, _ admission: Admission
     ) async -> Found {
+        if let released = admission.listedVersions {
+            return await releasedVersions(released, resource, request, admission)
+        }
         let versions = PermittedVersions(policy: policy, module: resource.module)
         let found = await find(resource, request, admission)
         guard case .content(let content, let stale) = found else { return found }

@@ -66,6 +66,6 @@ struct CatalogEndpoint: Sendable {
             return false
         }
         let verdict = await access.admit(request, to: .repository(repository)).verdict()
-        return (try? verdict.get())?.includes(stored.access) ?? false
+        return (try? verdict.get())?.withinScope.includes(stored.access) ?? false
     }
 }

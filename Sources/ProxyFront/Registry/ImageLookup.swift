@@ -53,6 +53,14 @@ struct ImageLookup: Sendable {
     func tags(_ page: Pagination, _ admitted: AdmittedRequest) async throws(RegistryError)
         -> ListEndpoint.Found<String>
     {
+        if let released = admitted.released {
+            let (rights, repository) = (manifests.access, admitted.repository)
+            try await rights.obey(.image(repository, tag: nil, digest: nil))
+            let (entries, hasMore) = SortedNames(released.tags.keys.map(\.text)).entries(page) {
+                rights.shows($0, of: repository)
+            }
+            return ListEndpoint.Found(entries: entries, hasMore: hasMore)
+        }
         if let host = try await host(of: admitted) { return try await host.tags(page, admitted) }
         return try await lists.tags(page, admitted)
     }
@@ -87,8 +95,9 @@ struct ImageLookup: Sendable {
             record(denial, of: target.repository, context)
             throw RegistryError(denial)
         case .success(let admission):
-            let admitted = AdmittedRequest(request: context, target: target, admission: admission)
+            var admitted = AdmittedRequest(request: context, target: target, admission: admission)
             do throws(RegistryError) {
+                admitted = try await admitted.applyingScope(manifests.access)
                 guard !admitted.lacksCertificateAccess else { throw admitted.privacyError }
                 let isInternal = if case .client = caller { false } else { true }
                 await discovery.prepare(admitted, isInternal: isInternal)
@@ -137,7 +146,7 @@ struct ImageLookup: Sendable {
         async throws(RegistryError) -> OpenedContent
     {
         try await admitting(caller, to: asked, revalidates: revalidates) { admitted throws(RegistryError) in
-            switch asked.endpoint {
+            switch admitted.asked.endpoint {
             case .manifest(let reference):
                 let (content, stale) = try await manifest(reference, admitted)
                 await manifests.record(content, admitted)

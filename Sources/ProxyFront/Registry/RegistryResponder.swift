@@ -211,6 +211,18 @@ public final class RegistryResponder: Responder {
     }
 
     private func answer(_ admitted: AdmittedRequest) -> Answer {
+        guard admitted.admission.scope?.hasPrivateContent == true else { return serve(admitted) }
+        return .later {
+            do throws(RegistryError) {
+                return await self.serve(try await admitted.applyingScope(self.manifests.access)).response()
+            } catch {
+                return self.withRegistryHeaders(
+                    self.refused(error, admitted), namespace: admitted.target.namespace)
+            }
+        }
+    }
+
+    private func serve(_ admitted: AdmittedRequest) -> Answer {
         if PushProbe.isMisdirected(admitted) {
             // The client continues with its PUT, whose error response has a body that it can display.
             let error = RegistryError(.notFound, .manifestUnknown, RegistryError.readOnly.message)

@@ -75,7 +75,8 @@ package struct AdmittedRequest: Sendable {
     package var privacyError: RegistryError {
         RegistryError(
             admission.refusal(
-                ofPrivate: "\(repository)", to: request, passesCredentials: upstream.passesCredentials))
+                ofPrivate: admission.scope == nil ? "\(repository)" : target.subject, to: request,
+                passesCredentials: upstream.passesCredentials))
     }
 }
 

@@ -1,0 +1,35 @@
+import Access
+import ClientConfig
+import HTTPFront
+import Identity
+import RegistryCore
+import SiteInventory
+
+/// The routes that need no login from any address (docs/reference/access.md, "Clients without a login").
+enum PublicRoutes {
+    /// The routes for joining and for logins check their own tokens.
+    private static let paths: Set<String> = [
+        "/healthz", "/readyz", ClientSetupInfo.path, ClientSetupInfo.path + "/", JoinRequest.path,
+        SiteProfile.path, IdentityResponder.path, "/login",
+    ]
+    private static let registryLoginPaths: Set<String> = ["/v2", "/v2/", "/v2/token"]
+
+    /// Puts every other route behind a `LoginGate`, so that a new route is closed unless it is listed here.
+    static func closingOthers(_ routes: [Router.Route], access: AccessRules) -> [Router.Route] {
+        routes.map { route in
+            if paths.contains(route.path) { return route }
+            return route.wrapped { inner in
+                guard registryLoginPaths.contains(route.path) else {
+                    return LoginGate(inner, access: access) {
+                        .text($0.status, $0.reason, headers: $0.headers)
+                    }
+                }
+                return LoginGate(inner, access: access, loginPaths: registryLoginPaths) { denial in
+                    var response = RegistryError(denial).response
+                    RegistryResponses.finish(&response.headers, namespace: nil)
+                    return response
+                }
+            }
+        }
+    }
+}
