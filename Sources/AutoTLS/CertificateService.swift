@@ -109,6 +109,11 @@ package final class CertificateService: Responder {
                     try directory.install(chain[0], from: chain[1])
                 }
                 if isNew { logger.notice("obtained a new TLS certificate", metadata: chain[0].logFields) }
+                if !isNew, let saved, chain[0].expiry < saved.expiry {
+                    logger.warning(
+                        "kept the TLS certificate, because the issuer's new one ends sooner; check the issuer's clock, and upgrade it"
+                    )
+                }
                 let missing = hosts.filter { !chain[0].covers($0) }
                 if !missing.isEmpty {
                     logger.notice(
@@ -183,7 +188,9 @@ package final class CertificateService: Responder {
         else { return .text(.forbidden, "the node is not known as a member yet") }
         guard directory.isIssuer else { return .text(.notFound, "it has no CA; run edgenode tls init there") }
         let issuer = try Issuer(directory)
-        switch try issuer.decide(request, name: member.name, reserved: hosts(), logger: logger) {
+        switch try issuer.decide(
+            request, name: member.name, roles: member.roles, reserved: hosts(), logger: logger)
+        {
         case .certificate(let certificate):
             return .text(.ok, certificate.pem + issuer.authority.certificate.pem)
         case .needsGrant(let names):

@@ -5,6 +5,9 @@ import Support
 
 /// Decides which names a member's certificate has.
 extension Issuer {
+    /// The lifetime of a member's certificate in seconds. It bounds the use of a withdrawn name.
+    private static let lifetime = 730 * 86_400
+
     enum Decision {
         case certificate(Certificate)
         /// The member runs release 0.3.0 and may be serving these names, which a new certificate would lack.
@@ -14,8 +17,12 @@ extension Issuer {
     /// Records the request, and returns the member's certificate: a new one unless its current one is up to date.
     /// - Parameters:
     ///   - name: the name that the member chose.
+    ///   - roles: the member's roles. The certificate of a head office node has no end date, because sites must reach
+    ///     that node whatever their clocks say, and also after the issuer is lost.
     ///   - reserved: the issuer's own names, which are never offered for a grant.
-    func decide(_ request: CertificateRequest, name: String?, reserved: [HostName], logger: Logger) throws
+    func decide(
+        _ request: CertificateRequest, name: String?, roles: Roles, reserved: [HostName], logger: Logger
+    ) throws
         -> Decision
     {
         var logger = logger
@@ -58,7 +65,10 @@ extension Issuer {
                 metadata: ["names": "\(member.pending.listed)"])
         }
         if isLegacy, !member.pending.isEmpty { return .needsGrant(member.pending) }
-        let next = try issue(to: request.key, for: common + member.allowed, subject: subject)
+        let isHeadOffice = roles.contains(.rollout) && roles.contains(.private)
+        // This node's clock may be behind.
+        let end = isHeadOffice ? CertificateAuthority.never : max(now + Self.lifetime, current?.expiry ?? 0)
+        let next = try issue(to: request.key, for: common + member.allowed, until: end, subject: subject)
         if let current, try !next.supersedes(current) { return .certificate(current) }
         logger.notice("issued a TLS certificate", metadata: next.logFields)
         return .certificate(next)

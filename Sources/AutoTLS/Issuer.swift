@@ -76,16 +76,23 @@ package struct Issuer: Sendable {
 
     /// Issues a certificate for the shared names and for those of `hosts` that the constraints allow.
     func issue(
-        to key: PublicKey, for hosts: [HostName], subject: String = CertificateAuthority.defaultSubject
+        to key: PublicKey, for hosts: [HostName], until end: Int,
+        subject: String = CertificateAuthority.defaultSubject
     ) throws -> Certificate {
         try authority.issue(
-            to: key, for: Set(hosts + shared).sorted().filter(authority.permits), now: now, subject: subject)
+            to: key, for: Set(hosts + shared).sorted().filter(authority.permits), until: end, subject: subject
+        )
     }
 
-    /// Renews this node's own certificate if that is due.
+    /// Renews this node's own certificate if its names have changed or if it has an end date. A thief of this node
+    /// has the CA's key, so an end date would only make the node's clients depend on its clock.
     @discardableResult
     package func renew(for hosts: [HostName]) throws -> Bool {
         let key = try directory.key(in: directory.settings.keyFile)
-        return try directory.install(try issue(to: key.publicKey, for: hosts), from: authority.certificate)
+        let next = try issue(to: key.publicKey, for: hosts, until: CertificateAuthority.never)
+        return try directory.locked {
+            // The head office's certificate may have arrived in the meantime.
+            try directory.isIssuer && directory.install(next, from: authority.certificate)
+        }
     }
 }

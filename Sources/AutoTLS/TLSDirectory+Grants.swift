@@ -19,17 +19,15 @@ extension TLSDirectory {
 
     /// Changes the grants under a lock, because commands and the running node both write them.
     package func changeGrants<Value>(_ change: (inout NameGrants) throws -> Value) throws -> Value {
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        defer { if descriptor >= 0 { close(descriptor) } }
-        guard descriptor >= 0, flock(descriptor, LOCK_EX) == 0 else {
-            throw CommandFailure(.cannotCreate, "cannot lock \(path): \(ErrorMessage.system(errno))")
+        try locked {
+            let before = try readGrants()
+            var grants = before
+            let value = try change(&grants)
+            if grants != before {
+                try write(
+                    String(decoding: try JSONCoding.encode(grants), as: UTF8.self) + "\n", to: grantsFile)
+            }
+            return value
         }
-        let before = try readGrants()
-        var grants = before
-        let value = try change(&grants)
-        if grants != before {
-            try write(String(decoding: try JSONCoding.encode(grants), as: UTF8.self) + "\n", to: grantsFile)
-        }
-        return value
     }
 }

@@ -18,6 +18,8 @@ package struct TLSDirectory: Sendable {
     }
 
     package var authorityFile: String { path + "/ca.crt" }
+    /// The site's CA whose key is at the head office. While this file exists, the CA in `authorityFile` is unused.
+    package var rootFile: String { path + "/root.crt" }
     /// The CAs of parents.
     package var trustedFile: String { trustPath + "/trusted.crt" }
     /// The node's certificate, followed by the CA's, and its key. The key never changes, so clients can pin it.
@@ -28,7 +30,8 @@ package struct TLSDirectory: Sendable {
     /// One `permit NAME` or `shared NAME` per line.
     var namesFile: String { path + "/ca.names" }
 
-    package var isIssuer: Bool { access(authorityKeyFile, F_OK) == 0 }
+    package var isIssuer: Bool { access(authorityKeyFile, F_OK) == 0 && !hasRoot }
+    package var hasRoot: Bool { access(rootFile, F_OK) == 0 }
     package var hasCertificate: Bool { access(settings.certificateFile, F_OK) == 0 }
     /// The files with CAs that the node trusts for its upstreams.
     package var authorityFiles: [String] {
@@ -36,9 +39,10 @@ package struct TLSDirectory: Sendable {
     }
 
     package var certificate: Certificate? { certificates(in: settings.certificateFile).first }
-    package var authority: Certificate? { certificates(in: authorityFile).first }
+    /// The CA that the node's clients trust.
+    package var authority: Certificate? { certificates(in: hasRoot ? rootFile : authorityFile).first }
 
-    private func certificates(in file: String) -> [Certificate] {
+    func certificates(in file: String) -> [Certificate] {
         Certificate.all(pem: (try? TextFile(file).text) ?? "")
     }
 
@@ -60,17 +64,27 @@ package struct TLSDirectory: Sendable {
         try StateFile(file).write(text.utf8)
     }
 
-    /// Saves a certificate, unless the current one has the same names and is at most a month older.
-    /// - Returns: whether it was saved.
+    /// Runs `body` under a lock on the directory, which also excludes other processes.
+    func locked<Value>(_ body: () throws -> Value) throws -> Value {
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+        defer { if descriptor >= 0 { close(descriptor) } }
+        guard descriptor >= 0, flock(descriptor, LOCK_EX) == 0 else {
+            throw CommandFailure(.cannotCreate, "cannot lock \(path): \(ErrorMessage.system(errno))")
+        }
+        return try body()
+    }
+
+    /// Saves the CA's certificate, and `next` unless the node has one from that CA which it does not supersede.
+    /// - Returns: whether `next` was saved.
     @discardableResult
     func install(_ next: Certificate, from authority: Certificate) throws -> Bool {
         try write(authority.pem, to: authorityFile)
-        let chain = certificates(in: settings.certificateFile)
-        if let current = chain.first, try !next.supersedes(current), chain.last?.der == authority.der {
-            return false
+        var served = next
+        if let current = certificate, current.isSigned(by: authority), try !next.supersedes(current) {
+            served = current
         }
-        try write(next.pem + authority.pem, to: settings.certificateFile)
-        return true
+        try write(served.pem + authority.pem, to: settings.certificateFile)
+        return served === next
     }
 
     /// Adds a CA to those that the node trusts for its upstreams.

@@ -88,6 +88,13 @@ package final class Certificate: @unchecked Sendable {
         }
     }
 
+    /// Checks only the signature, which `verify` skips for a root.
+    package func isSigned(by issuer: Certificate) -> Bool {
+        defer { ERR_clear_error() }
+        guard let key = X509_get0_pubkey(issuer.handle) else { return false }
+        return X509_verify(handle, key) == 1
+    }
+
     /// Checks that a chain leads from this certificate to one of `roots`, and that it obeys their name constraints.
     /// - Parameter time: seconds since 1970, or nil to ignore the validity periods.
     package func verify(roots: [Certificate], intermediates: [Certificate] = [], at time: Int?)

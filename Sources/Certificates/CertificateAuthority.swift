@@ -3,12 +3,10 @@ import Support
 
 /// A root CA with name constraints that issues server certificates (docs/reference/tls.md).
 package struct CertificateAuthority: Sendable {
-    /// The lifetime of a server certificate in seconds.
-    package static let lifetime = 730 * 86_400
     /// All certificates are valid from 1970, for clients whose clock has been reset.
     private static let start = 0
     /// "No well-defined expiration date" (RFC 5280, section 4.1.2.5).
-    private static let never = 253_402_300_799
+    package static let never = 253_402_300_799
 
     /// The common name of the issuer's own certificate, and of all that release 0.3.0 issued.
     package static let defaultSubject = "edgenode server"
@@ -50,12 +48,12 @@ package struct CertificateAuthority: Sendable {
 
     /// Whether the name constraints allow a host. One forbidden name would invalidate a whole certificate.
     package func permits(_ host: HostName) -> Bool {
-        (try? issue(to: key.publicKey, for: [host], now: 0).verify(roots: [certificate], at: nil)) != nil
+        (try? issue(to: key.publicKey, for: [host]).verify(roots: [certificate], at: nil)) != nil
     }
 
-    /// - Parameter now: seconds since 1970.
+    /// - Parameter end: seconds since 1970.
     package func issue(
-        to server: PublicKey, for hosts: [HostName], now: Int, subject: String = defaultSubject
+        to server: PublicKey, for hosts: [HostName], until end: Int = never, subject: String = defaultSubject
     ) throws(CryptoError)
         -> Certificate
     {
@@ -69,7 +67,7 @@ package struct CertificateAuthority: Sendable {
             ),
         ]
         return try Self.sign(
-            server, as: subject, until: now + Self.lifetime, extensions, by: key,
+            server, as: subject, until: end, extensions, by: key,
             issuer: certificate)
     }
 

@@ -41,6 +41,12 @@ package struct HostName: Hashable, Comparable, Sendable, CustomStringConvertible
         )
     }
 
+    /// Returns the DNS names, except `localhost`, among entries of the form `host` or `host:port`.
+    package static func remoteNames(in authorities: [String]) -> [HostName] {
+        authorities.compactMap { HostName(String($0.prefix { $0 != ":" })) }
+            .filter { !$0.isAddress && !loopback.contains($0) }
+    }
+
     /// Sorts names before addresses.
     package static func < (left: HostName, right: HostName) -> Bool {
         left.isAddress == right.isAddress ? left.description < right.description : right.isAddress

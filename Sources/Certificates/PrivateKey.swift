@@ -1,4 +1,5 @@
 import CCipher
+import Support
 
 /// A private key. New keys are ECDSA keys on P-256, which every TLS client supports.
 // Unchecked: the key is never changed after `init`, and libcrypto allows concurrent reads of a key.
@@ -19,6 +20,20 @@ package final class PrivateKey: @unchecked Sendable {
             throw CryptoError("not an unencrypted PEM private key")
         }
         self.handle = handle
+    }
+
+    /// Derives a key from 32 secret bytes.
+    package convenience init(seed: [UInt8]) throws(CryptoError) {
+        guard seed.count == 32 else { throw CryptoError("the seed of a key must have 32 bytes") }
+        // The scalar must be less than the order of the curve.
+        let scalar = [seed[0] & 0x7f] + seed.dropFirst()
+        let curve = DER.encode(DER.objectID, [0x2a, 0x86, 0x48, 0xce, 0x3d, 3, 1, 7])
+        // An ECPrivateKey (RFC 5915).
+        let der = DER.encode(
+            DER.sequence,
+            DER.encode(unsigned: [1]) + DER.encode(DER.octetString, scalar) + DER.encode(0xa0, curve))
+        let label = "EC PRIVATE KEY"
+        try self.init(pem: "-----BEGIN \(label)-----\n\(Base64.encode(der))\n-----END \(label)-----\n")
     }
 
     deinit { EVP_PKEY_free(handle) }

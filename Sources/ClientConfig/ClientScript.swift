@@ -104,11 +104,12 @@ extension ClientFile {
 
 extension MirrorSettings {
     /// Adds the commands that put the node's built-in CA among the system's, where the clients' files refer to it,
-    /// and that remove its earlier CAs.
+    /// and that remove its earlier CAs. A machine has one record for the CA of its site, and one for each other URL.
     fileprivate func installingAuthority(around lines: String) -> String {
         guard let authority else { return lines }
-        let record = "system-" + "\(Digest(of: (nodes.first?.description ?? "").utf8))".suffix(12)
-        return "install_ca \(authority.arguments) \(record)\n\(lines)remove_earlier_cas \(record)\n"
+        let ofURL = "system-" + "\(Digest(of: (nodes.first?.description ?? "").utf8))".suffix(12)
+        let (install, record) = site == nil ? ("install_ca", ofURL) : ("install_site_ca", "system-site")
+        return "\(install) \(authority.arguments) \(ofURL)\n\(lines)remove_earlier_cas \(record)\n"
     }
 
     /// The name under which the script records a client's files. Settings for another directory are independent.

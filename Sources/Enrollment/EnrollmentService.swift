@@ -59,7 +59,7 @@ package final class EnrollmentService: Sendable {
 
     package func ownURL() async throws -> String? { try await address().url }
 
-    private static var now: Int64 { Int64(time(nil)) }
+    static var now: Int64 { Int64(time(nil)) }
 
     /// Records the address of a node that has joined, and returns the hash of its profile.
     package func checkIn(_ node: NodeID, address: String?) async -> [UInt8]? {
@@ -101,15 +101,20 @@ package final class EnrollmentService: Sendable {
                 site: record, secret: site.secret, parents: parents,
                 signers: Set(office.signers().map(\.description)).sorted())
             (profile.registryHosts, profile.hostedContent) = (office.registryHosts, office.hostedContent)
+            let authority = index.authority(ofSite: id)
+            profile.ca = authority?.kind
+            profile.certificateVersion = SiteIssuer(authority, profile: profile)?.version
             return profile
         }
     }
 
     func join(_ request: JoinRequest, reports: Reports) async throws -> SiteProfile {
         try await store.update { index in
-            try index.join(request, now: Self.now, newSite: InventoryEdit.randomSite()) { name in
+            var change = try index.join(request, now: Self.now, newSite: InventoryEdit.randomSite()) { name in
                 !unenrolled(reports { $0 == name }, in: index).isEmpty
             }
+            change.authorities = index.firstAuthority(for: request, joining: change, now: Self.now)
+            return change
         }
         return try await profile(ofNode: request.key)
     }

@@ -37,6 +37,7 @@ struct InventoryEdit {
             let (id, site) = try index.existingSite(change.name)
             let settings = try change.applied(to: site.value.settings)
             records.sites[id] = site.updated(now: now) { $0.settings = settings }
+            records.authorities = change.ca.map { index.setting($0, ofSite: id, now: now) }
         case .token, .replace:
             let (id, site) = try index.existingSite(change.name)
             if change.action == .replace { try revokeNodes(of: id) }
@@ -51,6 +52,9 @@ struct InventoryEdit {
                 : index.allSites(named: change.name).mapValues {
                     $0.updated(now: now) { $0.secret = "" }.tombstone
                 }
+            if change.node == nil, let authority = index.inventory.authorities?[id] {
+                records.authorities = [id: authority.updated(now: now) { $0.secret = "" }.tombstone]
+            }
         }
     }
 

@@ -21,6 +21,8 @@ package struct SiteChange: Codable, Sendable {
     package var removeLabels: [String]?
     package var certificateNames: [String]?
     package var removeCertificateNames: [String]?
+    /// Only for `set`.
+    package var ca: SiteAuthority.Kind?
     /// An empty string clears the time zone.
     package var timeZone: String?
     /// An empty string restores the default.

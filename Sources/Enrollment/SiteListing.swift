@@ -34,6 +34,12 @@ package struct SiteListing: Codable, Sendable {
         /// The scope that is in effect. Both fields are nil in a response of release 0.4.0.
         package var scope: SiteScope.Mode?
         package var allow: [String]?
+        /// Nil until a node has joined.
+        package let ca: SiteAuthority.Kind?
+        /// With the head office's CA: the networks that the nodes' certificates cover.
+        package private(set) var networks: [String]?
+        /// With the head office's CA: the nodes that have no certificate for their address.
+        package private(set) var uncertifiedNodes: [String]?
 
         init?(id: String, in index: InventoryIndex) {
             guard let site = index.site(id: id) else { return nil }
@@ -45,6 +51,14 @@ package struct SiteListing: Codable, Sendable {
             (timeZone, certificateNames) = (site.settings.timeZone, site.settings.certificateNames)
             let own = index.inventory[scopeOf: id]?.value
             (scope, allow) = (own?.mode, own?.patterns)
+            ca = index.authorityKind(ofSite: id)
+            guard ca == .headOffice else { return }
+            let joined = index.members(.site(id)).filter { $0.credential != nil }.map(\.node)
+            networks = Set(joined.flatMap { index.networks(ofNode: $0.key) ?? [] }.map(\.description))
+                .sorted()
+            uncertifiedNodes =
+                joined.filter { !index.isCertified($0, names: site.settings.certificateNames) }.map(\.name)
+                .sorted()
         }
     }
 

@@ -26,7 +26,9 @@ package struct SitesResponder: Responder {
         [
             Router.Route(.exact(SiteChange.path), about: "the site inventory as JSON; POST changes it", self),
             Router.Route(.exact(JoinRequest.path), about: "POST enrolls a node with a site token", self),
-            Router.Route(.exact(SiteProfile.path), about: "the profile of the caller's site", self),
+            Router.Route(
+                .exact(SiteProfile.path),
+                about: "the profile of the caller's site; POST issues a certificate", self),
         ]
     }
 
@@ -36,8 +38,8 @@ package struct SitesResponder: Responder {
                 switch (request.target, request.method) {
                 case (JoinRequest.path, .post): return try await join(request)
                 case (JoinRequest.path, _): return Self.notAllowed("POST")
-                case (SiteProfile.path, .get): return try await profile(request)
-                case (SiteProfile.path, _): return Self.notAllowed("GET")
+                case (SiteProfile.path, .get), (SiteProfile.path, .post): return try await profile(request)
+                case (SiteProfile.path, _): return Self.notAllowed("GET, POST")
                 case (_, .get), (_, .head), (_, .post):
                     let encoder = JSONEncoder(formatting: [.sortedKeys, .withoutEscapingSlashes])
                     encoder.keyEncodingStrategy = .convertToSnakeCase
@@ -117,6 +119,10 @@ package struct SitesResponder: Responder {
                 reason:
                     "this node is not enrolled, or was removed or replaced; run edgenode join with a new token"
             )
+        }
+        if request.method == .post {
+            let wanted = try JSONCoding.decode(SiteCertificate.Request.self, from: Self.body(of: request))
+            return .json(try JSONCoding.encode(try await service.certificate(ofNode: login.node, wanted)))
         }
         return .json(try JSONCoding.encode(try await service.profile(ofNode: login.node)))
     }

@@ -31,6 +31,8 @@ package struct SiteEnrollment: Codable, Sendable, Equatable {
     /// A working URL that the profile does not list, from the token or from an earlier profile.
     package var url: String?
     package var profile: SiteProfile
+    /// The node's certificate from the head office. Nil if the site's nodes issue their own.
+    package var certificate: SiteCertificate?
 
     package init(id: String, key: String, login: String, profile: SiteProfile) {
         (self.id, self.key, self.login, self.profile) = (id, key, login, profile)

@@ -21,11 +21,13 @@ package struct HeadOfficeClient: Sendable {
     private static let sizeLimit = 1 << 20
     private static let timeout = Duration.seconds(30)
 
+    let configuration: NodeConfiguration
     private var settings: HTTPUpstreamClient.Configuration
     private let directory: String
 
     /// Blocks.
     package init(_ configuration: NodeConfiguration) throws {
+        self.configuration = configuration
         directory = SiteEnrollment.Files(dataDirectory: configuration.node.dataDirectory).directory
         settings = HTTPUpstreamClient.Configuration(
             redirects: RedirectPolicy(configured: [], redirectHosts: [], onlyRedirectHosts: true))
@@ -124,9 +126,9 @@ package struct HeadOfficeClient: Sendable {
         try await profile(from: enrollment.parents, login: enrollment.login).profile
     }
 
-    /// Returns the enrollment with the current profile. If none of that profile's URLs works, the node keeps the one
+    /// Returns the enrollment with the current profile and certificate. If none of that profile's URLs works, the node keeps the one
     /// that does, because it could otherwise never receive a correction.
-    func refreshing(_ enrollment: SiteEnrollment) async throws -> SiteEnrollment {
+    func refreshing(_ enrollment: SiteEnrollment, extending: Bool = false) async throws -> SiteEnrollment {
         let (current, parent) = try await profile(from: enrollment.parents, login: enrollment.login)
         var next = enrollment
         next.profile = current
@@ -137,6 +139,11 @@ package struct HeadOfficeClient: Sendable {
             }
             next.url = isReachable ? nil : parent
         }
+        guard current.ca == nil else { return try await certifying(next, at: parent, extending: extending) }
+        // A head office node of release 0.4.0, or one restored from an old backup, must not cut the clients off.
+        (next.profile.ca, next.profile.certificateVersion) = (
+            enrollment.profile.ca, enrollment.profile.certificateVersion
+        )
         return next
     }
 
@@ -155,9 +162,9 @@ package struct HeadOfficeClient: Sendable {
         throw failure
     }
 
-    private func send(
+    func send<Reply: Decodable>(
         _ method: UpstreamRequest.Method, to url: UpstreamURL, _ authorization: UpstreamRequest.Authorization
-    ) async throws -> SiteProfile {
+    ) async throws -> Reply {
         guard url.origin.scheme == .https || url.origin.isLoopback else {
             throw CommandFailure(
                 .badData, "\(url.origin) does not use TLS; run edgenode tls init at the head office")
@@ -172,7 +179,7 @@ package struct HeadOfficeClient: Sendable {
             url, limit: Int64(Self.sizeLimit), method: method, authorization: authorization)
         request.timeout = Self.timeout
         do {
-            return try JSONCoding.decode(SiteProfile.self, from: try await client.get(request).body.whole())
+            return try JSONCoding.decode(Reply.self, from: try await client.get(request).body.whole())
         } catch UpstreamFailure.refused(let response) {
             let reason = TerminalText.line(response.words)
             guard response.status < 500, response.status != 429 else {
@@ -180,7 +187,7 @@ package struct HeadOfficeClient: Sendable {
             }
             throw Refusal(description: reason)
         } catch is DecodingError {
-            throw CommandFailure(.badData, "the response of \(url.origin) is not a site profile")
+            throw CommandFailure(.badData, "the response of \(url.origin) is not that of a head office")
         } catch {
             throw Self.unreachable(url, "\(error)")
         }

@@ -57,6 +57,11 @@ package struct ProfileUpdater: Sendable {
     {
         guard var enrollment = configuration.enrollment else { return false }
         let client = try await StateFile.onThread { try HeadOfficeClient(configuration) }
+        // `edgenode tls init` may have saved another certificate.
+        let saved = try? await StateFile.onThread {
+            try SiteEnrollment.read(in: configuration.node.dataDirectory)
+        }
+        if let saved, saved.login == enrollment.login { enrollment.certificate = saved.certificate }
         if isUnreachable {
             guard let reissued = try await client.reissuedAuthority(for: enrollment) else { return false }
             enrollment.authority = reissued.pem

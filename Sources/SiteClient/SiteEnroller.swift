@@ -97,6 +97,7 @@ package struct SiteEnroller: Sendable {
         (request.site, request.address) = (
             site, ClusterAddresses(configuration.cluster).own().first?.description
         )
+        request.acceptsCertificate = true
         request.signature = Base64URL.encode(key.sign(request.signedBytes))
         let profile: SiteProfile
         do { profile = try await client.join(request, at: base) } catch let refusal
@@ -107,7 +108,7 @@ package struct SiteEnroller: Sendable {
         }
         var enrollment = SiteEnrollment(id: id, key: request.key, login: login, profile: profile)
         if !profile.parents.contains(token.url) { enrollment.url = token.url }
-        return enrollment
+        return try await client.certifying(enrollment, at: token.url, extending: true)
     }
 
     private func commit(_ enrollment: SiteEnrollment) throws {

@@ -43,6 +43,9 @@ extension NodeConfiguration {
         try enrollment.writeDerivedFiles(SiteEnrollment.Files(dataDirectory: node.dataDirectory))
         try tlsDirectory.installSiteAuthority(
             secret: try enrollment.secret, names: siteHosts, extending: extendingAuthority)
-        try Issuer(tlsDirectory).renew(for: ownHosts)
+        guard let issued = enrollment.certificate else {
+            return try tlsDirectory.useSharedAuthority(for: ownHosts)
+        }
+        try tlsDirectory.useHeadOfficeCertificate(issued.certificate, root: issued.authority)
     }
 }

@@ -108,6 +108,11 @@ package struct Inventory: Codable, Sendable, Equatable {
     /// drops unknown fields of the entries that it replicates. It is nil rather than empty, so that an inventory
     /// without scopes has the same bytes in that release.
     private var scopes: [String: Entry<SiteScope>]?
+    /// By the ID of the site. This table and the next are separate from `sites` and `members`, because a head office
+    /// node of release 0.4.0 drops unknown fields from the entries that it changes. They are nil rather than empty.
+    package var authorities: [String: Entry<SiteAuthority>]?
+    /// The networks for which a node gets certificates, by the ID of the member.
+    package var networks: [String: Entry<[String]>]?
 
     package init() {}
 
@@ -138,7 +143,10 @@ package struct Inventory: Codable, Sendable, Equatable {
     /// One line of JSON. Equal inventories have equal bytes.
     package var encoded: [UInt8] { Self.json(self) + [UInt8(ascii: "\n")] }
 
-    package var count: Int { sites.count + members.count + tokens.count + (scopes?.count ?? 0) }
+    package var count: Int {
+        sites.count + members.count + tokens.count + (authorities?.count ?? 0) + (networks?.count ?? 0)
+            + (scopes?.count ?? 0)
+    }
     package var isEmpty: Bool { count == 0 }
 
     /// Returns the entries that would change `other` in a merge.
@@ -150,7 +158,16 @@ package struct Inventory: Codable, Sendable, Equatable {
         for (id, scope) in scopes ?? [:] where scope.supersedes(other[scopeOf: id]) {
             change[scopeOf: id] = scope
         }
+        change.authorities = Self.newer(authorities, than: other.authorities)
+        change.networks = Self.newer(networks, than: other.networks)
         return change
+    }
+
+    private static func newer<Value>(_ table: [String: Entry<Value>]?, than other: [String: Entry<Value>]?)
+        -> [String: Entry<Value>]?
+    {
+        guard let found = table?.filter({ $1.supersedes(other?[$0]) }), !found.isEmpty else { return nil }
+        return found
     }
 
     package mutating func merge(_ other: Inventory) {
@@ -159,6 +176,8 @@ package struct Inventory: Codable, Sendable, Equatable {
         members.merge(change.members) { $1 }
         tokens.merge(change.tokens) { $1 }
         for (id, scope) in change.scopes ?? [:] { self[scopeOf: id] = scope }
+        if let added = change.authorities { authorities = (authorities.take() ?? [:]).merging(added) { $1 } }
+        if let added = change.networks { networks = (networks.take() ?? [:]).merging(added) { $1 } }
     }
 
     static func json(_ value: some Encodable) -> [UInt8] {

@@ -12,6 +12,8 @@ package struct JoinRequest: Codable, Sendable, Equatable {
     package var address: String?
     /// The hexadecimal SHA-256 of the bearer token with which the node will log in.
     package var credentialHash: String
+    /// True if the node can serve a certificate from the head office, which release 0.4.0 cannot.
+    package var acceptsCertificate: Bool?
     /// The signature of `signedBytes` by `key`, in base64url.
     package var signature = ""
 

@@ -5,7 +5,7 @@ package struct SiteProfile: Codable, Sendable, Equatable {
     package static let path = "/api/v1/sites/self"
 
     package var site: SiteRecord
-    /// 32 bytes in base64url, from which the site's nodes derive their cluster secret and CA key.
+    /// 32 bytes in base64url, from which the site's nodes derive their cluster secret and TLS keys.
     package var secret: String
     /// The base URLs of the head office.
     package var parents: [String]
@@ -15,11 +15,20 @@ package struct SiteProfile: Codable, Sendable, Equatable {
     package var registryHosts: [String] = []
     /// The head office's hosted content, as patterns of access rules, such as `oci/site` and `go/corp.example`.
     package var hostedContent: [String] = []
+    /// Nil if the head office has no record of the site's CA, or runs release 0.4.0.
+    package var ca: SiteAuthority.Kind?
+    /// Changes whenever the nodes need a new certificate from the head office. Nil if they issue their own.
+    package var certificateVersion: String?
 
     package init(site: SiteRecord, secret: String, parents: [String], signers: [String]) {
         (self.site, self.secret, self.parents, self.signers) = (site, secret, parents, signers)
     }
 
     /// 16 bytes that change whenever the profile does.
-    package var hash: [UInt8] { Array(SHA256.hash(Inventory.json(self)).prefix(16)) }
+    package var hash: [UInt8] {
+        // `certificateVersion` implies `ca`, without which release 0.4.0 computes the same hash for a shared CA.
+        var hashed = self
+        hashed.ca = nil
+        return Array(SHA256.hash(Inventory.json(hashed)).prefix(16))
+    }
 }

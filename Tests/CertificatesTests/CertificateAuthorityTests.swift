@@ -20,9 +20,9 @@ struct CertificateAuthorityTests {
 
     @Test func aCertificateIsValidFrom1970UntilItExpiresAndOnlyUnderItsRoot() throws {
         let (issuer, other, now) = (try authority(), try authority(), 1_800_000_000)
+        let end = now + 86_400
         let certificate = try issuer.issue(
-            to: PrivateKey().publicKey, for: [#require(HostName("app"))], now: now)
-        let end = now + CertificateAuthority.lifetime
+            to: PrivateKey().publicKey, for: [#require(HostName("app"))], until: end)
         for time in [1, end - 1] { try certificate.verify(roots: [issuer.certificate], at: time) }
         #expect(throws: CryptoError.self) { try certificate.verify(roots: [issuer.certificate], at: end + 1) }
         #expect(throws: CryptoError.self) { try certificate.verify(roots: [other.certificate], at: now) }

@@ -30,7 +30,9 @@ def enrollment(node):
 
 
 def authority(node):
-    return (data(node) / "site/tls/ca.crt").read_text()
+    """The CA that the node's clients trust."""
+    root = data(node) / "site/tls/root.crt"
+    return (root if root.exists() else root.with_name("ca.crt")).read_text()
 
 
 def is_valid(node, name, ca):

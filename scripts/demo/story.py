@@ -71,7 +71,7 @@ class Story:
         }
         self.shop.run(find(r"sudo (edgenode join \S+)", output), show="^joined")
         self.shop.start_node()
-        shutil.copy(self.shop.home / "data/site/tls/ca.crt", self.till.home)
+        shutil.copy(self.shop.home / "data/site/tls/root.crt", self.till.home / "ca.crt")
 
     def roll_out(self, version: str, packages: Path) -> Release:
         layer = write_image(self.ci.home / f"till-{version}", packages, version)

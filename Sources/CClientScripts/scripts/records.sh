@@ -77,4 +77,15 @@ update_trust() {
     PATH=$PATH:/usr/sbin:/sbin
     { update-ca-certificates "$@" || update-ca-trust; } >/dev/null 2>&1 ||
         say "note: the system's CA certificates could not be updated, so go does not trust the node"
+    prune_java_trust
+}
+# update-ca-certificates does not tell Java's key store about a file that was removed.
+prune_java_trust() {
+    hook=/etc/ca-certificates/update.d/jks-keystore
+    [ -x "$hook" ] || return 0
+    removed=$(grep -aos 'edgenode-[0-9a-f]*[.]pem' /etc/ssl/certs/java/cacerts | while read -r pem; do
+        [ -e "/etc/ssl/certs/$pem" ] || printf '%s\n' "-/etc/ssl/certs/$pem"
+    done)
+    [ -z "$removed" ] || printf '%s\n' "$removed" | "$hook" >/dev/null 2>&1 ||
+        say "note: Java still trusts an earlier CA; run: sudo dpkg --triggers-only --pending"
 }

@@ -8,7 +8,7 @@ extension NodeConfiguration {
     /// The node's https URL for other machines, by a name that its certificate has.
     var secureOrigin: UpstreamOrigin? {
         guard let certificate = servedCertificate else { return nil }
-        var hosts = ownHosts.filter(certificate.covers) + certificate.hosts
+        var hosts = ownHosts.filter(certificate.covers) + certifiedHosts
         // A member's certificate may have only granted or shared names that its configuration does not mention.
         if !node.listen.allSatisfy(\.isLoopback) {
             hosts = hosts.filter { !HostName.loopback.contains($0) } + hosts
@@ -29,7 +29,7 @@ extension NodeConfiguration {
         ]
         if origin.isLoopback, !node.listen.allSatisfy(\.isLoopback) {
             lines.append(
-                "This machine has no private address. For other machines, see \"Public addresses\" in docs/reference/joining.md."
+                "The certificate has no private address of this machine. For other machines, see \"Other addresses\" in docs/reference/joining.md."
             )
         }
         return lines
@@ -48,8 +48,10 @@ extension NodeConfiguration {
                 .noInput,
                 "this node has no TLS certificate; run edgenode tls init here or on a member of its cluster")
         }
+        let shown = certifiedHosts
+        let others = certificate.hosts.count - shown.count
         var lines = [
-            "names        " + certificate.hosts.listed,
+            "names        " + shown.listed + (others > 0 ? ", and \(others) more addresses of the site" : ""),
             "valid until  " + Date(timeIntervalSince1970: Double(certificate.expiry)).ISO8601Format(),
             "plain HTTP   " + (https.allowsHTTP ? "allowed; end it with tls.allow_http = false" : "refused"),
         ]

@@ -112,7 +112,7 @@ struct SiteCommand: AsyncParsableCommand {
     struct Update: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "set",
-            abstract: "Change a site's labels, scope, time zone, certificate names or parent.",
+            abstract: "Change a site's labels, scope, time zone, certificate names, CA or parent.",
             discussion: "An empty --time-zone or --parent restores the default.")
 
         @Argument(help: "The site's name.") var name: String
@@ -123,10 +123,22 @@ struct SiteCommand: AsyncParsableCommand {
         var removeCertificateName: [String] = []
         @Option(help: ArgumentHelp("A pattern of --allow to remove. May be repeated.", valueName: "pattern"))
         var removeAllow: [String] = []
+        @Option(
+            help: ArgumentHelp(
+                "Who has the key of the site's CA: only the head office, or every node. After a change, the site's clients must run their command again.",
+                valueName: "head-office|shared"),
+            transform: { text in
+                guard let kind = SiteAuthority.Kind(rawValue: text) else {
+                    throw ValidationError("use head-office or shared")
+                }
+                return kind
+            })
+        var ca: SiteAuthority.Kind?
         @OptionGroup var options: FleetOptions
 
         func run() async throws {
             var change = settings.change(.set, name)
+            change.ca = ca
             (change.removeLabels, change.removeCertificateNames) = (removeLabel, removeCertificateName)
             change.removeAllow = removeAllow
             try await options.send(change)

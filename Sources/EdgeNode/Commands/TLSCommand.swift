@@ -142,7 +142,7 @@ struct AuthorityOptions: ParsableArguments {
                 "this node has its own certificate; remove tls.certificate_file to use the built-in CA")
         }
         try configuration.checkEnrollment()
-        guard configuration.enrollment == nil else { return try extendSiteAuthority(configuration) }
+        guard configuration.enrollment == nil else { return try await extendSiteAuthority(configuration) }
         let (data, directory) = (DataDirectory(configuration.node.dataDirectory), configuration.tlsDirectory)
         try data.enter()
         try Self.checkIssuer(configuration)
@@ -175,7 +175,7 @@ struct AuthorityOptions: ParsableArguments {
         try await Self.showRequests(of: members.filter { $0.state == "alive" }.map(\.node), in: directory)
     }
 
-    private func extendSiteAuthority(_ configuration: NodeConfiguration) throws {
+    private func extendSiteAuthority(_ configuration: NodeConfiguration) async throws {
         guard permit.isEmpty, shared.isEmpty else {
             throw CommandFailure(
                 .usage,
@@ -184,7 +184,7 @@ struct AuthorityOptions: ParsableArguments {
         }
         try DataDirectory(configuration.node.dataDirectory).enter()
         let previous = configuration.tlsDirectory.authority
-        try configuration.installSiteFiles(extendingAuthority: true)
+        try await configuration.extendSiteAuthority()
         configuration.warnIfAuthorityDiffers(from: previous)
         try configuration.describeTLS().forEach(Terminal.show)
     }

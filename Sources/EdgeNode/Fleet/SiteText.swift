@@ -16,7 +16,7 @@ enum SiteText {
             rows.isEmpty
             ? ["the inventory has no sites; add one with edgenode site add NAME"]
             : TextTable.lines([["SITE", "STATE", "NODES", "TIME ZONE", "LABELS", "SCOPE"]] + rows)
-        return sites + table(listing.tokens)
+        return sites + table(listing.tokens) + authorityNotes(listing)
     }
 
     static func details(_ listing: SiteListing) -> [String] {
@@ -27,17 +27,18 @@ enum SiteText {
                 ["scope", scope(of: site)],
                 ["time zone", site.timeZone ?? "that of each machine"],
                 ["certificate names", site.certificateNames.joined(separator: ", ")],
+                ["CA", site.ca?.rawValue ?? ""], ["networks", (site.networks ?? []).joined(separator: ", ")],
                 ["parent", site.parent ?? ""],
             ]
             return TextTable.lines(rows.filter { !$0[1].isEmpty }) + table(site.nodes)
-        } + table(listing.tokens)
+        } + table(listing.tokens) + authorityNotes(listing)
     }
 
     static func outcome(of change: SiteChange, _ reply: SiteListing) -> [String] {
         switch change.action {
         case .add: return ["added site \(change.name)"] + joining(reply)
         case .imaging, .token: return joining(reply)
-        case .set: return details(reply)
+        case .set: return details(reply) + authorityChange(change, reply)
         case .replace:
             return revocations(reply) + joining(reply) + [
                 "Clients need no change if the new machine has the old one's address. Otherwise, run the command",

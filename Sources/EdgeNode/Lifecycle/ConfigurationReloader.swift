@@ -226,7 +226,10 @@ final class ConfigurationReloader: Sendable {
         await PeriodicTask.run(every: Self.pollInterval) {
             let configuration = parts.configuration
             let (certificates, directory) = (configuration.certificateFiles, configuration.tlsDirectory)
-            let secrets = configuration.secretFiles + [directory.authorityFile, directory.trustedFile]
+            let secrets =
+                configuration.secretFiles + [
+                    directory.authorityFile, directory.rootFile, directory.trustedFile,
+                ]
             let marks = try? await NodeSecrets.threads.get().run {
                 FileWatcher.marks(of: certificates + secrets)
             }

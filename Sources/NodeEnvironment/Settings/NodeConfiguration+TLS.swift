@@ -23,6 +23,15 @@ extension NodeConfiguration {
         servedTLS.flatMap { Certificate.all(pem: (try? TextFile($0.certificateFile).text) ?? "").first }
     }
 
+    /// The names in the served certificate. One from the head office also has the other addresses of the node's
+    /// network, which are left out.
+    package var certifiedHosts: [HostName] {
+        let hosts = servedCertificate?.hosts ?? []
+        guard tls == nil, tlsDirectory.hasRoot else { return hosts }
+        let own = Set(ownHosts)
+        return hosts.filter { !$0.isAddress || own.contains($0) }
+    }
+
     /// How to add a name to the node's certificate from the built-in CA.
     package var missingNameRemedy: String {
         guard enrollment == nil else {
@@ -46,8 +55,7 @@ extension NodeConfiguration {
 
     /// The DNS names of the head office's registries, for which an enrolled node answers too.
     package var headOfficeHosts: [HostName] {
-        (siteProfile?.registryHosts ?? []).compactMap { HostName(String($0.prefix { $0 != ":" })) }
-            .filter { !$0.isAddress && !HostName.loopback.contains($0) }
+        HostName.remoteNames(in: siteProfile?.registryHosts ?? [])
     }
 
     /// The names that the head office assigns to the certificates of this node's site.
@@ -58,7 +66,9 @@ extension NodeConfiguration {
     /// The names and addresses for the node's certificate, best first.
     package var ownHosts: [HostName] {
         // The site's names are unknown, and a renewal must not drop them.
-        if enrollmentFailure != nil, let current = tlsDirectory.certificate { return current.hosts }
+        if enrollmentFailure != nil, tlsDirectory.isIssuer, let current = tlsDirectory.certificate {
+            return current.hosts
+        }
         var buffer = [CChar](repeating: 0, count: 256)
         gethostname(&buffer, buffer.count - 1)
         let machine = String(decoding: buffer.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
@@ -73,7 +83,7 @@ extension NodeConfiguration {
             ]
         var seen: Set<HostName> = []
         var hosts = https.names + others.compactMap(HostName.init)
-        if enrollment != nil {
+        if enrollment != nil || enrollmentFailure != nil {
             hosts =
                 (addresses + listened).compactMap { HostName($0) } + https.names + siteHosts
                 + HostName.loopback

@@ -159,7 +159,7 @@ package struct MachineChecks {
         }
         if configuration.tls == nil, let certificate = configuration.servedCertificate {
             // Most machines have addresses that no client uses, so those count only if nothing else is covered.
-            let isLocalOnly = Set(certificate.hosts).isSubset(
+            let isLocalOnly = Set(configuration.certifiedHosts).isSubset(
                 of: HostName.loopback + configuration.headOfficeHosts)
             let missing =
                 (isLocalOnly ? configuration.ownHosts : configuration.https.names + configuration.siteHosts)

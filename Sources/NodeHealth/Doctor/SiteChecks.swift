@@ -18,6 +18,15 @@ package struct SiteChecks {
         var findings = configuration.siteConflicts.map {
             Finding.warning("site", $0, "remove that setting, then restart the node")
         }
+        if configuration.tls == nil, let enrollment = configuration.enrollment, enrollment.certificate == nil
+        {
+            findings.append(
+                .warning(
+                    "site CA",
+                    "this node has the key of the CA that the site's clients trust, and so would a thief",
+                    "upgrade the head office and the site's nodes, run `edgenode site set \(enrollment.profile.site.name) "
+                        + "--ca head-office` there, and run the clients' command again"))
+        }
         if configuration.node.listen.allSatisfy(\.isLoopback) {
             findings.append(
                 .warning(

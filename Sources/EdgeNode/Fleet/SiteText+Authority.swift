@@ -1,0 +1,44 @@
+import Enrollment
+import SiteInventory
+
+/// Tells the operator what the sites' CAs and certificates need (docs/reference/joining.md).
+extension SiteText {
+    static func authorityNotes(_ listing: SiteListing) -> [String] {
+        let shared = listing.sites.filter { $0.ca == .shared }.map(\.name)
+        let uncertified = listing.sites.flatMap { site in
+            (site.uncertifiedNodes ?? []).map { "\($0) (\(site.name))" }
+        }
+        var lines: [String] = []
+        if !shared.isEmpty {
+            lines += [
+                "", "A stolen node would have the key of its site's CA at: \(abridged(shared))",
+                "Upgrade the site's nodes, run `edgenode site set SITE --ca head-office`, and run the clients' command again.",
+            ]
+        }
+        if !uncertified.isEmpty {
+            lines += [
+                "", "These nodes have no certificate for their address yet: \(abridged(uncertified))",
+                "Upgrade a node of release 0.4.0. For one that has moved to another network, run `edgenode site set SITE --certificate-name ADDRESS`.",
+            ]
+        }
+        return lines
+    }
+
+    static func authorityChange(_ change: SiteChange, _ reply: SiteListing) -> [String] {
+        guard let kind = change.ca, let site = reply.sites.first else { return [] }
+        guard site.ca == kind else {
+            return ["", "--ca has no effect, because the head office needs an upgrade."]
+        }
+        return site.nodes.isEmpty
+            ? []
+            : [
+                "",
+                "The nodes switch to this CA after their next report. Clients that trust the other one then cannot",
+                "connect until they run the command that `edgenode tls show` prints on a node.",
+            ]
+    }
+
+    private static func abridged(_ names: [String]) -> String {
+        names.prefix(10).joined(separator: ", ") + (names.count > 10 ? " and \(names.count - 10) more" : "")
+    }
+}
