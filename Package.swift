@@ -89,6 +89,7 @@ let package = Package(
 
         // A target imports only those above it. docs/internals/architecture.md describes each one.
         library("Support", ["CSHA", "CSodium", "DequeModule", "Logging"], optimized),
+        library("InputLimits", [], optimized),
         library("Bandwidth", ["Support"], optimized),
         library("Deflate", ["Support", "CDeflate"], optimized),
         library("ZstdRebuild", ["Support", "CZstd"], optimized),
@@ -149,7 +150,7 @@ let package = Package(
         library(
             "Routing", ["Support", "ObjectStorage", "HTTPFront", "Upstream", "OCI", "GoModule", "Access"]),
         library("SiteInventory", ["Support", "Gossip"], compact),
-        library("Fleet", ["Support", "Bandwidth", "Gossip", "OCI", "SiteInventory"], compact),
+        library("Fleet", ["Support", "Bandwidth", "Gossip", "OCI", "SiteInventory", "InputLimits"], compact),
         library(
             "StatusReport",
             [
@@ -161,7 +162,7 @@ let package = Package(
             "Enrollment",
             [
                 "Support", "Certificates", "HTTPFront", "Upstream", "Gossip", "PullThrough", "Access",
-                "SiteInventory", "Fleet", "Logging", "NIOCore",
+                "SiteInventory", "Fleet", "InputLimits", "Logging", "NIOCore",
             ], compact),
         library(
             "GoProxyCore",
@@ -297,7 +298,7 @@ let package = Package(
             [
                 "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "OCI", "GoModule", "Access",
                 "Routing", "NIOCore", "NIOPosix", "CTOMLParser", "Fleet", "Certificates", "Sigstore",
-                "ObjectStorage", "FeatureSettings", "SiteInventory",
+                "ObjectStorage", "FeatureSettings", "SiteInventory", "InputLimits",
             ], compact),
         library(
             "Selectors",
@@ -491,7 +492,13 @@ let package = Package(
             ["VulnerabilityMirror", "Vulnerabilities", "NodeTestSupport", "NIOCore"]),
         tests("WebhooksTests", ["Webhooks", "NodeTestSupport"]),
         tests("ContentPolicyTests", ["ContentPolicy", "Support", "NodeTestSupport", "Logging"]),
-        tests("FleetTests", ["Support", "Gossip", "Fleet"]),
+        tests("FleetTests", ["Support", "Gossip", "Fleet", "SiteInventory"]),
+        tests(
+            "InputLimitsTests",
+            [
+                "Support", "InputLimits", "Fleet", "SiteInventory", "Enrollment", "NodeConfig",
+                "NodeTestSupport",
+            ]),
         tests("WorkloadsTests", ["Support", "Workloads"]),
         tests("HostedLogTests", ["Support", "HostedLog", "ServerTesting"], optimized),
         tests(

@@ -107,11 +107,21 @@ let package = Package(
             name: "OCI", dependencies: ["Support"], sources: ["Names", "Manifests"], swiftSettings: settings),
         .target(name: "Bandwidth", sources: ["WeekHours.swift"], swiftSettings: settings),
         .target(name: "SiteInventory", dependencies: ["Support", "Gossip"], swiftSettings: settings),
+        .target(name: "InputLimits", swiftSettings: settings),
         .target(
-            name: "Fleet", dependencies: ["Support", "Bandwidth", "Gossip", "OCI", "SiteInventory"],
+            name: "Fleet",
+            dependencies: ["Support", "Bandwidth", "Gossip", "OCI", "SiteInventory", "InputLimits"],
             swiftSettings: settings),
         .executableTarget(
             name: "FuzzFleet", dependencies: ["Fleet", "Gossip", "SiteInventory", "Support"],
+            swiftSettings: settings),
+        // TOML, and the JSON of requests.
+        .target(name: "CTOMLParser"),
+        .target(
+            name: "NodeConfig", dependencies: ["Support", "CTOMLParser", "InputLimits"],
+            sources: ["ConfigurationIssue.swift", "TOMLDocument.swift"], swiftSettings: settings),
+        .executableTarget(
+            name: "FuzzRequest", dependencies: ["Fleet", "InputLimits", "NodeConfig", "SiteInventory"],
             swiftSettings: settings),
         // Tokens and their keys, signatures and trusted roots, and the vulnerability database.
         .target(name: "Certificates", dependencies: ["Support", "CCipher"], swiftSettings: settings),
@@ -161,5 +171,6 @@ let package = Package(
         }
         + ["FuzzDatagram", "FuzzRecord", "FuzzInventory", "FuzzExchange"].map { name in
             .executableTarget(name: name, dependencies: ["WireChecks"], swiftSettings: settings)
-        }
+        },
+    cxxLanguageStandard: .cxx17
 )

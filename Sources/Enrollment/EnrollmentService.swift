@@ -32,8 +32,11 @@ package final class EnrollmentService: Sendable {
         package init(address: @escaping @Sendable () -> Address) { self.address = address }
     }
 
-    /// Returns the latest report of each node whose site name passes the test.
+    /// Returns the latest report of each node that counts and whose site name passes the test.
     package typealias Reports = @Sendable ((String) -> Bool) -> [SignedReport]
+
+    /// Returns the reports that claim a site and do not count.
+    package typealias Candidates = @Sendable (_ site: String) -> [SignedReport]
 
     private struct Replicas: Sendable {
         let urls: @Sendable () -> [String]
@@ -133,7 +136,7 @@ package final class EnrollmentService: Sendable {
         }
     }
 
-    func apply(_ change: SiteChange, reports: Reports) async throws -> SiteListing {
+    func apply(_ change: SiteChange, reports: Reports, candidates: Candidates) async throws -> SiteListing {
         try await StateFile.onThread { try change.checkTimeZone() }
         try change.checkPatterns(office.patternComplaint)
         let (address, pattern, now) = (try await address(), TextPattern(change.name), Self.now)
@@ -141,7 +144,8 @@ package final class EnrollmentService: Sendable {
         try await store.update { index in
             let matching = reports { change.action == .adopt ? pattern.matches($0) : $0 == change.name }
             let edit = try InventoryEdit(
-                change, of: index, reports: unenrolled(matching, in: index), address: address, now: now)
+                change, of: index, reports: unenrolled(matching, in: index),
+                candidates: candidates(change.name), address: address, now: now)
             (records, reply) = (edit.records, edit.reply)
             try records.addScopes(of: change, to: index.inventory, now: now)
             return records

@@ -15,16 +15,18 @@ struct InventoryEdit {
     private let address: EnrollmentService.Address
     private let now: Int64
 
-    /// - Parameter reports: the latest reports of nodes outside the inventory whose site matches the change's name.
+    /// - Parameters:
+    ///   - reports: the latest reports that count, of nodes outside the inventory whose site matches the change's name.
+    ///   - candidates: the reports that do not count, and claim exactly that name.
     init(
-        _ change: SiteChange, of index: InventoryIndex, reports: [SignedReport],
+        _ change: SiteChange, of index: InventoryIndex, reports: [SignedReport], candidates: [SignedReport],
         address: EnrollmentService.Address,
         now: Int64
     ) throws(CommandFailure) {
         (self.change, self.index, self.address, self.now) = (change, index, address, now)
         switch change.action {
         case .add: try add(isReported: !reports.isEmpty)
-        case .adopt: try adopt(reports)
+        case .adopt: try adopt(reports, candidates: candidates)
         case .revoke: try revokeToken()
         case .imaging:
             guard MemberRecord.isName(String(change.name.map { "*?".contains($0) ? "x" : $0 })) else {
@@ -98,12 +100,28 @@ struct InventoryEdit {
     }
 
     /// Any node can claim a site's name, so an existing site gains a node only by its key.
-    private mutating func adopt(_ reports: [SignedReport]) throws(CommandFailure) {
-        if let key = change.node { return try adopt(key: key) }
+    /// Anyone can become a candidate, so no pattern selects one, and only its key adds one to other nodes.
+    private mutating func adopt(_ counting: [SignedReport], candidates: [SignedReport]) throws(CommandFailure)
+    {
+        var reports = counting
+        if let key = change.node {
+            guard index.site(named: change.name) == nil,
+                let candidate = candidates.first(where: { "\($0.node)" == key })
+            else { return try adopt(key: key) }
+            reports.append(candidate)
+        } else if reports.isEmpty {
+            guard candidates.count <= 1 else {
+                throw CommandFailure(
+                    .usage,
+                    "\(candidates.count) nodes report as \(change.name); choose one with --node KEY from edgenode fleet"
+                )
+            }
+            reports = candidates
+        }
         for (name, reports) in Dictionary(grouping: reports, by: \.report.site.name)
         where index.site(named: name) == nil {
             var settings = Inventory.Settings()
-            settings.labels = Set(reports.flatMap(\.report.site.labels)).sorted()
+            settings.labels = Set(reports.flatMap(\.report.site.labels).filter(SiteIdentity.isLabel)).sorted()
             let id = createSite(name, .adopted, try change.applied(to: settings))
             for signed in reports { addMember(signed.node, name: signed.report.name, site: id) }
         }

@@ -1,12 +1,12 @@
 import Access
 import HTTPFront
+import InputLimits
 import NIOCore
 import PullThrough
 import SiteInventory
 import Support
 import Upstream
 
-import struct FoundationEssentials.Data
 import class FoundationEssentials.JSONDecoder
 import class FoundationEssentials.JSONEncoder
 
@@ -16,11 +16,15 @@ package struct SitesResponder: Responder {
     private let access: AccessRules
     private let audit: any AuditLog
     private let reports: EnrollmentService.Reports
+    private let candidates: EnrollmentService.Candidates
 
     package init(
         _ service: EnrollmentService, access: AccessRules, audit: any AuditLog,
-        reports: @escaping EnrollmentService.Reports
-    ) { (self.service, self.access, self.audit, self.reports) = (service, access, audit, reports) }
+        candidates: @escaping EnrollmentService.Candidates, reports: @escaping EnrollmentService.Reports
+    ) {
+        (self.service, self.access, self.audit, self.reports) = (service, access, audit, reports)
+        self.candidates = candidates
+    }
 
     package var routes: [Router.Route] {
         [
@@ -56,6 +60,8 @@ package struct SitesResponder: Responder {
                 }
             } catch let error as DecodingError {
                 return .text(.badRequest, "invalid request: \(error)")
+            } catch let excess as LimitExceeded {
+                return .text(.badRequest, "the request exceeds a limit: \(excess)")
             } catch let failure as CommandFailure where failure.status == .usage {
                 return .text(.badRequest, failure.message)
             } catch {
@@ -75,10 +81,9 @@ package struct SitesResponder: Responder {
         guard request.headers["Origin"] == nil else {
             throw AccessDenial.forbidden(reason: "not allowed from a web page")
         }
-        let decoder = JSONDecoder()
-        decoder.keyDecodingStrategy = .convertFromSnakeCase
-        let change = try decoder.decode(SiteChange.self, from: Self.body(of: request))
-        let reply = try await service.apply(change, reports: reports)
+        let change = try JSONLimits().decode(
+            SiteChange.self, from: Self.body(of: request), keys: .convertFromSnakeCase)
+        let reply = try await service.apply(change, reports: reports, candidates: candidates)
         let adopted = change.action == .adopt ? reply.sites.flatMap(\.nodes) : []
         let details: [String] =
             ["\(change.action.rawValue) by \(admission.user ?? "an anonymous client")"]
@@ -91,11 +96,11 @@ package struct SitesResponder: Responder {
     }
 
     private func join(_ request: Request) async throws -> Response {
-        let join = try JSONCoding.decode(JoinRequest.self, from: Self.body(of: request))
         guard request.mayCarrySecrets else {
             throw AccessDenial.forbidden(
                 reason: "site tokens are accepted only over TLS; behind a proxy, set access.trusted_proxies")
         }
+        let join = try JSONLimits().decode(JoinRequest.self, from: Self.body(of: request))
         let hash = SiteToken.hash(of: join.token)
         let token = SiteListing.Token.id(hash: hash)
         do {
@@ -127,8 +132,8 @@ package struct SitesResponder: Responder {
         return .json(try JSONCoding.encode(try await service.profile(ofNode: login.node)))
     }
 
-    private static func body(of request: Request) -> Data {
-        request.body.map { Data($0.readableBytesView) } ?? Data()
+    private static func body(of request: Request) -> [UInt8] {
+        request.body.map { Array($0.readableBytesView) } ?? []
     }
 
     private static func notAllowed(_ allowed: String) -> Response {

@@ -41,6 +41,12 @@ struct RequestLine: Equatable {
         if let mark = ByteSearch.first(UInt8(ascii: "?"), in: bytes) {
             target = String(decoding: bytes[..<mark], as: UTF8.self)
             query = String(decoding: bytes[(mark + 1)...], as: UTF8.self)
+            // This bounds every list that a route takes as a repeated parameter.
+            let parameterLimit = 512
+            guard bytes[mark...].count(where: { $0 == UInt8(ascii: "&") }) < parameterLimit else {
+                throw RequestRejection(
+                    414, .tooLarge, "The query has more than \(parameterLimit) parameters.")
+            }
         } else {
             target = String(decoding: bytes, as: UTF8.self)
             query = nil

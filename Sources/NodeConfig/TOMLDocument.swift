@@ -1,4 +1,5 @@
 import CTOMLParser
+import InputLimits
 import Support
 
 /// A TOML value and its line number.
@@ -31,13 +32,16 @@ package struct TOMLNode: Sendable {
     package var line: Int?
 
     /// Parses a document into its root table.
-    /// - Throws: A `ConfigurationIssue` with the line of the first syntax error.
+    /// - Throws: A `ConfigurationIssue` with the line of the first syntax error, or of too deep a nesting.
     package static func parse(_ text: String) throws(ConfigurationIssue) -> TOMLNode {
         // The parser takes a C string, so it would silently ignore everything after a zero byte.
         if let zero = text.utf8.firstIndex(of: 0) {
             let line = text.utf8[..<zero].count { $0 == UInt8(ascii: "\n") } + 1
             throw ConfigurationIssue(
                 .line(line), key: "", "contains a zero byte; the configuration must be a text file")
+        }
+        do { try TOMLLimits().check(text) } catch {
+            throw ConfigurationIssue(.line(error.line ?? 1), key: "", "\(error)")
         }
         let root = ctoml_parse(text)
         defer { ctoml_free(root) }

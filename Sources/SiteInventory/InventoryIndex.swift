@@ -85,6 +85,7 @@ package struct InventoryIndex: Sendable {
         var directory = SiteDirectory(
             records, revokedKeys: keys.subtracting(records.flatMap(\.nodes).map(\.key)))
         for site in records { directory.scopes[site.name] = inventory[scopeOf: site.id]?.value }
+        directory.hasRecords = !inventory.isEmpty
         return directory
     }
 

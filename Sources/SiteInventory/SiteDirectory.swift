@@ -8,6 +8,9 @@ package struct SiteDirectory: Sendable {
     package let revokedKeys: Set<String>
     /// Why the inventory could not be read. If set, the sites are unknown rather than absent.
     package var failure: String?
+    /// Whether there is an inventory: one with any record, even of a removed site, or one that cannot be read.
+    package var exists: Bool { hasRecords || failure != nil }
+    var hasRecords: Bool
     private let siteNames: [String: String]
 
     package init(_ records: [SiteRecord] = [], revokedKeys: Set<String> = []) {
@@ -15,6 +18,7 @@ package struct SiteDirectory: Sendable {
         siteNames = Dictionary(
             sites.values.flatMap { site in site.nodes.map { ($0.key, site.name) } }, uniquingKeysWith: min)
         self.revokedKeys = revokedKeys
+        hasRecords = !records.isEmpty || !revokedKeys.isEmpty
     }
 
     package func site(ofNode key: String) -> SiteRecord? { siteNames[key].flatMap { sites[$0] } }

@@ -118,6 +118,7 @@ struct RequestParserTests {
             post + "Transfer-Encoding: chunked\r\n\r\n0\r\n" + String(repeating: "a: b\r\n", count: 101)
                 + "\r\n", 431),
         Bad("a target that never ends", "GET /" + String(repeating: "a", count: 17 << 10), 414),
+        Bad("513 parameters", "GET /?a" + String(repeating: "&a", count: 512) + tail, 414),
         Bad("a target too long", "GET /" + String(repeating: "a", count: 16 << 10) + tail, 414),
         Bad(
             "101 headers",

@@ -300,16 +300,21 @@ class Replicated(OfficeScenario):
     def test_a_replica_needs_both_roles_and_the_same_tables(self):
         self.add_site("shop-a")
         other = self.member("other", "rollout")
-        wait_until(lambda: "last_seen_seconds" in site_of(self.hq, "office"), "the member reports as a site", 30)
+
+        def candidates():
+            return [candidate["site"] for candidate in fleet(self.hq)["candidates"]]
+
+        wait_until(lambda: candidates() == ["office"], "the member reports as a candidate", 30)
         self.release(self.hq, 1)
         self.assertFalse((data(other) / "fleet/inventory.jsonl").exists())
         self.hq.command("cluster", "grant", key_of(other), "private")
         wait_until(lambda: sites(other) == ["shop-a"] and revisions(other) == {"till": 1}, "the member is a replica", 30)
+        wait_until(lambda: not candidates(), "a replica is no candidate", 30)
         other.write("conf.d/z.toml", '[registry]\nhosts = ["other.test"]\n')
         other.command("reload")
         self.shows(self.hq, "sites cannot fail over to other: give both nodes the same registry.hosts")
         self.hq.command("cluster", "withdraw", key_of(other), "private")
-        wait_until(lambda: "office" in sites(self.hq), "the member is a site again", 30)
+        wait_until(lambda: candidates() == ["office"], "the member is a candidate again", 30)
         self.add_site("shop-b")
         self.release(self.hq, 2)
         self.assertNotIn("shop-b", (data(other) / "fleet/inventory.jsonl").read_text())

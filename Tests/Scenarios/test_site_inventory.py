@@ -72,14 +72,16 @@ class Tokens(InventoryScenario):
         self.assertEqual(self.nodes(), {"shop-a": [], "shop-b": [winner]})
 
     def test_an_imaging_token_only_creates_sites(self):
+        self.expect(self.hq.ask("GET", SimulatedSite("shop-manual").report(), self.hq.ci), 200)
         self.add_site("shop-added")
         token = self.add_site("shop-*", "--imaging", "--label", "format=kiosk")
+        # A candidate reserves no name.
+        self.expect(self.hq.ask("GET", SimulatedSite("shop-2").report(), self.hq.ci), 403)
         first, second = self.enroll("shop-1", token), self.enroll("box", token, site="shop-2")
         self.assertEqual((second["site"]["name"], second["site"]["labels"]), ("shop-2", ["format=kiosk"]))
         self.assertNotEqual(first["secret"], second["secret"])
         self.assertEqual(self.enroll("shop-1", token), first)
         remedy = self.hq.command("site", "remove", "shop-2").stdout.split("sudo edgenode site ")[1].split()
-        self.expect(self.hq.ask("GET", SimulatedSite("shop-manual").report(), self.hq.ci), 200)
         for name in "shop-added", "shop-1", "shop-2", "shop-manual":
             self.refused("only creates new sites", "thief", token, site=name)
         self.refused("named shop-*", "thief", token)

@@ -67,7 +67,7 @@ class Enrolled(SiteScenario, RolloutScenario):
     def test_only_a_sites_own_keys_speak_for_it(self):
         self.add_site("shop-oslo", "--label", "region=north")
         bergen = SimulatedSite("shop-bergen")
-        self.expect(self.report(bergen), 200)
+        self.expect(self.report(bergen), 403)
         self.site("adopt", "shop-bergen")
         bergen.name, bergen.labels = "shop-oslo", ["region=north"]
         self.release("--canary", "region=north")
@@ -84,10 +84,11 @@ class Enrolled(SiteScenario, RolloutScenario):
         self.reaches("shop-bergen", "pending", "differs from the inventory")
 
     def test_a_new_site_outside_the_inventory_passes_no_canary(self):
-        self.add_site("shop-oslo")
         self.release("--canary", "shop-new")
         time.sleep(1)
         stranger = SimulatedSite("shop-new")
+        self.expect(self.report(stranger), 200)
+        self.add_site("shop-oslo")
         self.claim(stranger, "complete")
         self.reaches("shop-new", "pending", "outside the inventory")
         self.assertIn("ok (not enrolled)", self.hq.command("fleet").stdout)
@@ -260,6 +261,9 @@ class ConfiguredByHand(RolloutScenario, ClusterScenario):
         self.hq.command("site", "adopt", "region")
         for name in "region", *(f"shop-{number}" for number in range(20)):
             self.expect(region.ask("GET", SimulatedSite(name).report()), 200)
-        wait_until(lambda: len(fleet(self.hq)["sites"]) == 21, "the other reports arrive")
+        wait_until(lambda: len(fleet(self.hq)["candidates"]) == 20, "the other reports arrive")
+        self.hq.command("site", "adopt", "shop-19")
+        self.expect(region.ask("GET", SimulatedSite("shop-19", sequence=1).report()), 200)
+        wait_until(lambda: "last_seen_seconds" in site_of(self.hq, "shop-19"), "an adopted site counts")
         wait_until(lambda: "refuses the reports of region" in region.log, "the refusal is logged")
         self.assertEqual(len(site_of(self.hq, "region")["nodes"]), 1)

@@ -1220,6 +1220,22 @@ components:
           type: array
           items: {$ref: "#/components/schemas/RolloutSummary"}
           description: The newest revision of each rollout.
+        candidates:
+          type: array
+          items: {$ref: "#/components/schemas/FleetCandidate"}
+          description: Up to 100 nodes that report, but do not count until they are adopted. Absent without an inventory.
+
+    FleetCandidate:
+      type: object
+      description: A node outside the inventory. It chooses its site, name and labels itself.
+      required: [site, name, key, labels, last_seen_seconds]
+      properties:
+        site: {type: string, description: The site that it claims.}
+        name: {type: string, description: The node's name.}
+        key: {type: string, description: The node's public key.}
+        labels: {type: array, items: {type: string}, description: The labels that it claims.}
+        address: {type: string, description: Where its report came from. Absent for a cluster member and for callers who may not read messages.}
+        last_seen_seconds: {type: integer, description: The time since the last report.}
 
     FleetSite:
       type: object
@@ -1430,7 +1446,7 @@ components:
           enum: [add, imaging, set, token, replace, remove, adopt, revoke]
           description: The subcommand of `edgenode site`. `imaging` corresponds to `site add --imaging`.
         name: {type: string, description: A site's name; a pattern for `imaging` and `adopt`; a token's ID for `revoke`.}
-        node: {type: string, description: The name or key of the only node to replace or remove.}
+        node: {type: string, description: "The name or key of the only node to replace or remove, or the key to adopt."}
         labels: {type: array, items: {type: string}, description: Labels to add. Each replaces those with the same key.}
         remove_labels: {type: array, items: {type: string}, description: "Labels, or keys of labels, to remove."}
         certificate_names:
@@ -1496,12 +1512,13 @@ components:
 
     RolloutDraft:
       type: object
-      description: The content and targets of a new revision. At most 8 MiB.
+      description: The content and targets of a new revision. At most 8 MiB, with up to 256 targets and 256 canaries.
       required: [images, files, delivery, canary_seconds]
       properties:
-        images: {type: array, items: {$ref: "#/components/schemas/DraftImage"}, description: The images.}
+        images: {type: array, maxItems: 1000, items: {$ref: "#/components/schemas/DraftImage"}, description: The images.}
         files:
           type: array
+          maxItems: 20000
           items: {type: string}
           description: Module files that the node already has, such as `go/corp.example/lib@v1.2.0.zip`.
         settings: {type: string, description: "The settings to distribute, as TOML."}

@@ -25,6 +25,10 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     if let report = try? SignedReport(parsing: body + key.sign(Array("edgenode-report-v1\n".utf8) + body)) {
         precondition(table.record(report, now: 0) == .recorded && table.record(report, now: 0) == .replayed)
         precondition((try? FleetTable(parsing: table.encoded))?.rows.count == 1)
+        precondition(table.reportCount == 1)
+        var candidates = CandidateList()
+        candidates.record(report, from: nil, now: 0)
+        precondition(candidates.entries(now: 1).map { $0.status(now: 1).key } == ["\(key.id)"])
         _ = SyncReply(to: report.report, sequence: 0, rollouts: [rollout]).encoded
     }
     for site in table.status(of: [rollout], expecting: [], now: 1).sites {

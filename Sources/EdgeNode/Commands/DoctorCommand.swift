@@ -137,6 +137,9 @@ struct DoctorCommand: AsyncParsableCommand {
             }
         }
         findings += HostingChecks.findings(status.hosted)
+        if let fleet = try? await client.fleet() {
+            findings += FleetChecks.findings(fleet, cluster.configuration)
+        }
         findings += status.alarms.map { .bad("alarm", $0, "see the node's log") }
         // An older node does not support this call.
         if let damage = try? await client.checkIndex() {

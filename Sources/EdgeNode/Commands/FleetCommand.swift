@@ -27,19 +27,19 @@ struct FleetCommand: AsyncParsableCommand {
         func run() async throws {
             let fleet = try await options.location.client().fleet()
             if options.json { return try FleetText.show(json: fleet) }
-            guard !fleet.sites.isEmpty else {
-                return Terminal.show(
-                    "no site has reported; sites report to their parent, and to members with the role rollout"
-                )
-            }
-            for line in FleetText.sites(fleet) { Terminal.show(line) }
+            let none =
+                "no site has reported; sites report to their parent, and to members with the role rollout"
+            let sites = fleet.sites.isEmpty ? [none] : FleetText.sites(fleet)
+            for line in sites + FleetText.candidates(fleet.candidates ?? []) { Terminal.show(line) }
         }
     }
 
     struct Forget: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "forget", abstract: "Remove a retired site or node from the list.",
-            discussion: "A node that reports again is listed again. Revoke a cluster member too. "
+            discussion:
+                "A node that reports again is listed again, as a candidate if the inventory lacks it. "
+                + "Revoke a cluster member too. "
                 + "An enrolled site stays listed until edgenode site remove.")
 
         @Argument(help: "A site's name, or a node's name or key.") var name: String

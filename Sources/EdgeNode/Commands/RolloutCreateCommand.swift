@@ -75,7 +75,7 @@ struct RolloutCreateCommand: AsyncParsableCommand {
         draft.canarySeconds = try Self.seconds(canaryTime, "--canary-time") ?? 0
         draft.refreshSeconds = try Self.seconds(refresh, "--refresh")
         if let settings {
-            do { draft.settings = try TextFile(settings, limit: 1 << 20).text } catch {
+            do { draft.settings = try TextFile(settings, limit: RolloutDraft.settingsByteLimit).text } catch {
                 throw CommandFailure(error)
             }
             do { _ = try DistributedSettings([draft.settings ?? ""]) } catch {

@@ -202,12 +202,15 @@ struct SiteCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Add sites that are configured by hand and already report to this node.",
             discussion:
-                "Their current keys and labels become their records. Check them first with edgenode fleet.")
+                "Their current keys and labels become their records. Check them first with edgenode fleet. "
+                + "A pattern and --all select only sites that already count; adopt a candidate by its name.")
 
         @Argument(help: "A site's name, or a pattern such as 'shop-*'.") var name: String?
-        @Flag(help: "Adopt all sites.") var all = false
+        @Flag(help: "Adopt all sites that already count.") var all = false
         @Option(
-            help: ArgumentHelp("Add the node with this key to a site of the inventory.", valueName: "key"))
+            help: ArgumentHelp(
+                "Adopt the candidate with this key, or add any node to a site of the inventory.",
+                valueName: "key"))
         var node: String?
         @OptionGroup var settings: SettingOptions
         @OptionGroup var options: FleetOptions

@@ -36,6 +36,19 @@ enum FleetText {
             }
     }
 
+    static func candidates(_ candidates: [FleetStatus.Candidate]) -> [String] {
+        guard !candidates.isEmpty else { return [] }
+        let rows = candidates.map {
+            [
+                $0.site, $0.name, $0.address ?? "-", age($0.lastSeenSeconds),
+                $0.labels.isEmpty ? "-" : $0.labels.joined(separator: ","), $0.key,
+            ]
+        }
+        return ["", "These nodes are not in the inventory, so they do not count and get no rollouts:"]
+            + TextTable.lines([["CANDIDATE", "NODE", "ADDRESS", "LAST SEEN", "LABELS", "KEY"]] + rows)
+            + ["If one is yours, run: sudo edgenode site adopt CANDIDATE --node KEY"]
+    }
+
     private static func state(of site: FleetStatus.Site) -> String {
         site.state.rawValue
             + (site.nodes.isEmpty ? " (not joined)" : site.enrolled == false ? " (not enrolled)" : "")

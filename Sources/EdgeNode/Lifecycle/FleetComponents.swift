@@ -106,6 +106,9 @@ struct FleetComponents: Sendable {
         environment.cluster?.isParent = configuration.cluster.isParent
         (environment.trustedKeys, environment.interval) = (settings.trustedKeys, settings.interval)
         (environment.reports, environment.requiresLogin) = (settings.reports, settings.requiresLogin)
+        if configuration.siteProfile != nil || configuration.enrollmentFailure != nil {
+            environment.siteKeys = Set(configuration.siteProfile?.site.nodes.map(\.key) ?? [])
+        }
         environment.policy = serving.clients.accessControls.policy
         environment.acceptsSettings = settings.acceptsSettings
         environment.settingsDefect = { text in

@@ -236,9 +236,10 @@ struct ServingComponents: Sendable {
         }
         pages.append(
             Router.Route(.exact(ScanResponder.pagePath), about: "vulnerable and outdated modules", scan))
-        let sites = SitesResponder(enrollment, access: access, audit: persistent.audit) {
-            [service = fleet.service] in service.reports(ofSites: $0)
-        }
+        let sites = SitesResponder(
+            enrollment, access: access, audit: persistent.audit,
+            candidates: { [service = fleet.service] in service.candidates(ofSite: $0) },
+            reports: { [service = fleet.service] in service.reports(ofSites: $0) })
         var others = [
             Router.Route(.exact(ScanReport.path), about: "vulnerable and outdated modules as JSON", scan)
         ]

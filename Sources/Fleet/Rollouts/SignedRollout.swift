@@ -28,10 +28,16 @@ package struct SignedRollout: Sendable, Equatable {
         }
     }
 
+    /// Returns the key that the start of a list names, so that a receiver can refuse it without parsing it.
+    package static func claimedSigner(of bytes: [UInt8]) -> NodeID? {
+        guard bytes.count >= magic.count + NodeID.byteCount, bytes.starts(with: magic) else { return nil }
+        return NodeID(bytes: Array(bytes.dropFirst(magic.count).prefix(NodeID.byteCount)))
+    }
+
     package init(parsing bytes: [UInt8]) throws(WireError) {
         let start = Self.magic.count + NodeID.byteCount
         guard (start + NodeKey.signatureByteCount...Self.byteLimit).contains(bytes.count),
-            bytes.starts(with: Self.magic), let signer = NodeID(bytes: Array(bytes[Self.magic.count..<start]))
+            let signer = Self.claimedSigner(of: bytes)
         else { throw .malformed("not a signed rollout of this version") }
         let envelope = SignedEnvelope(bytes)
         guard envelope.isSigned(by: signer) else { throw .malformed("the rollout's signature is invalid") }

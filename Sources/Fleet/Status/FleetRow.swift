@@ -50,6 +50,9 @@ package struct FleetRow: Sendable {
     package var signed: SignedReport { latest.signed }
     package var received: Int64 { latest.received }
     package var isCloned: Bool { displaced.contains(where: \.isClone) }
+    /// Whether the node is a regional parent of release 0.3.
+    var isOldRelay: Bool { signed.report.isRelay && signed.report.origin == nil }
+    var reportCount: Int { displaced.count + 1 }
     var reports: [ReceivedReport] { displaced + [latest] }
 
     mutating func record(_ signed: SignedReport, now: Int64) {

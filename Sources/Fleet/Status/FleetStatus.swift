@@ -32,7 +32,7 @@ package struct FleetStatus: Codable, Sendable, Equatable {
         package var nodes: [Node]
         /// The progress of each rollout that targets the site.
         package var rollouts: [String: RolloutProgress]
-        /// Whether the inventory has the site. Nil if the inventory is empty.
+        /// Whether the inventory has the site. Nil without a readable inventory.
         package var enrolled: Bool?
         package var timeZone: String?
 
@@ -87,15 +87,28 @@ package struct FleetStatus: Codable, Sendable, Equatable {
         package var complete: Int { states[RolloutProgress.State.complete.rawValue] ?? 0 }
     }
 
+    /// A node that reports, but does not count until it is adopted. All but the key and the address are its claims.
+    package struct Candidate: Codable, Sendable, Equatable {
+        package var site: String
+        package var name: String
+        package var key: String
+        package var labels: [String]
+        package var address: String?
+        package var lastSeenSeconds: Int
+    }
+
     package var sites: [Site] = []
     package var rollouts: [Summary] = []
+    /// Nil without an inventory.
+    package var candidates: [Candidate]?
 
     package init() {}
 
-    /// The status without text that can name content.
+    /// The status without text that can name content, and without the addresses of candidates.
     package func hidingMessages(behind placeholder: String) -> FleetStatus {
         var view = self
         for index in rollouts.indices { view.rollouts[index].images = nil }
+        for index in (candidates ?? []).indices { view.candidates?[index].address = nil }
         for (index, site) in sites.enumerated() {
             for (number, node) in site.nodes.enumerated() where node.health?.problem != nil {
                 view.sites[index].nodes[number].health?.problem = placeholder

@@ -4,7 +4,7 @@ import Support
 
 /// The latest report of each node. Times are milliseconds since 1970 and are passed in.
 package struct FleetTable: Sendable {
-    /// A node that is expected to report.
+    /// A cluster member. Without an inventory, it is expected to report.
     package struct Member: Sendable {
         let node: NodeID
         let name: String
@@ -17,54 +17,80 @@ package struct FleetTable: Sendable {
 
     package enum Outcome: Sendable { case recorded, replayed, full }
 
+    /// The number of reports from which on only enrolled keys are added.
     package static let nodeLimit = 16_384
 
     package private(set) var rows: [NodeID: FleetRow] = [:]
+    /// The number of nodes, counting each clone and each former site name of a key.
+    package private(set) var reportCount = 0
+    private var clonedKeys: Set<NodeID> = []
+    private var oldRelays: Set<NodeID> = []
 
     package init() {}
 
-    package mutating func record(_ signed: SignedReport, now: Int64) -> Outcome {
-        if let last = rows[signed.node] {
-            guard last.signed.report.sequence < signed.report.sequence else { return .replayed }
-            let isRenamed = !last.reports.contains { $0.report.site.name == signed.report.site.name }
-            if isRenamed, reportCount >= Self.nodeLimit { return .full }
-            rows[signed.node]?.record(signed, now: now)
-            return .recorded
-        }
-        guard reportCount < Self.nodeLimit else { return .full }
-        if signed.report.origin?.machine != nil {
-            for node in rows.filter(\.value.isCloned).keys { rows[node]?.dropClone(rekeyedAs: signed.report) }
-        }
-        rows[signed.node] = FleetRow([ReceivedReport(signed: signed, received: now, since: now)])
-        return .recorded
+    /// Whether a regional parent of release 0.3 reports.
+    package var hasOldRelay: Bool { !oldRelays.isEmpty }
+
+    /// Makes every change of `rows`, so that no report needs a pass over the table.
+    private mutating func set(_ row: FleetRow?, for node: NodeID) {
+        reportCount += (row?.reportCount ?? 0) - (rows[node]?.reportCount ?? 0)
+        rows[node] = row
+        if row?.isCloned == true { clonedKeys.insert(node) } else { clonedKeys.remove(node) }
+        if row?.isOldRelay == true { oldRelays.insert(node) } else { oldRelays.remove(node) }
     }
 
-    /// The number of nodes, counting each clone and each former site name of a key.
-    package var reportCount: Int { rows.values.reduce(0) { $0 + 1 + $1.displaced.count } }
+    /// - Parameter isEnrolled: whether the inventory has the key, for which there is always room.
+    package mutating func record(_ signed: SignedReport, isEnrolled: Bool = false, now: Int64) -> Outcome {
+        let hasRoom = isEnrolled || reportCount < Self.nodeLimit
+        if var row = rows[signed.node] {
+            guard row.signed.report.sequence < signed.report.sequence else { return .replayed }
+            guard hasRoom || row.reports.contains(where: { $0.report.site.name == signed.report.site.name })
+            else { return .full }
+            row.record(signed, now: now)
+            set(row, for: signed.node)
+            return .recorded
+        }
+        guard hasRoom else { return .full }
+        for node in clonedKeys where signed.report.origin?.machine != nil {
+            var row = rows[node]
+            row?.dropClone(rekeyedAs: signed.report)
+            set(row, for: node)
+        }
+        set(FleetRow([ReceivedReport(signed: signed, received: now, since: now)]), for: signed.node)
+        return .recorded
+    }
 
     /// Removes the nodes of a site, or a node by its name or key, and returns how many there were.
     package mutating func forget(_ name: String) -> Int {
         let before = reportCount
-        rows = rows.compactMapValues { row in
+        for (node, row) in rows {
             // A site that was renamed can leave its former name as the name of its node.
             let isSite = row.reports.contains { $0.report.site.name == name }
-            return FleetRow(
-                row.reports.filter {
-                    (isSite ? $0.report.site.name : $0.report.name) != name && "\($0.signed.node)" != name
-                })
+            let rest = row.reports.filter {
+                (isSite ? $0.report.site.name : $0.report.name) != name && "\(node)" != name
+            }
+            set(FleetRow(rest), for: node)
         }
         return before - reportCount
     }
 
-    /// Adds the rows of another head office node, except for those of keys that the inventory refuses.
-    package mutating func merge(_ other: FleetTable, of inventory: SiteDirectory) {
-        for (node, row) in other.rows
-        where inventory.refusal(of: "\(node)", claiming: row.signed.report.site.name) == nil {
-            rows[node, default: row].merge(row)
+    /// Returns the rows of the keys that the inventory does not refuse.
+    package func acceptedRows(of inventory: SiteDirectory) -> [FleetRow] {
+        rows.values.filter {
+            inventory.refusal(of: "\($0.signed.node)", claiming: $0.signed.report.site.name) == nil
         }
     }
 
-    package mutating func remove(_ node: NodeID) { rows[node] = nil }
+    /// Adds the rows of another head office node, except for those of keys that the inventory refuses.
+    package mutating func merge(_ other: FleetTable, of inventory: SiteDirectory) {
+        for row in other.acceptedRows(of: inventory) {
+            var merged = rows[row.signed.node] ?? row
+            merged.merge(row)
+            set(merged, for: row.signed.node)
+        }
+    }
+
+    package mutating func remove(_ node: NodeID) { set(nil, for: node) }
 
     /// Returns the reports of revoked keys. That of a cluster member stays until its site has another node, because
     /// nothing else records that the site exists.
@@ -120,11 +146,8 @@ package struct FleetTable: Sendable {
         for record in inventory.sites.values {
             for node in record.nodes { sites[record.name]?.expect(key: node.key, name: node.name) }
         }
-        for member in members where rows[member.node] == nil {
-            let key = "\(member.node)"
-            guard inventory.site(ofNode: key) == nil, inventory.refusal(of: key, claiming: member.site) == nil
-            else { continue }
-            sites[member.site, default: empty(member.site)].expect(key: key, name: member.name)
+        for member in members where !inventory.exists && rows[member.node] == nil {
+            sites[member.site, default: empty(member.site)].expect(key: "\(member.node)", name: member.name)
         }
         return sites
     }
@@ -155,7 +178,7 @@ extension FleetTable {
             let since = isVersion1 ? 0 : Int64(try reader.readNumber(limit: 1 << 53))
             var entry = ReceivedReport(signed: signed, received: received, since: since)
             if !isVersion1 { entry.isClone = try reader.readNumber() & 1 != 0 }
-            rows[signed.node] = FleetRow((rows[signed.node]?.reports ?? []) + [entry])
+            set(FleetRow((rows[signed.node]?.reports ?? []) + [entry]), for: signed.node)
         }
     }
 }

@@ -18,7 +18,8 @@ struct SiteReports {
     private let record: SiteRecord?
     private let inventory: SiteDirectory
     private let now: Int64
-    private var sources: [Source] = []
+    /// By key.
+    private var sources: [String: Source] = [:]
     /// The nodes that are expected to report, but never have.
     private var silent: [FleetStatus.Node] = []
 
@@ -28,7 +29,7 @@ struct SiteReports {
 
     /// Has no effect on a node that was added before.
     mutating func expect(key: String, name: String) {
-        guard !sources.contains(where: { $0.node.key == key }) else { return }
+        guard sources[key] == nil else { return }
         silent.append(FleetStatus.Node(key: key, name: name, state: .unknown))
     }
 
@@ -47,9 +48,8 @@ struct SiteReports {
         node.warnings = warnings.isEmpty ? nil : warnings
         if report.health.problem != nil || !warnings.isEmpty { node.state = .problem }
         if last.isOffline(now: now) { node.state = .offline }
-        sources.insert(
-            Source(last: last, node: node, isAmbiguous: reports.dropLast().contains(where: \.isClone)),
-            at: sources.firstIndex { $0.node.key > key } ?? sources.endIndex)
+        sources[key] = Source(
+            last: last, node: node, isAmbiguous: reports.dropLast().contains(where: \.isClone))
     }
 
     private func keyWarning(_ node: FleetStatus.Node, _ row: FleetRow) -> String? {
@@ -86,13 +86,14 @@ struct SiteReports {
     }
 
     func status(of rollouts: [Rollout]) -> FleetStatus.Site {
+        let sources = self.sources.values.sorted { $0.node.key < $1.node.key }
         let online = sources.filter { $0.node.state != .offline }
         // A node that is offline while others are not cannot hold up the site.
         let counted = online.isEmpty ? sources : online
         // Outside the inventory, any key can claim the site. Only one that reported alongside a node may stand in for it.
-        let superseded = sources.filter { source in
-            record == nil && source.node.state == .offline && !online.isEmpty
-                && online.allSatisfy { $0.last.since > source.last.received }
+        let onlineSince = online.map(\.last.since).min() ?? .min
+        let superseded = sources.filter {
+            record == nil && $0.node.state == .offline && onlineSince > $0.last.received
         }
         let nodes = sources.map(\.node) + silent
         var site = FleetStatus.Site(
@@ -100,7 +101,7 @@ struct SiteReports {
             labels: Set(record?.labels ?? (counted + superseded).flatMap(\.report.site.labels)).sorted(),
             state: .ok, lastSeenSeconds: nodes.compactMap(\.lastSeenSeconds).min(),
             nodes: nodes.sorted { ($0.name, $0.key) < ($1.name, $1.key) }, rollouts: [:])
-        site.enrolled = inventory.sites.isEmpty ? nil : record != nil
+        site.enrolled = inventory.exists && inventory.failure == nil ? record != nil : nil
         site.timeZone = record?.timeZone ?? counted.compactMap(\.node.timeZone).first
         for rollout in rollouts {
             var all = counted.filter { rollout.targets(record?.identity ?? $0.report.site) }.map {
@@ -149,7 +150,7 @@ struct SiteReports {
                 + "if the machine was replaced, run edgenode fleet forget \(superseded.key)"
         }
         guard record == nil, !inventory.sites.isEmpty,
-            sources.allSatisfy({ $0.last.since / 1000 > rollout.created })
+            sources.values.allSatisfy({ $0.last.since / 1000 > rollout.created })
         else { return nil }
         return
             "a new site outside the inventory cannot pass a canary; adopt it, or run edgenode rollout promote"

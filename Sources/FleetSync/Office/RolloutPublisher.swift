@@ -42,7 +42,7 @@ actor RolloutPublisher {
 
     private static let historyLimit = 3
     /// How far a reported serial may be ahead of the clock, in seconds, and a reported revision ahead of this node's.
-    /// Reports need no login by default, so they must not be able to use up the numbers.
+    /// A site must not be able to use up the numbers.
     private static let (serialLead, revisionLead): (Int64, Int) = (366 * 86400, 10_000)
 
     /// The reason why the last scheduled resolution of each rollout failed.
@@ -132,8 +132,15 @@ actor RolloutPublisher {
         let (own, limit) = (
             library.lists.value[name]?.rollout.serial ?? 0, UInt64(clamping: now + Self.serialLead)
         )
-        return table.value.rows.values.compactMap { $0.signed.report.rollouts[name] }
-            .filter { $0.serial > own && $0.serial < limit }.max { $0.serial < $1.serial }
+        return reportedEntries(of: name).filter { $0.serial > own && $0.serial < limit }
+            .max { $0.serial < $1.serial }
+    }
+
+    /// What the nodes whose reports count say about a rollout.
+    nonisolated func reportedEntries(of name: String) -> [NodeReport.Entry] {
+        table.value.acceptedRows(of: environment.value.inventory()).compactMap {
+            $0.signed.report.rollouts[name]
+        }
     }
 
     /// Numbers a new revision so that the sites with a lost list accept it.
@@ -278,6 +285,10 @@ actor RolloutPublisher {
             throw CommandFailure(
                 .usage, "\(name) is a rollout of \(last.signer); change it there, or use another name")
         }
+        // An author who may not send settings is refused before they are parsed.
+        var unresolved = Rollout.Content()
+        unresolved.settings = draft.settings
+        try await context.authorize(unresolved)
         var next = Rollout(name, after: last?.rollout, Rollout.Content(), draft.delivery, now: now)
         if let defect = next.defect ?? draft.settings.flatMap(environment.value.settingsDefect) {
             throw CommandFailure(.usage, defect)
@@ -433,7 +444,8 @@ actor RolloutPublisher {
         let prefetcher = environment.value.prefetcher
         var (content, failures) = (Rollout.Content(), [String]())
         var images: Set<Rollout.Image> = []
-        for entry in draft.images.prefix(Rollout.imageLimit + 1) where failures.count < 20 {
+        // An entry can select many tags.
+        for entry in draft.images where failures.count < 20 && images.count <= Rollout.imageLimit {
             do {
                 let selected = try await prefetcher.images(selectedBy: entry.name)
                 if try TagSelector(entry.name) != nil {

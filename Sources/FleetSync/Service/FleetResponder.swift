@@ -7,7 +7,6 @@ import StatusReport
 import Support
 import Upstream
 
-import struct FoundationEssentials.Data
 import class FoundationEssentials.JSONDecoder
 import class FoundationEssentials.JSONEncoder
 
@@ -101,7 +100,8 @@ package struct FleetResponder: Responder {
         guard request.target != Self.statusPath else {
             let site = fields.values("site").first ?? ""
             let before = fleet.table.value.rows
-            let count = fleet.table.update { $0.forget(site) }
+            let count =
+                fleet.table.update { $0.forget(site) } + fleet.candidateList.update { $0.forget(site) }
             for (node, row) in before where fleet.table.value.rows[node] == nil {
                 try await fleet.environment.value.protect([], [], row.signed)
             }
@@ -143,7 +143,7 @@ package struct FleetResponder: Responder {
                 change = RolloutChange(name: name, revision: other.revision, local: true)
                 break
             }
-            let isReported = fleet.table.value.rows.values.contains { $0.signed.report.rollouts[name] != nil }
+            let isReported = !fleet.publisher.reportedEntries(of: name).isEmpty
             change = try await fleet.replicator.change {
                 try await fleet.publisher.remove(name, isReported: isReported)
             }
@@ -194,16 +194,14 @@ package struct FleetResponder: Responder {
     }
 
     private func draft(_ request: Request) async throws -> RolloutDraft {
-        var data = request.body.map { Data($0.readableBytesView) } ?? Data()
+        var bytes = request.body.map { Array($0.readableBytesView) } ?? []
         while let part = try await request.upload?.next() {
-            data.append(contentsOf: part.readableBytesView)
-            guard data.count <= SignedRollout.byteLimit else {
+            bytes += part.readableBytesView
+            guard bytes.count <= SignedRollout.byteLimit else {
                 throw CommandFailure(.usage, "the body exceeds 8 MiB")
             }
         }
-        do { return try Self.decoder().decode(RolloutDraft.self, from: data) } catch {
-            throw CommandFailure(.usage, "the body is not a valid rollout; use edgenode rollout create")
-        }
+        return try RolloutDraft(parsing: bytes)
     }
 
     private static func json(_ value: some Encodable) throws -> Response {

@@ -22,10 +22,12 @@ extension FleetService {
         while bytes.count <= SignedRollout.byteLimit, let part = try await request.upload?.next() {
             bytes += part.readableBytesView
         }
-        let signed = try SignedRollout(parsing: bytes)
-        guard signed.signer == agent.node || environment.value.isHeadOfficePeer(signed.signer) else {
+        if let signer = SignedRollout.claimedSigner(of: bytes), signer != agent.node,
+            !environment.value.isHeadOfficePeer(signer)
+        {
             return .text(.forbidden, "the list was not signed by this head office")
         }
+        let signed = try SignedRollout(parsing: bytes)
         if signed.rollout.serial > list(named: signed.rollout.name)?.rollout.serial ?? 0 {
             do { try await replicator.exclusively { try await self.publisher.recover(signed.rollout) } } catch
             {

@@ -13,6 +13,9 @@ package final class FleetService: Sendable {
     let environment: Watched<FleetEnvironment>
     let library: RolloutLibrary
     let table: Watched<FleetTable>
+    let candidateList = Watched(CandidateList())
+    /// The addresses from which nodes without a login have recently sent accepted reports.
+    let reportingAddresses = Watched(ExpiringCache<String, Bool>(limit: FleetTable.nodeLimit))
     let publisher: RolloutPublisher
     let replicator: FleetReplicator
     let agent: SiteAgent
@@ -187,10 +190,35 @@ package final class FleetService: Sendable {
         let rollouts = lists.filter { $0.signer == node || !table.rows.isEmpty || !inventory.sites.isEmpty }
             .map(\.rollout)
         var status = table.status(of: rollouts, expecting: members, inventory: inventory, now: Self.now)
+        if inventory.exists {
+            let now = Self.now
+            status.candidates = currentCandidates.map { $0.status(now: now) }.sorted {
+                ($0.site, $0.key) < ($1.site, $1.key)
+            }
+        }
         for (index, summary) in status.rollouts.enumerated() where !summary.promoted {
             status.rollouts[index].canarySecondsLeft = publisher.canarySecondsLeft(summary.name)
         }
         return status
+    }
+
+    /// Leaves out the nodes that have been adopted, refused or made head office nodes since their last report.
+    private var currentCandidates: [CandidateList.Entry] {
+        let (current, rows) = (environment.value, table.value.rows)
+        let (policy, peers) = (current.reportPolicy, current.headOfficePeers.map(\.node))
+        return candidateList.value.entries(now: Self.now).filter { entry in
+            let node = entry.signed.node
+            let verdict = policy.verdict(
+                on: "\(node)", claiming: entry.signed.report.site.name, isInTable: rows[node] != nil,
+                hasLogin: false)
+            guard case .candidate = verdict else { return false }
+            return !peers.contains(node)
+        }
+    }
+
+    /// Returns the latest report of each candidate that claims a site.
+    package func candidates(ofSite name: String) -> [SignedReport] {
+        currentCandidates.map(\.signed).filter { $0.report.site.name == name }
     }
 
     /// The revisions of a rollout. They name content and logins, so the caller must check who may see them.
@@ -201,7 +229,7 @@ package final class FleetService: Sendable {
         return history
     }
 
-    /// Returns the latest report of each node that claims one of these sites.
+    /// Returns the latest report of each node in the table that claims one of these sites.
     package func reports(ofSites isIncluded: (String) -> Bool) -> [SignedReport] {
         let peers = environment.value.headOfficePeers.map(\.node)
         return table.value.rows.values.filter {

@@ -12,6 +12,9 @@ import Upstream
 package struct SyncResponder: Responder {
     package static let path = Uplink.path
 
+    /// How long a node without a login may fetch lists after its report.
+    private static let listPeriod = Duration.seconds(600)
+
     private let fleet: FleetService
     private let isForMembers: Bool
 
@@ -39,6 +42,9 @@ package struct SyncResponder: Responder {
                 }
                 if request.method == .post { return try await fleet.recoverList(from: request) }
                 if let name = fields.values("rollout").first {
+                    guard await mayReadLists(request) else {
+                        return .text(.forbidden, "only the nodes whose reports count may fetch rollouts")
+                    }
                     return try await list(name, request, environment.access)
                 }
                 return try await recordReport(
@@ -51,6 +57,22 @@ package struct SyncResponder: Responder {
         }
     }
 
+    /// Whether the caller is a cluster member, or a user or token of this node.
+    private func hasLogin(_ request: Request) async -> Bool {
+        if isForMembers { return true }
+        guard request.bringsCredentials else { return false }
+        let admission = try? await fleet.environment.value.access.admit(request, to: .node).verdict().get()
+        return admission?.role != nil
+    }
+
+    /// The request for a list does not name its node, so a node without a login is recognized by its address.
+    private func mayReadLists(_ request: Request) async -> Bool {
+        let environment = fleet.environment.value
+        if !environment.reportPolicy.isClosed || environment.access.site(of: request) != nil { return true }
+        if await hasLogin(request) { return true }
+        return fleet.reportingAddresses.value.value(for: request.client ?? "", now: .now) != nil
+    }
+
     private func recordReport(_ bytes: [UInt8], _ request: Request) async throws -> Response {
         let signed = try SignedReport(parsing: bytes)
         let (environment, key) = (fleet.environment.value, "\(signed.node)")
@@ -58,12 +80,21 @@ package struct SyncResponder: Responder {
         if environment.isHeadOfficePeer(signed.node) {
             return Self.binary(SyncReply(to: signed.report, sequence: 0, rollouts: []).encoded)
         }
-        let inventory = environment.inventory()
-        if let reason = inventory.refusal(of: key, claiming: signed.report.site.name) {
+        let isLoggedIn = await hasLogin(request)
+        switch environment.reportPolicy.verdict(
+            on: key, claiming: signed.report.site.name, isInTable: fleet.table.value.rows[signed.node] != nil,
+            hasLogin: isLoggedIn)
+        {
+        case .accepted: break
+        case .candidate(let reason):
+            let source = isForMembers ? nil : request.client
+            fleet.candidateList.update { $0.record(signed, from: source, now: FleetService.now) }
             return refuse(signed.report, reason)
+        case .refused(let reason): return refuse(signed.report, reason)
         }
+        let record = environment.inventory().site(ofNode: key)
         let (outcome, row) = fleet.table.update {
-            ($0.record(signed, now: FleetService.now), $0.rows[signed.node])
+            ($0.record(signed, isEnrolled: record != nil, now: FleetService.now), $0.rows[signed.node])
         }
         guard outcome != .full else {
             return .text(
@@ -71,9 +102,14 @@ package struct SyncResponder: Responder {
                 "this node lists \(FleetTable.nodeLimit) nodes; remove retired ones with edgenode fleet forget"
             )
         }
+        // A site's guests share its address, so a node that has a login does not vouch for the address.
+        if !isLoggedIn, environment.access.site(of: request) == nil {
+            fleet.reportingAddresses.update {
+                $0.set(true, for: request.client ?? "", until: .now + Self.listPeriod)
+            }
+        }
         if outcome == .recorded { await protectImages(of: signed, request) }
         environment.siteReported()
-        let record = inventory.site(ofNode: key)
         var report = signed.report
         report.site = record?.identity ?? report.site
         var reply = SyncReply(
@@ -91,10 +127,7 @@ package struct SyncResponder: Responder {
 
     /// A regional parent of release 0.3 stops forwarding at the first error, so a fleet with one gets an empty reply.
     private func refuse(_ report: NodeReport, _ reason: String) -> Response {
-        let hasOldRelay = fleet.table.value.rows.values.contains {
-            $0.signed.report.isRelay && $0.signed.report.origin == nil
-        }
-        return hasOldRelay
+        fleet.table.value.hasOldRelay
             ? Self.binary(SyncReply(to: report, sequence: 0, rollouts: []).encoded)
             : .text(.forbidden, reason)
     }

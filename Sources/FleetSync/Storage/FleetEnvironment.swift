@@ -83,6 +83,8 @@ package struct FleetEnvironment: Sendable {
     package var wanBytes: @Sendable () -> Int64 = { 0 }
     package var reports = true
     package var requiresLogin = false
+    /// At an enrolled site: the keys of its nodes.
+    package var siteKeys: Set<String>?
     package var acceptsSettings = true
     /// Returns why distributed settings are invalid, or nil.
     package var settingsDefect: @Sendable (String) -> String? = { _ in nil }
@@ -109,6 +111,8 @@ package struct FleetEnvironment: Sendable {
     package static func defaultSite(zone: Zone?, node: String) -> String {
         zone.flatMap { $0 == .standard ? nil : $0.text } ?? node
     }
+
+    var reportPolicy: ReportPolicy { ReportPolicy(inventory: inventory(), siteKeys: siteKeys) }
 
     /// Whether a rollout's window is open at this site. Without a window, it always is.
     func isOpen(_ hours: WeekHours?) -> Bool { hours.map { clock.isOpen($0, in: timeZone) } ?? true }

@@ -69,6 +69,7 @@ extension PushEndpoint {
         return response
     }
 
+    private static let descriptorLimit = 20_000
     private static let manifestTooLarge = RegistryError(
         .contentTooLarge, .sizeInvalid, "the manifest is larger than \(Manifest.limit) bytes")
 
@@ -113,6 +114,12 @@ extension PushEndpoint {
         guard manifest.unreadable == 0 else {
             throw RegistryError(
                 .badRequest, .manifestInvalid, "the manifest contains a descriptor with an invalid digest")
+        }
+        guard manifest.layers.count + manifest.manifests.count <= Self.descriptorLimit else {
+            throw RegistryError(
+                .badRequest, .manifestInvalid,
+                "the manifest lists more than \(Self.descriptorLimit) layers and manifests; split the artifact"
+            )
         }
         return (manifest, type)
     }

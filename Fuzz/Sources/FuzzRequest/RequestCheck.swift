@@ -1,0 +1,1 @@
+../../../Tests/InputLimitsTests/RequestCheck.swift

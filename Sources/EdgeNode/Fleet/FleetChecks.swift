@@ -1,0 +1,36 @@
+import Fleet
+import NodeConfig
+import NodeHealth
+
+/// The findings of `edgenode doctor` about the sites that report to a head office.
+enum FleetChecks {
+    static func findings(_ fleet: FleetStatus, _ configuration: NodeConfiguration) -> [Finding] {
+        var findings: [Finding] = []
+        let remedy = "check them with edgenode fleet, then run: sudo edgenode site adopt --all"
+        let outside = fleet.sites.filter { $0.enrolled == false }.map(\.name)
+        // A node with a parent only relays the reports of its sites.
+        let isOpenHeadOffice =
+            !fleet.rollouts.isEmpty && fleet.candidates == nil && configuration.parents.isEmpty
+            && !configuration.fleet.requiresLogin
+        if !outside.isEmpty {
+            findings.append(
+                .warning(
+                    "fleet", "rollouts count sites that are not in the inventory: \(names(outside))", remedy))
+        } else if isOpenHeadOffice, !fleet.sites.isEmpty {
+            findings.append(
+                .warning("fleet", "there is no inventory, so any client can report as a site", remedy))
+        }
+        if let candidates = fleet.candidates, !candidates.isEmpty {
+            findings.append(
+                .warning(
+                    "fleet",
+                    "nodes outside the inventory report, and get no rollouts: \(names(candidates.map(\.site)))",
+                    "see edgenode fleet, and adopt those that are yours"))
+        }
+        return findings
+    }
+
+    private static func names(_ all: [String]) -> String {
+        all.prefix(5).joined(separator: ", ") + (all.count > 5 ? " and \(all.count - 5) more" : "")
+    }
+}

@@ -1,0 +1,48 @@
+import Fleet
+import InputLimits
+import NodeConfig
+import SiteInventory
+
+/// What must hold for any input to the parsers of TOML and of JSON requests. The fuzzer `FuzzRequest` shares this file.
+enum RequestCheck {
+    struct Violation: Error { let reason: String }
+
+    /// Each part of a header can be a list of tables, and a key follows the header.
+    private static let tomlDepth = 3 * TOMLLimits.depth + 2
+    /// If the scan takes this key for part of a string or comment and toml++ does not, the document is too deep.
+    private static let deepKey = "\n" + String(repeating: "k.", count: tomlDepth + 1) + "k = 1\n#'''\"\"\""
+
+    /// - Returns: whether a parser accepted the input.
+    @discardableResult
+    static func run(_ input: [UInt8]) throws -> Bool {
+        let text = String(decoding: input, as: UTF8.self)
+        var isAccepted = try parsesAsTOML(text)
+        _ = try parsesAsTOML(text + deepKey)
+        if (try? JSONLimits().decode(JoinRequest.self, from: input)) != nil { isAccepted = true }
+        guard let draft = try? RolloutDraft(parsing: input) else { return isAccepted }
+        guard draft.images.count <= Rollout.imageLimit, draft.files.count <= Rollout.fileLimit,
+            max(draft.delivery.targets.count, draft.delivery.canaries.count) <= JSONLimits.entries
+        else { throw Violation(reason: "a list of a draft exceeds its limit") }
+        _ = try parsesAsTOML(draft.settings ?? "")
+        let rollout = Rollout("till", after: nil, Rollout.Content(), draft.delivery, now: 1)
+        if rollout.defect == nil {
+            _ = rollout.isCanary(SiteIdentity(name: "shop-a", labels: ["ring=first"]))
+        }
+        _ = draft.canarySeconds(of: rollout)
+        return true
+    }
+
+    private static func parsesAsTOML(_ text: String) throws -> Bool {
+        guard let root = try? TOMLNode.parse(text) else { return false }
+        guard depth(of: root) <= tomlDepth else { throw Violation(reason: "a TOML document is too deep") }
+        return true
+    }
+
+    private static func depth(of node: TOMLNode) -> Int {
+        switch node.value {
+        case .list(let items): 1 + (items.map(depth).max() ?? 0)
+        case .table(let fields): 1 + (fields.values.map(depth).max() ?? 0)
+        default: 0
+        }
+    }
+}
