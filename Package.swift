@@ -90,6 +90,7 @@ let package = Package(
         // A target imports only those above it. docs/internals/architecture.md describes each one.
         library("Support", ["CSHA", "CSodium", "DequeModule", "Logging"], optimized),
         library("InputLimits", [], optimized),
+        library("FileRecovery", ["Support", "Logging"], compact),
         library("Bandwidth", ["Support"], optimized),
         library("Deflate", ["Support", "CDeflate"], optimized),
         library("ZstdRebuild", ["Support", "CZstd"], optimized),
@@ -200,7 +201,7 @@ let package = Package(
             "Prefetch",
             [
                 "Support", "ChunkStore", "OCI", "GoModule", "ContentAPI", "Routing",
-                "GoProxyCore", "RegistryCore", "Logging",
+                "GoProxyCore", "RegistryCore", "Logging", "FileRecovery",
             ], compact),
         library(
             "Workloads",
@@ -214,6 +215,7 @@ let package = Package(
         library(
             "FleetSync",
             [
+                "FileRecovery",
                 "Support", "ContentAPI", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore",
                 "PeerExchange",
                 "PullThrough", "OCI", "GoModule", "Access", "Fleet", "StatusReport", "Prefetch", "Workloads",
@@ -296,6 +298,7 @@ let package = Package(
         library(
             "NodeConfig",
             [
+                "FileRecovery",
                 "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "OCI", "GoModule", "Access",
                 "Routing", "NIOCore", "NIOPosix", "CTOMLParser", "Fleet", "Certificates", "Sigstore",
                 "ObjectStorage", "FeatureSettings", "SiteInventory", "InputLimits",
@@ -309,6 +312,7 @@ let package = Package(
         library(
             "NodeEnvironment",
             [
+                "FileRecovery",
                 "Support", "Bandwidth", "Certificates", "HTTPFront", "Upstream", "ObjectStorage", "Gossip",
                 "ChunkStore", "AutoTLS", "OCI", "GoModule", "Access", "Identity", "Routing", "GoProxyCore",
                 "GoGit", "OCIClient", "DeltaTransfer", "Sigstore", "BucketStore", "Webhooks", "Replication",
@@ -319,7 +323,7 @@ let package = Package(
         library(
             "NodeCluster",
             [
-                "SiteInventory", "Kubernetes", "FeatureSettings",
+                "SiteInventory", "Kubernetes", "FeatureSettings", "FileRecovery",
                 "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange",
                 "PullThrough", "OCI", "Access", "Routing", "StatusReport", "FleetSync", "BucketStore",
                 "ProxyFront", "StatusUI", "NodeConfig", "NodeEnvironment", "NodeLogging",
@@ -405,6 +409,7 @@ let package = Package(
         tests("StoreTestSupport", ["Support", "ChunkStore", "Logging"], optimized).inTestSupport,
 
         tests("SupportTests", ["Support", "ServerTesting"]),
+        tests("FileRecoveryTests", ["FileRecovery", "Support", "NodeTestSupport", "Logging"]),
         tests("BandwidthTests", ["Support", "Bandwidth"]),
         tests("DeflateTests", ["Support", "Deflate", "StoreTestSupport"], optimized),
         tests(

@@ -1,3 +1,4 @@
+import FileRecovery
 import Glibc
 import SiteInventory
 import Support
@@ -15,6 +16,11 @@ package struct SiteEnrollment: Codable, Sendable, Equatable {
         package var login: String { directory + "/login.token" }
         package var authority: String { directory + "/head-office.crt" }
         package var clusterSecret: String { directory + "/cluster.secret" }
+        /// The node key that the last join replaced.
+        package var previousKey: String { directory + "/previous.key" }
+
+        /// The new node key of a join, until it has replaced the current one.
+        package func pendingKey(id: String) -> String { "\(directory)/pending-\(id).key" }
     }
 
     private static let currentVersion = 1
@@ -41,13 +47,25 @@ package struct SiteEnrollment: Codable, Sendable, Equatable {
     /// The URLs of the head office, in the order in which they are tried.
     package var parents: [String] { [url].compactMap(\.self) + profile.parents.filter { $0 != url } }
 
-    /// Returns nil if the node has not joined a site, or if this user may not enter its data directory. Blocks.
+    /// Compares the enrollment's file with its copy. Blocks.
+    package static func file(in dataDirectory: String, copy: [UInt8]?) -> RecoverableFile {
+        RecoverableFile(Files(dataDirectory: dataDirectory).enrollment, copy: copy) { bytes in
+            guard let found = try? JSONCoding.decode(SiteEnrollment.self, from: bytes) else { return false }
+            return found.version == currentVersion && (try? found.validate()) != nil
+        }
+    }
+
+    /// Returns nil if the node has not joined a site, or if this user may not enter its data directory. A damaged
+    /// enrollment is read from its copy. Blocks.
     package static func read(in dataDirectory: String) throws(ConfigurationError) -> SiteEnrollment? {
         guard access(dataDirectory, X_OK) == 0 else { return nil }
         let file = Files(dataDirectory: dataDirectory).enrollment
+        let record = IdentityRecord.read(from: IdentityRecord.path(in: dataDirectory, isEnrolled: true))
+        let checked = record?.enrollment.flatMap { Self.file(in: dataDirectory, copy: $0).bytes }
         var problem = "was written by a later release; upgrade this node"
         do {
-            let found = try StateFile(file).read(SiteEnrollment.self)
+            let bytes = try checked ?? StateFile(file).read()
+            let found = try bytes.map { try JSONCoding.decode(SiteEnrollment.self, from: $0) }
             if found?.version ?? currentVersion == currentVersion { return found }
         } catch let error as TextFileError {
             problem = error.reason

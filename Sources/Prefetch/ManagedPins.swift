@@ -1,4 +1,5 @@
 import ChunkStore
+import FileRecovery
 import Logging
 import Support
 
@@ -16,14 +17,14 @@ package actor ManagedPins {
 
     package nonisolated let store: ChunkStore
     private let protect: Protector?
-    private let file: StateFile
+    private let file: MirroredFile<Ledger>
     private let lock = AsyncMutex()
     private var ledger = Ledger()
 
     /// Blocks.
     package init(_ store: ChunkStore, file: String, logger: Logger, protect: Protector? = nil) {
-        (self.store, self.file, self.protect) = (store, StateFile(file), protect)
-        do { ledger = try self.file.read(Ledger.self) ?? Ledger() } catch {
+        (self.store, self.file, self.protect) = (store, MirroredFile(file, logger: logger), protect)
+        do { ledger = try self.file.read() ?? Ledger() } catch {
             logger.error(
                 "failed to read \(file); the pins of earlier rollouts stay until you run edgenode unpin: \(error)"
             )
@@ -86,7 +87,7 @@ package actor ManagedPins {
 
     private func save(_ next: Ledger) async throws {
         guard next != ledger else { return }
-        try await file.save(json: next)
+        try await file.save(next)
         ledger = next
     }
 }

@@ -41,8 +41,7 @@ package struct EnrollmentWatcher: Sendable {
         guard let saved = try? SiteEnrollment.read(in: data.path),
             saved.login != started.enrollment?.login || saved.profile.secret != started.siteProfile?.secret
         else { return false }
-        // The key is replaced last.
-        return (try? NodeKeyFile.load(from: data.key))?.id.description == saved.key
+        return (try? IdentityFiles(data).loadKey())?.id.description == saved.key
     }
 
     /// Retries until the node has joined with the site token in `cluster.join_token_file`.

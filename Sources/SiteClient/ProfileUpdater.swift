@@ -74,9 +74,7 @@ package struct ProfileUpdater: Sendable {
         return try await StateFile.onThread { [enrollment] in
             let data = DataDirectory(configuration.node.dataDirectory)
             // The node may have joined again in the meantime.
-            guard try SiteEnrollment.read(in: data.path)?.login == enrollment.login else { return false }
-            try enrollment.save(in: data)
-            return true
+            return try enrollment.save(in: data, isRefresh: true)
         }
     }
 }

@@ -22,7 +22,7 @@ package struct SiteEnroller: Sendable {
     private var data: DataDirectory { DataDirectory(configuration.node.dataDirectory) }
     private var files: SiteEnrollment.Files { SiteEnrollment.Files(dataDirectory: data.path) }
     /// The new node key, until the head office has accepted it.
-    private var pendingKey: String { "\(files.directory)/pending-\(id).key" }
+    private var pendingKey: String { files.pendingKey(id: id) }
 
     /// Checks that the node can join. Blocks.
     /// - Parameter site: the name of the site to create, for a token that enrolls many sites.
@@ -55,7 +55,7 @@ package struct SiteEnroller: Sendable {
     package func enroll() async throws -> SiteEnrollment {
         let client = try await StateFile.onThread { try HeadOfficeClient(configuration) }
         if let current = try await refreshed(client) {
-            try await StateFile.onThread { try current.save(in: data) }
+            try await StateFile.onThread { _ = try current.save(in: data) }
             return current
         }
         var authority: String?
@@ -65,7 +65,7 @@ package struct SiteEnroller: Sendable {
         let key = try await StateFile.onThread { try loadKey() }
         var enrollment = try await client.trusting(authority) { try await join($0, key: key) }
         enrollment.authority = authority
-        try await StateFile.onThread { [enrollment] in try commit(enrollment) }
+        _ = try await StateFile.onThread { [enrollment] in try enrollment.save(in: data) }
         return enrollment
     }
 
@@ -87,7 +87,11 @@ package struct SiteEnroller: Sendable {
 
     private func loadKey() throws -> NodeKey {
         mkdir(files.directory, 0o700)
-        return keepsKey ? try data.loadOrCreateKey() : try NodeKeyFile.loadOrCreate(at: pendingKey)
+        if keepsKey { return try data.loadOrCreateKey() }
+        if let key = try? NodeKeyFile.load(from: pendingKey) { return key }
+        // A damaged key would block every further attempt with this token.
+        _ = DamagedFile.setAside(pendingKey)
+        return try NodeKeyFile.loadOrCreate(at: pendingKey)
     }
 
     private func join(_ client: HeadOfficeClient, key: NodeKey) async throws -> SiteEnrollment {
@@ -109,15 +113,5 @@ package struct SiteEnroller: Sendable {
         var enrollment = SiteEnrollment(id: id, key: request.key, login: login, profile: profile)
         if !profile.parents.contains(token.url) { enrollment.url = token.url }
         return try await client.certifying(enrollment, at: token.url, extending: true)
-    }
-
-    private func commit(_ enrollment: SiteEnrollment) throws {
-        try enrollment.save(in: data)
-        guard !keepsKey, let key = try StateFile(pendingKey).read() else { return }
-        if let previous = try StateFile(data.key).read() {
-            try StateFile(files.directory + "/previous.key").write(previous)
-        }
-        try StateFile(data.key).write(key)
-        unlink(pendingKey)
     }
 }

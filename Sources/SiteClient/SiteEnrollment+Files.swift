@@ -1,5 +1,6 @@
 import AutoTLS
 import Certificates
+import Glibc
 import Gossip
 import NodeConfig
 import NodeEnvironment
@@ -16,12 +17,14 @@ extension SiteEnrollment {
         }
     }
 
-    /// Saves the enrollment, unless the node could not start with it. Blocks.
-    func save(in data: DataDirectory) throws {
+    /// Saves the enrollment, unless the node could not start with it. See `IdentityFiles.save`. Blocks.
+    @discardableResult
+    func save(in data: DataDirectory, isRefresh: Bool = false) throws -> Bool {
         try validate()
-        let files = Files(dataDirectory: data.path)
-        try writeDerivedFiles(files)
-        try StateFile(files.enrollment).write(try JSONCoding.encode(self))
+        _ = try secret
+        guard try IdentityFiles(data).save(self, isRefresh: isRefresh) else { return false }
+        try writeDerivedFiles(Files(dataDirectory: data.path))
+        return true
     }
 
     fileprivate func writeDerivedFiles(_ files: Files) throws {
@@ -30,6 +33,8 @@ extension SiteEnrollment {
             (files.login, login), (files.clusterSecret, cluster), (files.authority, authority),
         ] {
             guard let text, (try? TextFile(path).text) != text else { continue }
+            // A corrupt inode can look like a directory, which no rename replaces.
+            rmdir(path)
             try StateFile(path).write(text.utf8)
         }
     }

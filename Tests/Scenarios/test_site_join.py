@@ -125,6 +125,10 @@ class Join(SiteScenario):
         invalid["profile"]["parents"] = ["htt?s://"]
         file = data(node) / "site/enrollment.json"
         file.write_text("")
+        node.command("reload")
+        copy = data(node) / "site/identity.copy"
+        for damaged in file, copy:
+            damaged.write_text("")
         self.assertIn("is corrupt", node.command("reload", check=False).stderr)
         self.expect(node.ask("GET", TILL), 200)
 
@@ -132,6 +136,7 @@ class Join(SiteScenario):
         for text, has_names in (json.dumps(invalid), True), ("{", False):
             node.stop()
             file.write_text(text)
+            copy.write_text("")
             if not has_names:
                 (data(node) / "names.json").unlink()
             node.start()
@@ -289,7 +294,10 @@ class Join(SiteScenario):
         self.assertTrue(is_valid(node, "hq.corp.example", (fixture / "site/tls/ca.crt").read_text()))
         for name in "site/cluster.secret", "site/tls/node.key":
             self.assertEqual((data(node) / name).read_text(), (fixture / name).read_text())
+        node.stop()
         (data(node) / "site/enrollment.json").write_text("{")
+        node.command("config", "check")
+        (data(node) / "site/identity.copy").unlink()
         self.assertIn("enrollment.json: is corrupt", self.refused(node, 78, "config", "check"))
 
     def test_doctor_tells_a_challenge_from_a_denial(self):

@@ -77,7 +77,7 @@ struct BackupCommand: AsyncParsableCommand {
     ) async throws {
         let line = ProgressLine()
         let summary = try await StoreAccess.withBackupNode(configuration) { node in
-            try await checkOwner(of: repository, key: try files.read(NodeFiles.key))
+            try await checkOwner(of: repository, key: try files.readOrRecover(NodeFiles.key))
             var run = BackupRun(of: node, to: repository) { line.show("backing up: \($0) of \($1) blobs") }
             return try await run.run(
                 at: Int64(Date.now.timeIntervalSince1970), verifiesAll: verify

@@ -104,7 +104,7 @@ enum StoreAccess {
             let coordinator = FetchCoordinator(
                 store: store, metrics: Metrics().content, audit: audit, logger: logger)
             let hosting = try await HostingService(
-                configuration.hostedTables(of: (try? NodeKeyFile.load(from: folder.key))?.id),
+                configuration.hostedTables(of: (try? IdentityFiles(folder).loadKey())?.id),
                 bucket: bucket?.store, coordinator: coordinator, audit: audit,
                 logger: logger)
             hosting.content.setClusterMember(configuration.isClusterMember)

@@ -78,7 +78,8 @@ package final class Node: Sendable {
                 metadata: ["reason": "\(DataDirectory.reason(EROFS, writing: folder.path))"])
         }
         try folder.createAuditFolder(configuration.audit)
-        let hadKey = access(folder.key, F_OK) == 0
+        var repair = IdentityRepair(configuration, logger: logger)
+        let hadKey = IdentityFiles(folder).keyBytes != nil
         let key = try folder.loadOrCreateKey()
         if !hadKey, access(folder.store, F_OK) == 0 {
             logger.warning(
@@ -89,9 +90,7 @@ package final class Node: Sendable {
         do { configuration.distributed = try DistributedSettings(records.settings) } catch {
             logger.critical("the settings of a rollout are invalid and are ignored: \(error)")
         }
-        do { try configuration.installSiteFiles() } catch {
-            logger.error("failed to update the site's certificate and credentials: \(error)")
-        }
+        repair.installSiteFiles(for: &configuration)
         if let failure = configuration.enrollmentFailure { logger.error("\(failure)") }
         for conflict in configuration.siteConflicts { logger.warning("\(conflict)") }
         let secrets = try NodeSecrets.read(for: configuration)
@@ -125,7 +124,7 @@ package final class Node: Sendable {
             parts.status.follows(restarts)
             return try await serve(
                 parts, reloader, restarts, configuration, folder: folder, key: key, token: token,
-                output: output)
+                repair: repair, output: output)
         } catch {
             await parts.close()
             throw error
@@ -155,7 +154,7 @@ package final class Node: Sendable {
         _ parts: NodeComponents, _ reloader: ConfigurationReloader, _ restarts: RestartWatcher,
         _ configuration: NodeConfiguration,
         folder: DataDirectory,
-        key: NodeKey, token: String, output: LogOutput
+        key: NodeKey, token: String, repair: IdentityRepair, output: LogOutput
     ) async throws -> Node {
         let logger = output.logger("node")
         let control = try await listen(
@@ -207,6 +206,10 @@ package final class Node: Sendable {
                     await parts.profiles.run(
                         logger: logger, configuration: { parts.configuration },
                         reload: { _ = try await reloader.reload() })
+                }
+                group.addTask {
+                    await repair.run(
+                        configuration: { parts.configuration }, reload: { _ = try await reloader.reload() })
                 }
                 group.addTask { await warming.run() }
                 group.addTask { await parts.runFleet { try await reloader.apply(distributed: $0) } }

@@ -1,3 +1,4 @@
+import FileRecovery
 import Fleet
 import Logging
 import Prefetch
@@ -17,7 +18,7 @@ package final class SiteRecords: Sendable {
 
     let records: Watched<[String: Record]>
     let transfers: TransferLedger
-    private let file: StateFile
+    private let file: MirroredFile<[String: Record]>
     /// The rollouts that were waiting at this node's first report and are not installed yet; nil before that report.
     let initialRollouts: Watched<Set<String>?>
     private let initialFile: StateFile
@@ -26,8 +27,8 @@ package final class SiteRecords: Sendable {
     /// Blocks.
     package init(directory: String, logger: Logger) {
         transfers = TransferLedger(directory: directory, logger: logger)
-        file = StateFile("\(directory)/active.json")
-        do { records = Watched(try file.read([String: Record].self) ?? [:]) } catch {
+        file = MirroredFile("\(directory)/active.json", logger: logger)
+        do { records = Watched(try file.read() ?? [:]) } catch {
             logger.critical("\(directory)/active.json is corrupt; rollouts are activated again: \(error)")
             records = Watched([:])
         }
@@ -66,7 +67,7 @@ package final class SiteRecords: Sendable {
             var next = records.value
             guard next[name] != record else { return }
             next[name] = record
-            try await file.save(json: next)
+            try await file.save(next)
             records.update { [next] in $0 = next }
         }
     }

@@ -5,7 +5,7 @@ public enum NodeKeyError: Error, Equatable, CustomStringConvertible {
     case cannotOpen(path: String, reason: String)
     case cannotWrite(path: String, reason: String)
     case alreadyExists(path: String)
-    /// The file is readable or writable by users other than its owner.
+    /// All users can access the file.
     case exposed(path: String, mode: UInt32)
     case notAFile(path: String)
     case unknownVersion(path: String, found: String)
@@ -34,7 +34,7 @@ public enum NodeKeyError: Error, Equatable, CustomStringConvertible {
 /// A node's identity: an Ed25519 key pair (RFC 8032) whose secret key never leaves this process.
 ///
 /// The secret key is kept in locked memory, is wiped when the last reference is released, and is written only
-/// to the key file.
+/// to the key file and its copies.
 public final class NodeKey: Sendable {
     public static let signatureByteCount = 64
     static let seedByteCount = 32

@@ -3,7 +3,7 @@ import Glibc
 import Support
 
 /// The file that stores a node's key: one line with the format version and one with the seed in lower-case
-/// hexadecimal. Only its owner can access it (mode 0600).
+/// hexadecimal. It is created with mode 0600.
 public enum NodeKeyFile {
     /// The first line of the file.
     static let version = "edgenode-key-v1"
@@ -25,7 +25,7 @@ public enum NodeKeyFile {
         }
     }
 
-    /// - Throws: `NodeKeyError` if the file is missing, accessible to other users, of another version or
+    /// - Throws: `NodeKeyError` if the file is missing, accessible to all users, of another version or
     ///   corrupt.
     public static func load(from path: String) throws -> NodeKey {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK)
@@ -36,13 +36,10 @@ public enum NodeKeyFile {
             throw NodeKeyError.cannotOpen(path: path, reason: text(errno))
         }
         guard status.st_mode & S_IFMT == S_IFREG else { throw NodeKeyError.notAFile(path: path) }
-        guard status.st_mode & 0o077 == 0 else {
+        guard status.st_mode & 0o007 == 0 else {
             throw NodeKeyError.exposed(path: path, mode: status.st_mode)
         }
-
-        // Read more than the expected size to detect trailing data.
-        let limit = 3 * fileCount
-        let content = try SecretBytes(count: limit + 1) { buffer in
+        return try decode(path: path) { buffer, limit in
             var filled = 0
             while filled < limit {
                 let count = read(descriptor, buffer + filled, limit - filled)
@@ -51,6 +48,27 @@ public enum NodeKeyFile {
                 if count == 0 { break }
                 filled += count
             }
+            return filled
+        }
+    }
+
+    /// Parses the content of a key file.
+    /// - Parameter path: used only in errors.
+    package static func parse(_ bytes: [UInt8], path: String) throws -> NodeKey {
+        try decode(path: path) { buffer, limit in
+            for (index, byte) in bytes.prefix(limit).enumerated() { buffer[index] = byte }
+            return min(bytes.count, limit)
+        }
+    }
+
+    /// - Parameter fill: writes up to the given number of bytes of the file, and returns their count.
+    private static func decode(path: String, fill: (UnsafeMutablePointer<UInt8>, Int) throws -> Int) throws
+        -> NodeKey
+    {
+        // Read more than the expected size to detect trailing data.
+        let limit = 3 * fileCount
+        let content = try SecretBytes(count: limit + 1) { buffer in
+            let filled = try fill(buffer, limit)
             // A key that was stored elsewhere may come back with a byte order mark, whitespace or other line
             // endings.
             var end = 0
@@ -64,11 +82,11 @@ public enum NodeKeyFile {
             for index in (end + 1)..<(limit + 1) { buffer[index] = 0 }
         }
         return try content.withBytes { bytes in
-            try parse(UnsafeBufferPointer(start: bytes, count: fileCount + 1), path: path)
+            try parseLines(UnsafeBufferPointer(start: bytes, count: fileCount + 1), path: path)
         }
     }
 
-    private static func parse(_ content: UnsafeBufferPointer<UInt8>, path: String) throws -> NodeKey {
+    private static func parseLines(_ content: UnsafeBufferPointer<UInt8>, path: String) throws -> NodeKey {
         let line = content.prefix { $0 != UInt8(ascii: "\n") && $0 != 0 }
         guard line.elementsEqual(version.utf8) else {
             let isText = !line.isEmpty && line.allSatisfy { $0 > 0x20 && $0 < 0x7f }

@@ -40,7 +40,7 @@ extension BucketIdentity {
             from: files.filter { [NodeFiles.key, NodeFiles.membership].contains($0.key) })
         var identity = try load(configuration, from: staging)
         // The key that is replaced may have claimed a new bucket.
-        if let replaced = try? NodeKeyFile.load(from: folder.key) {
+        if let replaced = try? IdentityFiles(folder).loadKey() {
             identity?.formerNames.append("node-" + Base64URL.encode(replaced.id.bytes))
         }
         return identity

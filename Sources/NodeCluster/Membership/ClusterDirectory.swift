@@ -125,7 +125,7 @@ package struct ClusterDirectory: Sendable {
     }
 }
 
-/// Reads and atomically replaces files that only the node's user may access.
+/// Reads and atomically replaces files that contain secrets.
 package enum PrivateFile {
     package static func read(_ path: String, limit: Int) throws(CommandFailure) -> [UInt8] {
         // Follow symbolic links, because Kubernetes mounts each secret as one. The checks apply to the
@@ -157,8 +157,7 @@ package enum PrivateFile {
         return Array(bytes[..<count])
     }
 
-    /// Checks that the file is private to this user, or is owned by root, in which case the group may also
-    /// read it.
+    /// Checks that the file belongs to this user or to root, and is not accessible to all users.
     private static func checkOwner(_ status: stat, _ path: String) throws(CommandFailure) {
         let user = geteuid()
         guard [user, 0].contains(status.st_uid) || user == 0 else {
@@ -167,8 +166,7 @@ package enum PrivateFile {
                 "\(path) is owned by another user, who could modify it; use chown to make this user its owner"
             )
         }
-        let isForGroup = status.st_uid == 0 && user != 0
-        guard status.st_mode & (isForGroup ? 0o037 : 0o077) == 0 else {
+        guard !SecretPermissions.isExposed(status.st_mode) else {
             throw CommandFailure(
                 .noPermission, "\(path) is accessible to other users; run: chmod 600 \(path)")
         }

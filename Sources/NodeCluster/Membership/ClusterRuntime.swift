@@ -100,6 +100,12 @@ package final class ClusterRuntime: Sendable {
             throw ClusterStartupError(
                 "\(folder.key) is not the key that joined the site; run edgenode join again")
         }
+        if configuration.isInSiteCluster {
+            // The file is recreated at startup, unless the disk is full or read-only.
+            do { _ = try ClusterDirectory.readSecret(settings.secretFile ?? "") } catch {
+                throw ClusterStartupError("\(error.message); restart the node once its disk is writable")
+            }
+        }
         let (credentials, seeds) = try credentials(settings, files, key: key)
         let revocations: RevocationList?
         do { revocations = try files.readRevocations() } catch { throw ClusterStartupError(error.message) }

@@ -1,3 +1,4 @@
+import FileRecovery
 import FleetSync
 import FoundationEssentials
 import Glibc
@@ -9,6 +10,7 @@ import Support
 package struct NodeFiles {
     package static let key = "node.key"
     package static let membership = "cluster/membership"
+    private static let enrollment = "site/enrollment.json"
     private static let logins = "push-logins.json"
     /// The key is last, so that an interrupted restore leaves a directory without an identity.
     private static let identity = [
@@ -16,7 +18,7 @@ package struct NodeFiles {
         "cluster/rotations", "cluster/generated",
         "identity/revocations", "tls/ca.key", "tls/ca.crt", "tls/ca.names", "tls/trusted.crt", "tls/node.key",
         "tls/node.crt", "tls/grants.json", "site/login.token", "site/head-office.crt", "site/cluster.secret",
-        "site/enrollment.json", key,
+        enrollment, key,
     ]
 
     package let folder: DataDirectory
@@ -25,24 +27,31 @@ package struct NodeFiles {
         self.folder = folder
     }
 
-    /// Returns the files that exist.
+    /// Returns the files that exist or have a copy.
     package func readAll() throws -> [String: [UInt8]] {
         var files = try RolloutBackup(dataDirectory: folder.path).read()
-        for name in Self.identity + [Self.logins] { files[name] = try read(name) }
+        for name in Self.identity + [Self.logins] { files[name] = try readOrRecover(name) }
         return files
     }
 
-    /// Returns nil if the file does not exist.
-    package func read(_ name: String) throws -> [UInt8]? {
-        let path = "\(folder.path)/\(name)"
-        if access(path, F_OK) != 0, errno == ENOENT { return nil }
-        return try PrivateFile.read(path, limit: 64 << 20)
+    /// Returns nil if the file does not exist, even if it has a copy.
+    package func read(_ name: String) throws -> [UInt8]? { exists(name) ? try readOrRecover(name) : nil }
+
+    /// Returns the content that the node would use, which is that of the copy if the key or the enrollment is damaged.
+    package func readOrRecover(_ name: String) throws -> [UInt8]? {
+        if name == Self.key, let bytes = IdentityFiles(folder).keyBytes { return bytes }
+        if name == Self.enrollment, let bytes = IdentityFiles(folder).enrollmentBytes { return bytes }
+        return exists(name) ? try PrivateFile.read("\(folder.path)/\(name)", limit: 64 << 20) : nil
+    }
+
+    private func exists(_ name: String) -> Bool {
+        access("\(folder.path)/\(name)", F_OK) == 0 || errno != ENOENT
     }
 
     /// Makes the directory that of the node in `files`. No node may be running.
     /// - Returns: the directory to which the previous identity was moved, if there was one.
     package func installIdentity(from files: [String: [UInt8]]) throws -> String? {
-        let previous = [Self.key, "cluster", "tls", "site"].filter {
+        let previous = [IdentityRecord.fileName, Self.key, "cluster", "tls", "site"].filter {
             access("\(folder.path)/\($0)", F_OK) == 0
         }
         var aside: String?
@@ -62,6 +71,7 @@ package struct NodeFiles {
             if let slash = name.firstIndex(of: "/") { mkdir("\(folder.path)/\(name[..<slash])", 0o700) }
             try PrivateFile.write(bytes, to: "\(folder.path)/\(name)")
         }
+        IdentityFiles(folder).repair()
         return aside
     }
 

@@ -49,7 +49,7 @@ package final class NameLearner: NameChecker {
 
     package let localHop: RequestChain.Hop
     let salt: UInt32
-    private let path: String
+    private let files: IdentityFiles
     private let cluster: ClusterRuntime?
     private let logger: Logger
     private let started = ContinuousClock.now
@@ -57,14 +57,14 @@ package final class NameLearner: NameChecker {
     private let isActive = Atomic(false)
     private let updates = SingleFlight<Int, Bool>()
 
-    /// Reads the stored names. A corrupt file is moved aside.
+    /// Reads the stored names. A corrupt file that has no copy is moved aside.
     package static func open(
         _ configuration: NodeConfiguration, key: NodeID, cluster: ClusterRuntime?, logger: Logger
     ) async -> NameLearner {
         let folder = DataDirectory(configuration.node.dataDirectory)
+        let files = IdentityFiles(folder, logger: logger)
         var stored = LearnedNames()
-        do { stored = try await DataDirectory.threads.get().run { try LearnedNames(in: folder.names) } } catch
-        {
+        do { stored = try await DataDirectory.threads.get().run { try files.loadNames() } } catch {
             let location = DamagedFile.setAside(folder.names) ?? "nowhere"
             logger.error(
                 "failed to read \(folder.names); registry and module names will be fetched again from parents and peers",
@@ -73,17 +73,18 @@ package final class NameLearner: NameChecker {
         var known = stored
         if !ClusterDirectory(folder).isJoined, configuration.cluster.members.isEmpty { known.members = [:] }
         return NameLearner(
-            State(known: known, applied: stored, stored: stored), path: folder.names,
+            State(known: known, applied: stored, stored: stored), files: files,
             localHop: RequestChain.Hop(id: key.short, name: configuration.node.shownName),
             salt: cluster?.nameSalt ?? HashedNames.salt(of: key), cluster: cluster, logger: logger)
     }
 
     private init(
-        _ state: State, path: String, localHop: RequestChain.Hop, salt: UInt32, cluster: ClusterRuntime?,
+        _ state: State, files: IdentityFiles, localHop: RequestChain.Hop, salt: UInt32,
+        cluster: ClusterRuntime?,
         logger: Logger
     ) {
         self.state = Mutex(state)
-        (self.path, self.localHop, self.salt) = (path, localHop, salt)
+        (self.files, self.localHop, self.salt) = (files, localHop, salt)
         (self.cluster, self.logger) = (cluster, logger)
     }
 
@@ -206,9 +207,7 @@ package final class NameLearner: NameChecker {
         }
         if known != stored {
             do {
-                try await DataDirectory.threads.get().run { [path] in
-                    try PrivateFile.write(try known.encoded(), to: path)
-                }
+                try await DataDirectory.threads.get().run { [files] in try files.save(known) }
                 state.withLock { $0.stored = known }
             } catch {
                 logger.error(

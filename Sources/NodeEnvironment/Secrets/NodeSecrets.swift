@@ -108,12 +108,19 @@ package struct NodeSecrets: Sendable {
     }
 
     private static func parentLogin(
-        _ settings: UpstreamSettings
+        _ configuration: NodeConfiguration
     ) throws(CommandFailure) -> UpstreamCredential? {
+        let settings = configuration.upstream
         if let user = settings.parentUser, let file = settings.parentPasswordFile {
             return .basic(user: user, password: try password(in: file, key: "upstream.parent_password_file"))
         }
         guard let file = settings.parentTokenFile else { return nil }
+        // The site's token file may be damaged on a disk that cannot be written.
+        if let enrollment = configuration.enrollment,
+            file == SiteEnrollment.Files(dataDirectory: configuration.node.dataDirectory).login
+        {
+            return .bearer(token: enrollment.login)
+        }
         return .bearer(token: try token(in: file, key: "upstream.parent_token_file"))
     }
 
@@ -139,7 +146,7 @@ package struct NodeSecrets: Sendable {
             // the origin.
             credentials.byOrigin[host.origin] = locations[host.origin] == 1 ? credential : nil
         }
-        if let credential = try parentLogin(configuration.upstream) {
+        if let credential = try parentLogin(configuration) {
             for parent in configuration.upstream.parents {
                 credentials.byPlace[parent] = credentials.byPlace[parent] ?? credential
             }
@@ -252,7 +259,7 @@ package struct NodeSecrets: Sendable {
             }
             throw CommandFailure(.noInput, "\(key): \(unreadable(path, code))")
         }
-        guard file.mode & 0o007 == 0 else {
+        guard !SecretPermissions.isExposed(file.mode) else {
             throw CommandFailure(
                 .noPermission,
                 "\(key): \(path) is accessible to all users; run: chmod o-rwx \(path) (for the volume of a Kubernetes "

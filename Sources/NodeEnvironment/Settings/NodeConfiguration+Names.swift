@@ -142,15 +142,6 @@ extension NodeConfiguration {
         table.modules = own + inherited.modules.filter { !own.contains($0) }
         return table
     }
-
-    /// Returns the configuration with the names that the node has stored, or without them if the command
-    /// cannot read the file.
-    package func withStoredNames() -> NodeConfiguration {
-        var configuration = self
-        let known = try? LearnedNames(in: DataDirectory(node.dataDirectory).names)
-        configuration.inherited = (known ?? LearnedNames()).table(for: self)
-        return configuration
-    }
 }
 
 extension HashedNames {

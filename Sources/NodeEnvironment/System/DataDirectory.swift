@@ -1,4 +1,5 @@
 import ChunkStore
+import FileRecovery
 import Glibc
 import NodeConfig
 import Support
@@ -55,7 +56,11 @@ package struct DataDirectory: Sendable {
         guard access(path, R_OK | W_OK | X_OK) != 0 else { return }
         let error = errno
         // A node still serves its cached content from a disk that has become read-only.
-        if error == EROFS, access(path, R_OK | X_OK) == 0, access(key, R_OK) == 0 { return }
+        if error == EROFS, access(path, R_OK | X_OK) == 0,
+            access(key, R_OK) == 0 || IdentityRecord.read(in: path)?.key != nil
+        {
+            return
+        }
         throw CommandFailure(
             .noPermission,
             "the data directory \(path) is not writable by this user: \(Self.reason(error, writing: path))"

@@ -100,12 +100,24 @@ package struct MachineChecks {
 
     /// Checks the node's key. The returned key is nil if it does not exist yet or is unusable.
     package func key() -> (NodeKey?, [Finding]) {
-        guard access(folder.key, F_OK) == 0 else {
+        let files = IdentityFiles(folder)
+        guard access(folder.key, F_OK) == 0 || files.keyBytes != nil else {
             return (nil, [.warning("key", "no key yet; the node creates one on first start")])
         }
         do {
-            let key = try NodeKeyFile.load(from: folder.key)
-            return (key, [.good("key", "\(key.id), readable only by its owner")])
+            let key = try files.loadKey()
+            var status = stat()
+            let isShared = stat(folder.key, &status) == 0 && status.st_mode & 0o070 != 0
+            let damage = files.damage.map {
+                Finding.warning(
+                    "key", "\($0), so the node uses its copy",
+                    "restart the node to repair it, and check the disk")
+            }
+            return (
+                key,
+                [.good("key", "\(key.id), readable only by its owner" + (isShared ? " and its group" : ""))]
+                    + damage
+            )
         } catch {
             return (
                 nil, [.bad("key", "\(error)", "if the file is missing, `edgenode key` creates a new key")]
@@ -174,7 +186,7 @@ package struct MachineChecks {
             }
         }
         var status = stat()
-        if stat(tls.keyFile, &status) == 0, status.st_mode & 0o007 != 0 {
+        if stat(tls.keyFile, &status) == 0, SecretPermissions.isExposed(status.st_mode) {
             findings.append(
                 .bad(
                     "TLS key", "\(tls.keyFile) is accessible to all users",

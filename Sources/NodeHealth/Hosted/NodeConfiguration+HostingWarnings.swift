@@ -30,7 +30,7 @@ extension NodeConfiguration {
     package var storedMembership: ReplicaMembership {
         let folder = DataDirectory(node.dataDirectory)
         guard cluster.members.isEmpty else {
-            let key = try? NodeKeyFile.load(from: folder.key)
+            let key = try? IdentityFiles(folder).loadKey()
             return cluster.members.first { $0.key == key?.id }.map { ReplicaMembership($0.roles) } ?? .unknown
         }
         let path = ClusterDirectory(folder).membership

@@ -48,10 +48,12 @@ struct RotatingFile: ~Copyable {
             close(descriptor)
             throw RotatingFileError(path: path, reason: "not a regular file")
         }
-        if status.st_mode & 0o077 != 0, fchmod(descriptor, 0o600) != 0 {
+        if !SecretPermissions.restrict(descriptor, mode: status.st_mode),
+            SecretPermissions.isExposed(status.st_mode)
+        {
             close(descriptor)
             throw RotatingFileError(
-                path: path, reason: "other users can access the file, and restricting its permissions failed")
+                path: path, reason: "all users can access the file, and restricting its permissions failed")
         }
         return (descriptor, Int64(status.st_size))
     }

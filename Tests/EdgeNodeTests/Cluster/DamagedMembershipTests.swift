@@ -84,6 +84,7 @@ import Testing
             return status
         }
         #expect(try await restart(with: "edgenode store 2\n", in: "store/version") == 79)
+        try FileManager.default.removeItem(atPath: node.data + "/identity.copy")
         #expect(try await restart(with: "", in: "node.key") == 65)
         #expect(final.contains(79) && final.contains(65))
         #expect(!final.contains(69), "what is in use now may be free in two seconds")

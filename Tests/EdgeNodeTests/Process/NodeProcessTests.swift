@@ -150,9 +150,13 @@ struct NodeProcessTests {
 
         try FileManager.default.setAttributes(
             [.posixPermissions: 0o644], ofItemAtPath: node.data + "/node.key")
-        let exposed = try await node.run("run")
+        let exposed = try await node.run("key")
         #expect(exposed.status == 77)
         #expect(exposed.errors.contains("chmod 600"))
+        let (restarted, _) = try await node.start()
+        restarted.signal(SIGTERM)
+        #expect(try await restarted.wait().errors.contains("node.key was accessible to all users"))
+        #expect(try await node.run("key").output == first.output)
     }
 
     @Test func reportsStatusAsTableOrJSONAndWhenStopped() async throws {

@@ -66,7 +66,16 @@ struct NodeKeyTests {
         #expect(ids.count == 1)
     }
 
-    @Test(arguments: [0o640, 0o604, 0o660, 0o620])
+    @Test(arguments: [0o440, 0o660])
+    func acceptsKeyFileThatItsGroupCanAccess(mode: Int) throws {
+        try inFolder { path in
+            let key = try NodeKeyFile.create(at: path)
+            try FileManager.default.setAttributes([.posixPermissions: mode], ofItemAtPath: path)
+            #expect(try NodeKeyFile.load(from: path).id == key.id)
+        }
+    }
+
+    @Test(arguments: [0o644, 0o604, 0o666, 0o602])
     func rejectsKeyFileWithLoosePermissions(mode: Int) throws {
         try inFolder { path in
             _ = try NodeKeyFile.create(at: path)

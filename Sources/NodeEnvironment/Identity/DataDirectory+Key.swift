@@ -2,10 +2,10 @@ import Gossip
 import Support
 
 extension DataDirectory {
-    /// Loads the node key, and creates it on first use.
+    /// Loads the node key, from its copy if the file is damaged, and creates it on first use.
     package func loadOrCreateKey() throws(CommandFailure) -> NodeKey {
         do {
-            return try NodeKeyFile.loadOrCreate(at: key)
+            return try IdentityFiles(self).loadOrCreateKey()
         } catch let error as NodeKeyError {
             let status: CommandFailure.Status =
                 switch error {
