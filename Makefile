@@ -23,7 +23,7 @@ run: build ## Build and run a node on this machine (config=FILE)
 check: ## Run the unit tests, which need neither root nor downloaded tools (only=REGEX)
 	@scripts/check.sh '$(value only)'
 
-test: ## Download the test tools, run all tests, and run each fuzzer briefly (only=REGEX)
+test: ## Download the test tools, run all but the long tests, and run each fuzzer briefly (only=REGEX)
 	@scripts/test.sh '$(value only)'
 
 soak: ## Run all tests including the long ones and those beside an older node, then each fuzzer 10^7 times (only=REGEX)

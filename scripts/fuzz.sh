@@ -4,27 +4,16 @@
 #
 #   fuzz.sh [--quick] [FUZZER...]
 #
-# --quick is for `make test`: an unoptimised build, and 2,000 executions each with a fixed seed, from Tests/Corpus alone.
+# --quick is for `make test`: the modules of the debug build, which must exist, without a sanitizer, and 2,000 executions
+# each with a fixed seed, from Tests/Corpus alone.
 set -euo pipefail
 cd "$(dirname "$0")/../Fuzz"
 
-runs=${RUNS:-10000000} seed=0 frames=30 corpus=.build/corpus
-build=(swift build -c release --sanitize fuzzer --sanitize address)
+quick=false
 if [ "${1:-}" = --quick ]; then
     shift
-    runs=${RUNS:-2000} seed=1 corpus=.build/quick-corpus
-    # A release build compiles each module as a whole, which is faster than a debug build once optimisation is off.
-    build+=(--disable-index-store -debug-info-format none -Xswiftc -Onone)
-    # Recording a stack for each allocation takes a quarter of the time. Rerun a failing input to see those stacks.
-    frames=0
-    export SWIFT_DETERMINISTIC_HASHING=1
-    rm -rf "$corpus"
+    quick=true
 fi
-if [ $# -eq 1 ]; then build+=(--product "$1"); fi
-"${build[@]}"
-bin=.build/release
-mkdir -p .build/findings
-
 targets=("$@")
 if [ ${#targets[@]} -eq 0 ]; then
     for folder in Sources/Fuzz*/; do
@@ -32,6 +21,19 @@ if [ ${#targets[@]} -eq 0 ]; then
         if [ "$name" != FuzzChecks ]; then targets+=("$name"); fi
     done
 fi
+
+if $quick; then
+    runs=${RUNS:-2000} seed=1 corpus=.build/quick-corpus bin=.build/quick
+    export SWIFT_DETERMINISTIC_HASHING=1
+    rm -rf "$corpus"
+    python3 ../scripts/build_quick_fuzzers.py "$bin" "${targets[@]}"
+else
+    runs=${RUNS:-10000000} seed=0 corpus=.build/corpus bin=.build/release
+    build=(swift build -c release --sanitize fuzzer --sanitize address)
+    if [ $# -eq 1 ]; then build+=(--product "$1"); fi
+    "${build[@]}"
+fi
+mkdir -p .build/findings
 
 for target in "${targets[@]}"; do
     name=$(tr '[:upper:]' '[:lower:]' <<<"${target#Fuzz}")
@@ -41,7 +43,7 @@ for target in "${targets[@]}"; do
     echo "== $target: $runs executions"
     # Leaks are looked for by the tests; here the check would stop the process at every time-out. Freed memory is
     # kept from reuse for some dozen executions; for more, fresh pages for it would take most of the time.
-    ASAN_OPTIONS=detect_leaks=0:quarantine_size_mb=8:malloc_context_size=$frames \
+    ASAN_OPTIONS=detect_leaks=0:quarantine_size_mb=8 \
         "$bin/$target" -runs="$runs" -seed="$seed" -max_len="$length" -print_final_stats=1 \
         -artifact_prefix=".build/findings/$name-" "$corpus/$name" "../Tests/Corpus/$name" \
         >".build/findings/$name.log" 2>&1 || {

@@ -4,10 +4,11 @@ A suite in its own process cannot starve, outlast or take the memory of another,
 those that compute. Tests with clients and clusters have daemons and networks of their own and take minutes: of them each
 test has a process. Short unit suites of one target share a process. What a suite printed is shown only when it failed.
 
-Every suite runs once. With CI=true a skipped test fails the run, unless the list of expected skips names it.
+Every suite runs once. The tests on the soak list run only with EDGENODE_SOAK=1. With CI=true any other skipped test
+fails the run, unless the list of expected skips names it.
 
     run_tests.py [BUNDLE] [--scenarios EDGENODE] [--jobs N] [--seconds N] [--only REGEX] [--skip REGEX] [--unit] [--quick]
-        [--batch N] [--expected-skips FILE]
+        [--batch N] [--expected-skips FILE] [--soak-tests FILE]
 
 Ends with the line "N passed, N failed, N skipped".
 """
@@ -20,9 +21,11 @@ import signal
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 
-from suite_results import Results, read_expected_skips, read_results, summarize
+from soak_list import SoakList
+from suite_results import Results, read_expected_skips, read_results, summarize, without_target
 from suite_schedule import Kind, Schedule, batch_suites, read_durations
 from suite_sources import Scenarios, SwiftBundle
 
@@ -31,6 +34,7 @@ SLOW = re.compile(r"\.(Model|PlantedBug|RealCluster|Scenario)Tests$")
 DURATIONS = os.path.join(os.path.dirname(__file__), "suite-durations.txt")
 SCENARIOS = os.path.join(os.path.dirname(__file__), "../Tests/Scenarios")
 EXPECTED_SKIPS = os.path.relpath(os.path.join(os.path.dirname(__file__), "expected-skips.txt"))
+SOAK_TESTS = os.path.relpath(os.path.join(os.path.dirname(__file__), "soak-tests.txt"))
 
 
 def arguments():
@@ -46,6 +50,7 @@ def arguments():
     parser.add_argument("--unit", action="store_true", help="leave out ClientTests and ClusterTests")
     parser.add_argument("--quick", action="store_true", help="leave out the slow suites")
     parser.add_argument("--expected-skips", default=EXPECTED_SKIPS, help="the tests that CI may skip")
+    parser.add_argument("--soak-tests", default=SOAK_TESTS, help="the tests that run only with EDGENODE_SOAK=1")
     options = parser.parse_args()
     if not options.bundle and not options.scenarios:
         parser.error("specify a test bundle, --scenarios, or both")
@@ -74,7 +79,7 @@ def suites(options, listed):
 
 
 def run(options, source, suite, tests):
-    """What the suite printed, its results, and how long it took."""
+    """What the suite printed, its results, and its wall time and CPU time in seconds."""
     start = time.monotonic()
     events = tempfile.NamedTemporaryFile("r", prefix="edgenode-events-", encoding="utf-8", errors="replace")
     process = subprocess.Popen(
@@ -82,16 +87,21 @@ def run(options, source, suite, tests):
         stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
         errors="replace", start_new_session=True,
     )
-    try:
-        output, _ = process.communicate(timeout=options.seconds)
-    except subprocess.TimeoutExpired:
-        os.killpg(process.pid, signal.SIGKILL)
-        output, _ = process.communicate()
+    timeout = threading.Timer(options.seconds, os.killpg, [process.pid, signal.SIGKILL])
+    timeout.daemon = True
+    timeout.start()
+    with process.stdout:
+        output = process.stdout.read()
+    _, status, usage = os.wait4(process.pid, 0)
+    timeout.cancel()
+    process.returncode = os.waitstatus_to_exitcode(status)
+    seconds = time.monotonic() - start
+    if seconds >= options.seconds:
         output += f"\n{suite} was killed after {options.seconds} s: the test that started last did not finish\n"
     with events:
         results = read_results(suite, tests, events, process.returncode)
     output += f"\n{suite} ended with status {process.returncode}\n"
-    return output, results, time.monotonic() - start
+    return output, results, seconds, usage.ru_utime + usage.ru_stime
 
 
 def main():
@@ -100,6 +110,7 @@ def main():
     options = arguments()
     try:
         expected = read_expected_skips(options.expected_skips)
+        soak = SoakList(options.soak_tests)
     except (OSError, ValueError) as error:
         sys.exit(f"error: {error}")
     # An entry of a source that does not run is not stale. Only the names of scenarios start with test_.
@@ -108,11 +119,18 @@ def main():
         if (options.scenarios if test.startswith("test_") else options.bundle)
     }
     listed = all_tests(options)
-    found = suites(options, listed)
+    if stale := soak.stale(listed, has_swift=bool(options.bundle), has_scenarios=bool(options.scenarios)):
+        sys.exit(f"error: {options.soak_tests} lists tests that do not exist: {', '.join(stale)}")
+    long = set() if os.environ.get("EDGENODE_SOAK") == "1" else set(filter(soak.contains, listed))
+    found = suites(options, [test for test in listed if test not in long])
+    skipped = {test: SoakList.REASON for tests in suites(options, long).values() for test in tests}
+    if skipped and not found:
+        sys.exit(f"error: Only long tests match {options.only!r}. Run them with make soak.")
     if not found:
         hint = " ClientTests and ClusterTests run only in make test." if options.unit else ""
         sys.exit(f"error: No test matches {options.only!r}.{hint}")
-    total, times, ended = Results(), [], 0
+    expected |= {without_target(test): reason for test, reason in skipped.items()}
+    total, times, ended = Results(skipped=skipped), [], 0
     durations = read_durations(DURATIONS)
     batches = batch_suites(found, durations, options.batch)
     tests = {first: [test for suite in batch for test in found[suite]] for first, batch in batches.items()}
@@ -127,13 +145,13 @@ def main():
 
     with concurrent.futures.ThreadPoolExecutor(options.jobs) as pool:
         for done in concurrent.futures.as_completed([pool.submit(run_next) for _ in batches]):
-            suite, output, results, seconds = done.result()
+            suite, output, results, seconds, cpu = done.result()
             total.add(results)
             batch = batches[suite]
             times.append((seconds, ", ".join(batch)))
             if results.failed:
                 print(output, flush=True)
-            duration = f"{seconds:.1f} s" + (f" for {len(batch)} suites" if len(batch) > 1 else "")
+            duration = f"{seconds:.1f} s, {cpu:.1f} s of CPU" + (f" for {len(batch)} suites" if len(batch) > 1 else "")
             for name in batch:
                 ended += 1
                 counts = results.select([name, *found[name]]).counts
@@ -141,7 +159,7 @@ def main():
     for seconds, suite in sorted(times, reverse=True)[:12]:
         print(f"{seconds:7.1f} s  {suite}")
     if options.unit and not options.only:
-        left_out = len(listed) - sum(map(len, found.values()))
+        left_out = len(listed) - len(skipped) - sum(map(len, found.values()))
         print(f"not selected: {left_out} system tests and slow tests; make test runs them and the scenarios")
     is_ci = os.environ.get("CI") == "true"
     lines, succeeded = summarize(total, expected, listed, options.expected_skips, is_ci)

@@ -45,10 +45,11 @@ step "build dependencies" scripts/setup.sh
 # Not beside the build: apt can upgrade headers that the compiler is reading.
 step "packages for the tests" scripts/setup-tests.sh packages
 start setup scripts/setup-tests.sh
-# At a low priority the fuzzers mostly use the CPU time that the build and the tests leave idle.
-[ -n "$only" ] || start fuzz nice -n 10 scripts/fuzz.sh --quick
-[ -n "$only" ] || step "tests of the scripts" python3 -m unittest discover --start-directory Tests/Scripts
+[ -n "$only" ] || start scripts python3 -m unittest discover --start-directory Tests/Scripts
 step "build" scripts/build-tests.sh
+[ -n "$only" ] || step "waiting for the tests of the scripts" finish scripts "A test of the scripts failed."
+# At a low priority the fuzzers mostly use the CPU time that the tests leave idle.
+[ -n "$only" ] || start fuzz nice -n 10 scripts/fuzz.sh --quick
 step "waiting for the test setup" finish setup "The test setup failed."
 seconds=1500
 previous=${EDGENODE_PREVIOUS:-}
@@ -61,6 +62,7 @@ step "tests" env EDGENODE_PREVIOUS="$previous" python3 scripts/run_tests.py .bui
     --scenarios .build/debug/edgenode --jobs 4 --seconds "$seconds" --only "$only"
 if [ -z "$only" ]; then
     step "waiting for the fuzzers" finish fuzz "A fuzzer failed or could not be built."
+    tail -n 3 "$cache/scripts.log"
     grep -E '^(== Fuzz|Done )' "$cache/fuzz.log"
 fi
 printf '%s\n' "${times[@]}"

@@ -10,7 +10,6 @@ IS_SOAK = os.environ.get("EDGENODE_SOAK") == "1"
 PREVIOUS, LEGACY = os.environ.get("EDGENODE_PREVIOUS"), os.environ.get("EDGENODE_LEGACY")
 
 needs_root = unittest.skipUnless(os.geteuid() == 0, "namespaces need root")
-soak_only = unittest.skipUnless(IS_SOAK, "long run; make soak")
 needs_previous = unittest.skipUnless(PREVIOUS, "needs a build of commit 862ec42a in EDGENODE_PREVIOUS; make soak")
 needs_legacy = unittest.skipUnless(LEGACY, "needs a build of commit f94722c8 in EDGENODE_LEGACY")
 

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from bucket_nodes import Gateway, is_on_disk
 from buckets import S3Server
 from harness import wait_until
-from requirements import needs_tools, soak_only
+from requirements import needs_tools
 from test_backup import AMD, APP, PLAIN, BackupScenario, hosted, large
 
 
@@ -94,7 +94,6 @@ class Core(BucketBackupScenario):
         self.assertIn(AMD.digest, node.command("restore", "--dry-run", self.url).stdout)
 
 
-@soak_only
 @needs_tools("checkers/bin/weed")
 class CoreOnSeaweedFS(Core):
     kind = "seaweedfs"

@@ -9,7 +9,7 @@ from history.faults import BUCKET_KINDS
 from history.operators import COMMAND_KINDS
 from history.records import OK
 from history.report import Plan, count_faults, describe, run_cluster
-from requirements import IS_SOAK, needs_root, needs_tools, soak_only
+from requirements import IS_SOAK, needs_root, needs_tools
 
 SEED = int(os.environ.get("EDGENODE_SEED") or (random.randrange(10**6) if IS_SOAK else 1))
 ROUNDS = [
@@ -52,7 +52,6 @@ class MinIO(BucketHistory):
         self.check("minio")
 
 
-@soak_only
 class SeaweedFS(BucketHistory):
     def test_seaweedfs(self):
         self.check("seaweedfs")

@@ -9,7 +9,7 @@ from pathlib import Path
 from harness import ROOT, wait_until
 from layer_updates import APP, UpdateScenario, changed, metric
 from networks import isolate
-from requirements import needs_root, soak_only
+from requirements import needs_root
 from upstreams import MANIFEST, digest_of
 
 sys.path.insert(0, str(ROOT / "scripts"))
@@ -18,7 +18,6 @@ from bench.container_tools import CLIENTS, Builder, pull_with_containerd
 FILES = 6
 
 
-@soak_only
 @needs_root
 class RealImages(UpdateScenario):
     def setUp(self):

@@ -21,7 +21,6 @@ from layer_updates import (
     layers,
     metric,
 )
-from requirements import soak_only
 
 
 @functools.cache
@@ -78,13 +77,11 @@ class Pacing(UpdateScenario):
         self.link.flows.clear()
         return self.pool.submit(self.update, self.shop, self.link, self.new)
 
-    @soak_only
     def test_a_fast_link_does_not_wait_for_the_delta(self):
         self.start()
         self.assertLess(self.pull_with_stalled_delta().result(), 1.2)
         self.assertEqual(layers(self.shop)["whole"], {"no_base": 1, "fast_link": 1})
 
-    @soak_only
     def test_plain_bytes_resume_after_an_outage(self):
         self.start()
         self.link.budget = 6_000_000
@@ -94,7 +91,6 @@ class Pacing(UpdateScenario):
         self.link.budget = None
         self.assertLess(pulling.result(), 1.3)
 
-    @soak_only
     def test_a_late_delta_takes_over_from_plain_bytes(self):
         self.start(24)
         pulling = self.pull_with_stalled_delta()

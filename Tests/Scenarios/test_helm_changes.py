@@ -15,7 +15,7 @@ from kubernetes_release import (
     HeadOffice,
     node_image,
 )
-from requirements import PREVIOUS, needs_kubelets, needs_previous, soak_only
+from requirements import PREVIOUS, needs_kubelets, needs_previous
 
 
 class Changes(ChartScenario):
@@ -25,7 +25,6 @@ class Changes(ChartScenario):
         self.release.wait_for_peers()
 
 
-@soak_only
 @needs_kubelets
 class Growth(Changes):
     def upgrade_offline(self):

@@ -11,7 +11,7 @@ from kubernetes_release import (
     build_image_archive,
     node_image,
 )
-from requirements import needs_kubelets, soak_only
+from requirements import needs_kubelets
 from tutorials import Tutorial
 
 CLIENTS = ROOT / ".cache/clients/usr"
@@ -104,7 +104,6 @@ class Short(Journey):
         tutorial.assert_finished()
 
 
-@soak_only
 @needs_kubelets
 class Full(Journey):
     def install(self):

@@ -10,7 +10,7 @@ from pathlib import Path
 from first_cache import follow_first_cache
 from harness import PROGRAM, ROOT, wait_until
 from machines import Machine, build_package, recipe
-from requirements import LEGACY, needs_root, needs_tools, soak_only
+from requirements import LEGACY, needs_root, needs_tools
 
 BASELINE = "f94722c8"
 
@@ -81,7 +81,6 @@ class MakeInstall(Installed):
         follow_first_cache(self, machine, has_service=not prefix)
 
 
-@soak_only
 class Recipes(Installed):
     def test_an_unattended_upgrade_keeps_an_edited_configuration(self):
         source = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-")))

@@ -10,7 +10,7 @@ from pathlib import Path
 from harness import ROOT, wait_until
 from machines import Machine, build_package, recipe
 from networks import Network, ShopNetwork
-from requirements import PREVIOUS, needs_previous, needs_root, needs_tools, soak_only
+from requirements import PREVIOUS, needs_previous, needs_root, needs_tools
 
 PAGE = "docs/how-to/upgrade.md"
 OFFICE = "hq.corp.example:4890"
@@ -49,7 +49,6 @@ def status(machine):
 
 
 @needs_previous
-@soak_only
 @needs_root
 @needs_tools("systemd-root/.stamp")
 class FleetUpgrade(unittest.TestCase):

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from api_server import MERGE, APIServer, chart_object
 from harness import ROOT, Node, wait_until
 from ports import free_network, free_port
-from requirements import needs_tools, soak_only
+from requirements import needs_tools
 from sites import SiteScenario
 from upstreams import Image
 
@@ -124,7 +124,6 @@ class PodCluster(SiteScenario):
         self.formed(old, self.pod(2))
         self.assertNotIn("joined the cluster", old.log)
 
-    @soak_only
     def test_a_missing_or_invalid_secret_is_reported_until_it_is_fixed(self):
         self.set_keys({"root": base64.b64encode(b"invalid").decode()})
         node = self.pod(1)
@@ -135,7 +134,6 @@ class PodCluster(SiteScenario):
         wait_for((files(node) / "pods.json").exists, "the node joins")
         self.assertEqual((problems(node), cluster_findings(node)), ("", []))
 
-    @soak_only
     def test_rotation_revocation_and_reinstallation(self):
         first, second = self.pod(1), self.pod(2)
         cluster, retired = self.formed(first, second), self.keys()
@@ -162,7 +160,6 @@ class PodCluster(SiteScenario):
             wait_for(lambda n=node: report(n).get("cluster", cluster) != cluster, "the node is in a new cluster")
         self.formed(first, second)
 
-    @soak_only
     def test_a_manual_cluster_is_kept_and_admits_new_machines(self):
         first, second, late = (self.pod(number, start=False) for number in (1, 2, 3))
         created = first.command("cluster", "init", "--zone", "oslo").stdout
@@ -177,7 +174,6 @@ class PodCluster(SiteScenario):
         self.assertEqual((report(late)["zone"], report(late)["roles"], problems(late)), ("oslo", ["private"], ""))
         self.assertFalse((files(late) / "root.key").exists())
 
-    @soak_only
     def test_running_pods_follow_the_token_of_another_cluster(self):
         nodes, outside = [self.pod(1), self.pod(2)], self.machine("outside")
         self.formed(*nodes)
@@ -189,7 +185,6 @@ class PodCluster(SiteScenario):
         self.formed(outside, *nodes)
         self.assertEqual(problems(nodes[0]), "")
 
-    @soak_only
     def test_running_pods_join_a_site(self):
         hq, nodes = self.head_office(), [self.pod(1), self.pod(2)]
         self.expect(hq.push("site/till", "1", Image("till"), hq.ci), 201)

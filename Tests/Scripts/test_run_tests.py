@@ -51,16 +51,18 @@ sys.exit(status)
 
 
 class RunnerTests(unittest.TestCase):
-    def run_tests(self, tests: str, *options: str, skips: str = "", ci: bool = True) -> tuple[int, str]:
+    def run_tests(self, tests: str, *options: str, skips: str = "", long: str = "", ci: bool = True, soak: bool = False) -> tuple[int, str]:
         with tempfile.TemporaryDirectory() as folder:
             bundle = Path(folder, "bundle")
             bundle.write_text(f"#!{sys.executable}\n{BUNDLE}")
             bundle.chmod(0o755)
             Path(folder, "skips.txt").write_text(skips)
+            Path(folder, "soak.txt").write_text(long)
+            lists = ["--expected-skips", "skips.txt", "--soak-tests", "soak.txt"]
             result = subprocess.run(
-                [sys.executable, str(RUNNER), str(bundle), "--jobs", "2", "--expected-skips", "skips.txt", *options],
+                [sys.executable, str(RUNNER), str(bundle), "--jobs", "2", *lists, *options],
                 cwd=folder,
-                env={**os.environ, "TESTS": tests, "CI": "true" if ci else "", "EDGENODE_PREVIOUS": "/old"},
+                env={**os.environ, "TESTS": tests, "CI": "true" if ci else "", "EDGENODE_PREVIOUS": "/old", "EDGENODE_SOAK": "1" * soak},
                 capture_output=True,
                 text=True,
                 check=False,
@@ -106,6 +108,17 @@ class RunnerTests(unittest.TestCase):
     def test_an_expected_skip_is_named(self) -> None:
         result = self.run_tests("M.A/skips()", skips="# comment\n\nA/skips() long run\n")
         self.expect(result, 0, "skipped: M.A/skips(): long run", "0 passed, 0 failed, 1 skipped")
+
+    def test_long_tests_run_only_in_a_soak_run(self) -> None:
+        tests, long = "M.A/a() M.A/b() M.AB/a() M.B/a() M.B/b()", "# comment\nM.A\n\nM.B/b()\n"
+        self.expect(self.run_tests(tests, long=long), 0, "skipped: M.B/b(): long run; make soak", "2 passed, 0 failed, 3 skipped")
+        self.expect(self.run_tests(tests, "--only", "M.B", long=long), 0, "1 passed, 0 failed, 1 skipped")
+        self.expect(self.run_tests(tests, "--only", "M.A/", long=long), 1, "Run them with make soak")
+        self.expect(self.run_tests(tests, long=long, soak=True), 0, "5 passed, 0 failed, 0 skipped")
+
+    def test_a_long_test_must_exist(self) -> None:
+        result = self.run_tests("M.A/a()", long="M.A/gone()\nScenarios.test_a.A\n")
+        self.expect(result, 1, "soak.txt lists tests that do not exist: M.A/gone()\n")
 
     def test_an_entry_needs_a_reason(self) -> None:
         self.expect(self.run_tests("M.A/skips()", skips="A/skips()\n"), 1, "skips.txt:1: add a reason")
