@@ -126,7 +126,7 @@ package struct SitesResponder: Responder {
             )
         }
         if request.method == .post {
-            let wanted = try JSONCoding.decode(SiteCertificate.Request.self, from: Self.body(of: request))
+            let wanted = try JSONLimits().decode(SiteCertificate.Request.self, from: Self.body(of: request))
             return .json(try JSONCoding.encode(try await service.certificate(ofNode: login.node, wanted)))
         }
         return .json(try JSONCoding.encode(try await service.profile(ofNode: login.node)))
