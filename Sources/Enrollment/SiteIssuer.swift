@@ -1,4 +1,5 @@
 import Certificates
+import Gossip
 import SiteInventory
 import Support
 

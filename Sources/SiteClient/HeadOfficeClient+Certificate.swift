@@ -58,7 +58,7 @@ extension NodeConfiguration {
         if current.certificate != nil {
             let client = try await StateFile.onThread { try HeadOfficeClient(self) }
             let extended = try await client.refreshing(current, extending: true)
-            try await StateFile.onThread { try extended.save(in: DataDirectory(node.dataDirectory)) }
+            try await StateFile.onThread { _ = try extended.save(in: DataDirectory(node.dataDirectory)) }
             next.enrollment = extended
         }
         try await StateFile.onThread { [next] in try next.installSiteFiles(extendingAuthority: true) }
