@@ -33,7 +33,7 @@ class Sites(OfficeScenario):
         folder = data(hq) / "tls"
         hq.stop()
         # Release 0.4.0 issued certificates for two years.
-        released = "openssl x509 -in node.crt -CA ca.crt -CAkey ca.key -days 730 -out released.pem"
+        released = "openssl req -x509 -CA ca.crt -CAkey ca.key -key node.key -subj /O=x -addext subjectAltName=DNS:localhost -days 730 -out released.pem"
         openssl(folder, f"{released} && cat released.pem ca.crt >node.crt").check_returncode()
         hq.start()
         wait_until(lambda: expiry(folder) == NEVER, "the head office renews its certificate", 30)
