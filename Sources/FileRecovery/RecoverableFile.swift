@@ -55,7 +55,7 @@ package struct RecoverableFile: Sendable {
             // On a full disk, the damaged file must stay in place: a missing key can mean that it was deleted.
             let file = try AtomicFile(path)
             let code = bytes.withUnsafeBytes { writeAll($0, to: file.descriptor) }
-            guard code == 0 else { throw AtomicFile.Failure(path: path, code: code) }
+            guard code == 0 else { throw CommandFailure(.cannotCreate, ErrorMessage.system(code)) }
             if damage != .missing { _ = DamagedFile.setAside(path) }
             try file.commit()
             logger?.warning("restored \(path) from its copy, because it was \(damage.rawValue)")

@@ -8,6 +8,8 @@ import os
 import re
 import shutil
 import signal
+import socket
+import ssl
 import stat
 import subprocess
 from pathlib import Path
@@ -101,11 +103,15 @@ class DamagedFiles(IdentityScenario):
         hq, node = self.head_office(), self.enrolled_shop("shop-oslo")
         self.roll_out()
         key, pinned = key_of(node), pins(node)
+        trust = ssl.create_default_context(cadata=node.ask("GET", "/client-config/ca.crt").body.decode())
         hq.stop()
         node.stop()
-        cases = list(itertools.product(IDENTITY + OTHER_STATE, DAMAGES))
-        if not IS_SOAK:
-            cases = [(name, damage) for index, (name, damage) in enumerate(cases) if name in IDENTITY and index % 2 or damage is zero]
+        if IS_SOAK:
+            files = [file for pattern in ("site/**/*", "cluster/*", "fleet/*", "pins.json*") for file in data(node).glob(pattern)]
+            names = {str(file.relative_to(data(node))) for file in files if file.is_file()}
+            cases = list(itertools.product(sorted(names.union(IDENTITY)), DAMAGES))
+        else:
+            cases = list(itertools.product(IDENTITY, DAMAGES))[1::2] + [(name, zero) for name in [*OTHER_STATE, "site/tls/node.crt"]]
         for name, damage in cases:
             with self.subTest(file=name, damage=damage.__name__):
                 file = data(node) / name
@@ -114,13 +120,21 @@ class DamagedFiles(IdentityScenario):
                 try:
                     node.start()
                     self.expect(node.ask("GET", TILL), 200)
+                    with socket.create_connection(("127.0.0.1", node.port), 30) as connection:
+                        trust.wrap_socket(connection, server_hostname="127.0.0.1").close()
+                    self.assertIn(key, node.log)
+                    if name in IDENTITY:
+                        self.assertRegex(node.log, f"(restored|created) {file}")
+                    if name in ("node.key", "site/enrollment.json", *OTHER_STATE[:3]):
+                        self.assertEqual(file.read_bytes(), intact)
                 finally:
                     node.stop()
-                self.assertIn(key, node.log)
-                if name in IDENTITY:
-                    self.assertRegex(node.log, f"(restored|created) {file}")
-                if name in ("node.key", "site/enrollment.json", *OTHER_STATE[:3]):
-                    self.assertEqual(file.read_bytes(), intact)
+                    # The next case must find no other damage.
+                    if name not in IDENTITY + OTHER_STATE:
+                        if file.is_dir():
+                            file.rmdir()
+                        file.write_bytes(intact)
+                        file.chmod(0o600)
         hq.start()
         node.start()
         self.assertEqual(pins(node), pinned)
@@ -219,7 +233,7 @@ class DeliberateChanges(IdentityScenario):
         shutil.rmtree(data(node) / "site")
         node.start()
         self.assertIn(key, node.log)
-        self.assertNotIn("shop-oslo", node.command("config", "show").stdout)
+        self.assertNotIn("login.token", node.command("config", "show").stdout)
         self.assertFalse((data(node) / "site").exists())
 
     def test_deleting_the_names_forgets_only_those_of_members(self):
