@@ -96,8 +96,8 @@ class FullStores(Scenario):
         if self.fills_stores:
             shutil.copytree(ballast_store(), mount_disk(self, node) / "store")
             leave_room(node, 0)
-            # With equal watermarks, the store is still full after an eviction.
-            node.environment["EDGENODE_STORE_LOW_WATER"] = node.environment["EDGENODE_STORE_HIGH_WATER"] = "0.95"
+            # Just below the high watermark, so that the store is still full after an eviction.
+            node.environment["EDGENODE_STORE_LOW_WATER"] = "0.949"
         if configuration is not None:
             node.configure(configuration)
             node.start()
