@@ -98,9 +98,12 @@ final class ConfigurationReader {
         leftovers.append((section, rest, known))
     }
 
-    /// Reports unknown keys, tables and variables. Call it once, after all sections have been read.
+    /// Reports unknown variables, and up to 100 unknown keys and tables. Call it once, after all sections have been read.
     func reportUnknown() {
-        for (name, node) in root.sorted(by: { $0.key < $1.key }) where !sections.contains(name) {
+        // Each hint compares a name with all valid ones, and a rollout's settings can have thousands of names.
+        let limit = issues.count + 100
+        for (name, node) in root.sorted(by: { $0.key < $1.key })
+        where issues.count < limit && !sections.contains(name) {
             if let home = leftovers.first(where: { $0.known.contains(name) })?.section {
                 report(node, name, "is outside its table; move it under [\(home)]")
             } else {
@@ -108,7 +111,7 @@ final class ConfigurationReader {
             }
         }
         for (section, unread, known) in leftovers {
-            for (name, node) in unread.sorted(by: { $0.key < $1.key }) {
+            for (name, node) in unread.sorted(by: { $0.key < $1.key }) where issues.count < limit {
                 report(node, "\(section).\(name)", "unknown key; \(known.hint(for: name))")
             }
         }

@@ -5,10 +5,11 @@ package enum SpellingSuggestion {
     package static func to(_ word: String, among candidates: [String], within limit: Int = .max) -> String? {
         var best: (word: String, distance: Int)?
         for candidate in candidates {
+            let allowed = min(limit, max(1, max(word.utf8.count, candidate.utf8.count) / 3))
+            // The distance is at least the difference in length, so a very long word costs nothing.
+            guard abs(word.utf8.count - candidate.utf8.count) <= allowed else { continue }
             let distance = edits(Array(word.lowercased().utf8), Array(candidate.lowercased().utf8))
-            guard distance <= min(limit, max(1, max(word.utf8.count, candidate.utf8.count) / 3)) else {
-                continue
-            }
+            guard distance <= allowed else { continue }
             if let found = best, found.distance <= distance { continue }
             best = (candidate, distance)
         }

@@ -41,6 +41,8 @@ class Limits(SiteScenario):
         ]:
             with self.subTest(reason):
                 self.assertIn(reason, self.expect(hq.ask("POST", path, login, body), status).body.decode())
+        unknown = draft(settings="".join(f"key{number} = 1\n" for number in range(9000)))
+        self.assertEqual(self.expect(hq.ask("POST", ROLLOUT, admin, unknown), 400).body.count(b"unknown section"), 100)
         manifest = json.dumps({"schemaVersion": 2, "config": layer, "layers": [layer] * 20_001})
         refused = self.expect(hq.ask("PUT", "/v2/site/app/manifests/2", hq.ci, manifest, {"Content-Type": MANIFEST}), 400)
         self.assertIn(b"more than 20000 layers", refused.body)
