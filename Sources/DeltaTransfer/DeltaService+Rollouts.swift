@@ -17,11 +17,9 @@ extension DeltaService {
             guard layer.size >= TargetLayer.smallest, let repository = RepositoryKey(layer.name.text)?.value
             else { continue }
             let target = TargetLayer(name: LayerName(repository, layer.digest), size: layer.size)
-            guard let name = await likelyBase(of: target), let base = try? await context.open(name.digest),
-                let size = try? await context.store.environment.pool.run({ try base.estimateExpandedSize() })
-            else { continue }
-            // The rest is for the delta and its uncompressed sections.
-            total += size + size / 16 + layer.size / 8
+            // Further bases are offered only if they fit.
+            guard let base = await likelyBase(of: target) else { continue }
+            total += await context.temporaryBytes(of: base, for: target)
         }
         return total
     }
@@ -34,8 +32,8 @@ extension DeltaService {
         return hasBase ? entry.reason : nil
     }
 
-    private func likelyBase(of target: TargetLayer) async -> LayerName? {
+    private func likelyBase(of target: TargetLayer) async -> BaseCandidate? {
         let bases = await context.finder.bases(for: target, includesPrivate: true, searchesWidely: false)
-        return bases.first { $0.rank == .likely }?.name
+        return bases.first { $0.rank == .likely }
     }
 }

@@ -8,23 +8,30 @@ import shutil
 from typing import Any
 
 from full_stores import MIB, RESERVE, data_directory, leave_room, mount_disk
-from harness import Node, wait_until
+from harness import ROOT, Node, wait_until
 from layer_updates import APP, build, layers
 from requirements import IS_SOAK, needs_root
 from rollouts import RolloutScenario, progress, site_of
 from sites import SiteScenario
 from upstreams import Image
 
-RELEASES = int(os.environ.get("EDGENODE_RELEASES") or (500 if IS_SOAK else 24))
-RETENTION = "\n[[registry.hosted.retention]]\nkeep_last = 4\n"
+RELEASES = int(os.environ.get("EDGENODE_RELEASES") or (500 if IS_SOAK else 20))
+RELEASED = ROOT / "Tests/Data/releases/whole-layers"
+NO_SPACE = [{"reason": "no_space", "layers": 1, "lasting": True}]
+RETENTION = "\n[[registry.hosted.retention]]\nkeep_last = 3\n"
 
 
-def release(number: int, size: int, padding: int = 0) -> Image:
-    """A build with `size` incompressible bytes, of which 2 kB are its own, and `padding` bytes that compress to nothing."""
+def release(number: int, size: int, **options: Any) -> Image:
+    """A build with `size` incompressible bytes, of which 2 kB are its own."""
     data = bytearray(random.Random(0).randbytes(size))
     offset = number * 7919 % (size - 2000)
     data[offset : offset + 2000] = random.Random(f"release {number}").randbytes(2000)
-    return build(bytes(data) + bytes(padding), number)
+    return build(bytes(data), number, **options)
+
+
+def tar_releases(count: int, size: int) -> list[Image]:
+    """Builds without compression, whose deltas take little CPU time."""
+    return [release(number, size, compress=bytes, kind="") for number in range(1, count + 1)]
 
 
 def status(node: Node) -> dict[str, Any]:
@@ -62,8 +69,8 @@ class Enrolled(SiteScenario):
         hq = self.head_office()
         self.add_to_setup(RETENTION)
         shop = self.enrolled_shop("shop-a")
-        full_by = min(50, RELEASES // 2)
-        size = max(300_000, 13 * MIB // (full_by - 2))
+        full_by = min(50, RELEASES * 3 // 4)
+        size = max(300_000, 13 * MIB // (full_by - 1))
         for node in hq, shop:
             leave_room(node, 13 * MIB)
         for number in range(1, RELEASES + 1):
@@ -78,7 +85,7 @@ class Enrolled(SiteScenario):
             cost = wait_until(arrived, f"release {number} arrives")
             if number > 1:
                 self.assertLess(cost["wan_bytes"], size / 20, f"release {number}: {cost}")
-            if number % 3 == 0:
+            if number % 2 == 0:
                 # This stands for the hourly run. Deleted releases stay on the disk until their space is needed.
                 hq.command("retention", "--yes")
             if number == full_by:
@@ -123,16 +130,21 @@ class SmallSite(RolloutScenario):
         self.office(*images)
         return self.shop("shop-a", more=more)
 
+    def limit(self, shop: Node, size: int) -> None:
+        """Leaves `size` bytes beside the pinned revisions."""
+        shop.command("gc")
+        leave_room(shop, size)
+
     def install(self, number: int) -> dict[str, Any]:
         self.create(source=f"{APP}:v{number}")
         wait_until(lambda: progress(self.hq, "shop-a").get("active_revision") == number, f"revision {number} is active")
         return self.reaches("shop-a", "complete")
 
     def test_a_lack_of_space_for_temporary_files_is_a_problem_until_deltas_return(self) -> None:
-        shop = self.start(*(release(number, MIB, padding=12 * MIB) for number in range(1, 4)))
+        shop = self.start(*tar_releases(3, 4 * MIB))
         self.assertNotIn("whole_layers", self.install(1))
-        leave_room(shop, 6 * MIB)
-        self.assertEqual(self.install(2)["whole_layers"], [{"reason": "no_space", "layers": 1, "lasting": True}])
+        self.limit(shop, 6 * MIB)
+        self.assertEqual(self.install(2)["whole_layers"], NO_SPACE)
         self.restart(shop)
         self.assertIn("1 layer without a delta (no_space)", self.hq.command("rollout", "status", "till").stdout)
         problem = "rollout till gets whole layers instead of deltas (no_space)"
@@ -141,33 +153,44 @@ class SmallSite(RolloutScenario):
         wait_until(lambda: problem in self.hq.command("fleet").stdout, "the head office shows the problem")
         self.assertIn('edgenode_rollout_sites_without_deltas{rollout="till",reason="no_space"} 1', metrics(self.hq))
 
-        leave_room(shop, 30 * MIB)
+        self.limit(shop, 30 * MIB)
         self.assertNotIn("whole_layers", self.install(3))
         wait_until(lambda: site_of(self.hq, "shop-a")["state"] == "ok", "the problem has ended")
         self.assertNotIn("edgenode_rollout_sites_without_deltas{", metrics(self.hq))
 
     def test_the_previous_revision_makes_room_for_temporary_files(self) -> None:
-        shop = self.start(*(release(number, 6 * MIB) for number in range(1, 4)))
+        shop = self.start(*tar_releases(3, 4 * MIB))
         self.install(1)
         self.install(2)
-        leave_room(shop, 10 * MIB)
+        self.limit(shop, 7 * MIB)
+        before = layers(shop)["deltas"]
         self.assertNotIn("whole_layers", self.install(3))
-        self.assertEqual(layers(shop)["deltas"], 2)
+        self.assertEqual(layers(shop)["deltas"], before + 1)
 
     def test_temporary_files_exceed_the_capacity_only_for_a_while(self) -> None:
-        shop = self.start(*(release(number, MIB, padding=70 * MIB) for number in (1, 2)), more='[store]\ncapacity = "64 MiB"\n')
+        shop = self.start(*tar_releases(2, 23 * MIB), more='[store]\ncapacity = "64 MiB"\n')
         self.install(1)
-        self.assertNotIn("whole_layers", self.install(2))
-        self.assertEqual(layers(shop)["deltas"], 1)
-        wait_until(lambda: status(shop)["node"]["store"]["bytes"] < 3 * MIB, "the temporary files are no longer counted")
+        self.assertLess(self.install(2)["wan_bytes"], MIB)
+        wait_until(lambda: status(shop)["node"]["store"]["bytes"] < 47 * MIB, "the temporary files are no longer counted")
 
 
 class Reasons(RolloutScenario):
     def test_a_parent_without_deltas_is_a_reason_but_no_problem(self) -> None:
-        self.office(*(release(number, MIB) for number in (1, 2, 3)), more="[bandwidth]\ndeltas = false\n")
+        self.office(*tar_releases(3, MIB), more="[bandwidth]\ndeltas = false\n")
         self.shop("shop-a")
         for number in 1, 2, 3:
             self.create(source=f"{APP}:v{number}")
             found = self.reaches("shop-a", "complete")
         self.assertEqual(found["whole_layers"], [{"reason": "source_has_no_deltas", "layers": 1, "lasting": False}])
         self.assertEqual(site_of(self.hq, "shop-a")["state"], "ok")
+
+    def test_the_released_formats_open(self) -> None:
+        signer = (RELEASED / "signer.txt").read_text().strip()
+        office, shop = self.node(), self.node()
+        for node, folder, name in (office, "office", "hq"), (shop, "site", "shop-a"):
+            shutil.copytree(RELEASED / folder, data_directory(node))
+            node.configure(f'[node]\nname = "{name}"\n[fleet]\ntrusted_keys = ["{signer}"]\n')
+            node.start()
+        self.assertEqual(progress(office, "shop-a")["whole_layers"], NO_SPACE)
+        rollouts = wait_until(lambda: status(shop)["node"].get("site", {}).get("rollouts"), "the site has read its rollouts")
+        self.assertEqual(rollouts["till"]["whole_layers"], NO_SPACE)

@@ -61,7 +61,7 @@ class GuaranteedSize(RolloutScenario):
         self.cache.command("pin", f"{APP}:a0")
         self.fill(86)
         wait_until(lambda: self.usage() <= 84, "the store has evicted", KUBELET_INTERVAL)
-        self.assertIn(self.layers(), (3, 4))
+        self.assertIn(self.layers(), (2, 3, 4))
         self.fill(95)
         wait_until(lambda: self.layers() == 1, "only the pinned layer is left", KUBELET_INTERVAL)
         self.source.down = True

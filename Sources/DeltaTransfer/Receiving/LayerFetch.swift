@@ -111,8 +111,9 @@ actor LayerFetch: LayerTransfer {
             }
             let bases =
                 if let zipBases { zipBases } else {
-                    await context.finder.bases(
-                        for: target, includesPrivate: !isPublic, searchesWidely: true)
+                    await context.affordable(
+                        context.finder.bases(for: target, includesPrivate: !isPublic, searchesWidely: true),
+                        for: target)
                 }
             context.wholeLayers.begin(target, hasBase: bases.contains { $0.rank != .other })
             lease = context.store.lease(bases: bases.filter { $0.rank == .likely }.map(\.name.digest))

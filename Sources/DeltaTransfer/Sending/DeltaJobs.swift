@@ -72,7 +72,13 @@ final class DeltaJobs: Sendable {
                     job.file.fulfil(file)
                     queue.update { $0.enqueue(key) }
                     try await queue.wait { $0.isRunning(key) }
-                    try await compute(request, into: file)
+                    do { try await compute(request, from: request.bases, into: file) } catch DeltaError
+                        .noSpace
+                        where request.bases.count > 1 && file.size == 0
+                    {
+                        // The bases have taken the space from each other.
+                        try await compute(request, from: [request.bases[0]], into: file)
+                    }
                     await cache.end(file, key, .computing, .complete)
                 }
             } catch {
@@ -93,7 +99,8 @@ final class DeltaJobs: Sendable {
         job.file.fulfil(file)
     }
 
-    private func compute(_ request: DeltaRequest, into file: DeltaFile) async throws {
+    private func compute(_ request: DeltaRequest, from names: [LayerName], into file: DeltaFile) async throws
+    {
         let (key, digest) = (request.key, request.target.digest)
         let isRequested = { @Sendable [self] in
             jobs.withLock { $0[key]?.wasRequested(within: Self.requestTimeout) == true }
@@ -103,7 +110,7 @@ final class DeltaJobs: Sendable {
             let target = context.store.sources(of: object)
         else { throw StoreError.unknownDigest(digest) }
         context.store.postponeIndexing()
-        let layers = try await bases.take(for: request)
+        let layers = try await bases.take(names, for: request)
         let resources = try await context.resources(for: digest).using(
             context.resources(isUrgent: true).pool, while: isRequested)
         let known = await context.cache.recipe(of: digest, request.format)

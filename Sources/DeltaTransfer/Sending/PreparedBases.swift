@@ -40,12 +40,12 @@ final class PreparedBases: Sendable {
     }
 
     /// Opens the bases that are still stored.
-    func take(for request: DeltaRequest) async throws -> [BaseLayer] {
+    func take(_ names: [LayerName], for request: DeltaRequest) async throws -> [BaseLayer] {
         let prepared = entries.withLock { $0.removeValue(forKey: request.target.digest) }
         // The encoder continues the expansion at its own priority.
         prepared?.expansion.cancel()
         var layers: [BaseLayer] = []
-        for name in request.bases {
+        for name in names {
             if let base = prepared?.base, base.digest == name.digest {
                 context.logger.debug("\(request.target): its base was expanded during the download")
                 layers.append(base)

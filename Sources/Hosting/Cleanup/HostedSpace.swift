@@ -59,7 +59,7 @@ package final class HostedSpace: Sendable {
         guard isFull, let advice else { return nil }
         return NodeStatus.Check(
             name: NodeStatus.Check.hostedSpace,
-            summary: "images take \(ByteSize.rounded(bytes)) of \(ByteSize.rounded(limit))", problem: advice)
+            summary: "images take \(bytes >> 20) MiB of \(limit >> 20) MiB", problem: advice)
     }
 
     /// The size of the images overstates their share of this disk if they are deduplicated or on other nodes.
