@@ -61,6 +61,8 @@ package struct TLSDirectory: Sendable {
 
     func write(_ text: String, to file: String) throws {
         guard text != (try? TextFile(file).text) else { return }
+        // A corrupt inode can look like a directory, which no rename replaces.
+        rmdir(file)
         try StateFile(file).write(text.utf8)
     }
 
