@@ -191,7 +191,12 @@ final class Evictor: SpaceReclaimer {
                     let dead = try await packRewriter.compactionCandidates().reduce(0) { $0 + $1.dead }
                     let surplus = try await excess(incoming)
                     evictsSmallObjects = surplus > 0 && surplus <= bytes + dead
-                    if !evictsSmallObjects, try await !fits(incoming - dead, onlyAfterFreeing: bytes) {
+                    var isWorthIt = evictsSmallObjects
+                    // A running delta gives back more space than the manifests have, and its next write needs more.
+                    if !isWorthIt, !(sparesBases && deltas.hasBases) {
+                        isWorthIt = try await fits(incoming - dead, onlyAfterFreeing: bytes)
+                    }
+                    if !isWorthIt {
                         state.withLock { $0.policy.insert(Self.candidate(victim, size: victim.size)) }
                         return true
                     }

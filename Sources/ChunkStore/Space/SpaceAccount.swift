@@ -20,8 +20,8 @@ extension SpaceReclaimer {
 
 /// Tracks the disk usage of content and of temporary files against the store's capacity and the disk's free space.
 ///
-/// Temporary files count against the capacity as long as eviction can make room for them. Otherwise they may exceed it,
-/// because the alternative is to send a whole layer over the WAN while the disk has room.
+/// Temporary files take at most a tenth of the capacity, and only if eviction can make that room. The rest of them exceeds
+/// it: one large delta must not empty the cache, nor fail while the disk has room.
 package final class SpaceAccount: Sendable {
     private struct State {
         var used: Int64 = 0
@@ -40,7 +40,7 @@ package final class SpaceAccount: Sendable {
 
         var watermarks: Watermarks {
             var marks = configured
-            if isExempt { marks.capacity += temporary }
+            if capacity > 0 { marks.capacity += isExempt ? temporary : max(0, temporary - capacity / 10) }
             return marks
         }
     }
@@ -125,8 +125,9 @@ package final class SpaceAccount: Sendable {
     func tryReserveTemporary(_ bytes: Int64, headroom: Int64) throws(StoreError) -> Bool {
         let free = try freeSpace()
         return state.withLock { state in
+            let counted = state.isExempt ? 0 : min(bytes, state.capacity / 10 - state.temporary)
             guard state.used + bytes + headroom <= state.configured.diskLimit(used: state.used, free: free),
-                state.capacity == 0 || state.used + bytes <= state.capacity || state.isExempt
+                counted <= 0 || state.used + counted <= state.capacity
             else { return false }
             state.allowance = max(0, state.allowance - bytes)
             state.used += bytes
