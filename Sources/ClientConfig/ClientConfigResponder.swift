@@ -73,6 +73,15 @@ package struct ClientConfigResponder: Responder {
     {
         let fields = QueryFields(request.query)
         var urls = fields.values("url")
+        // This route needs no login, and a script repeats the values for each pair of a URL and a registry.
+        let values = urls + fields.values("ca") + fields.values("hosts-dir") + [request.ownAddress ?? ""]
+        guard urls.count <= 16, fields.values("registry").count <= 64,
+            values.allSatisfy({ $0.utf8.count <= 256 })
+        else {
+            throw CommandFailure(
+                .usage,
+                "specify at most 16 URLs and 64 registries, and keep each URL and path within 256 bytes")
+        }
         if urls.isEmpty {
             guard let address = request.ownAddress else {
                 throw CommandFailure(
@@ -81,15 +90,10 @@ package struct ClientConfigResponder: Responder {
             urls = metadata.nodes(startingWith: address)
         }
         let name = request.target.dropFirst(ClientSetupInfo.path.count + 1)
-        // go does not use the login of docker or edgenode, and must keep working until it has one.
-        let needsFallback =
-            !request.bringsCredentials && !access.allowsAnonymous(request)
-            && !fields.values("fallback").contains("no")
-        let proxies = urls + (needsFallback ? ["https://proxy.golang.org"] : [])
         if name == "go" {
             for url in urls { _ = try MirrorSettings.url(url) }
             let form = fields.values("form").first.flatMap(ClientSettings.Form.init) ?? .shell
-            return ClientScript(ClientSettings(metadata, nodes: proxies), form: form)
+            return ClientScript(ClientSettings(metadata, nodes: urls), form: form)
         }
         let client = ContainerClient(rawValue: String(name))
         guard client != nil || name.isEmpty else {
@@ -110,7 +114,7 @@ package struct ClientConfigResponder: Responder {
         if let client { return try ClientScript(client, settings) }
         let query = request.query.map { "?" + $0 } ?? ""
         return ClientScript(
-            everyClientOf: settings, go: ClientSettings(metadata, nodes: proxies),
+            everyClientOf: settings, go: ClientSettings(metadata, nodes: urls),
             goCommand:
                 "eval \"$(curl -fsS \(ShellText.argument("\(settings.nodes[0])\(ClientSetupInfo.path)/go\(query)")))\""
         )

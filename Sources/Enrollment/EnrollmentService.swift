@@ -147,7 +147,7 @@ package final class EnrollmentService: Sendable {
                 change, of: index, reports: unenrolled(matching, in: index),
                 candidates: candidates(change.name), address: address, now: now)
             (records, reply) = (edit.records, edit.reply)
-            try records.addScopes(of: change, to: index.inventory, now: now)
+            try records.addScopes(of: change, to: index, now: now)
             return records
         }
         store.read {

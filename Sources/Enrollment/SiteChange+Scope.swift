@@ -72,15 +72,29 @@ extension SiteChange {
 
 extension Inventory {
     /// Adds the scopes that a change sets for the sites and the imaging token among these records.
-    mutating func addScopes(of change: SiteChange, to current: Inventory, now: Int64) throws(CommandFailure) {
-        guard change.changesScope else { return }
+    mutating func addScopes(of change: SiteChange, to index: InventoryIndex, now: Int64)
+        throws(CommandFailure)
+    {
+        // The recovery from a theft removes a site and adds it again, which must not widen its scope.
+        let earlier = change.action == .add ? index.lastScope(ofSiteNamed: change.name) : nil
+        guard change.changesScope || earlier != nil else { return }
         guard [.add, .imaging, .set, .adopt].contains(change.action) else {
             throw CommandFailure(.usage, "\(change.action.rawValue) changes no scope; use edgenode site set")
         }
         for id in change.action == .imaging ? Array(tokens.keys) : Array(sites.keys) {
-            let entry = current[scopeOf: id] ?? Entry(SiteScope(), now: now)
+            let entry = index.inventory[scopeOf: id] ?? Entry(earlier ?? SiteScope(), now: now)
             let scope = try change.applied(toScope: entry.value)
             self[scopeOf: id] = entry.updated(now: now) { $0 = scope }
         }
+    }
+}
+
+extension InventoryIndex {
+    /// Returns the scope of the latest site that has had this name.
+    fileprivate func lastScope(ofSiteNamed name: String) -> SiteScope? {
+        func rank(_ site: Sites.Element) -> (Int64, Int64, String) {
+            (site.value.value.created, inventory[scopeOf: site.key]?.version ?? 0, site.key)
+        }
+        return allSites(named: name).max { rank($0) < rank($1) }.flatMap { inventory[scopeOf: $0.key]?.value }
     }
 }

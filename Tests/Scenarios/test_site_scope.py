@@ -76,12 +76,12 @@ class HeadOffice(ScopeScenario):
         self.expect(hq.ask("GET", f"/v2/{TILL}/manifests/{signature_tag(unreleased)}", shop), 403)
 
         def delta(target, base):
-            return hq.ask("GET", f"/v2/{TILL}/_deltas/{target.layer_digest}?base={base}&after=0", shop)
+            return hq.ask("GET", f"/v2/till/_deltas/{target.layer_digest}?ns=site&base={base}&after=0", shop)
 
         base_unavailable = b"\x03\x01"
         self.expect(delta(unreleased, old.layer_digest), 403)
         self.assertNotEqual(self.expect(delta(platform, old.layer_digest), 200).body, base_unavailable)
-        for base in unreleased.layer_digest, f"site/lab@{other.layer_digest}":
+        for base in unreleased.layer_digest, f"lab@{other.layer_digest}":
             self.assertEqual(delta(platform, base).body, base_unavailable)
 
         self.roll_out(f"{TILL}:next", "--from", "site/lab:1", "--canary", "shop-canary")
@@ -137,7 +137,8 @@ class HeadOffice(ScopeScenario):
         self.assertRegex(hq.setup_output, "each site's network can read all images and Go modules.*access.site_scope")
         shop, tools, payroll = self.enroll("shop-a"), self.push("1", Image("tools"), "site/tools"), self.push("1", Image("pay"), "site/payroll")
 
-        def check(scope, *allowed, login=shop, name="shop-a"):
+        def check(scope, *allowed, login=None, name="shop-a"):
+            login = login or shop
             found = [self.statuses(login, tools, "site/tools"), self.statuses(login, payroll, "site/payroll")]
             self.assertEqual(found, [{200} if each else {403} for each in allowed])
             self.assertIn(scope, next(line for line in hq.command("site", "list").stdout.splitlines() if line.startswith(name)))
@@ -145,6 +146,9 @@ class HeadOffice(ScopeScenario):
 
         check("all", True, True)
         self.site("set", "shop-a", "--scope", "rollouts", "--allow", "oci/site/tools")
+        check("rollouts + oci/site/tools", True, False)
+        self.site("remove", "shop-a")
+        shop = self.enroll("replacement", self.add_site("shop-a"))
         check("rollouts + oci/site/tools", True, False)
         self.site("set", "shop-a", "--scope", "default", "--remove-allow", "oci/site/tools")
         check("all", True, True)

@@ -53,13 +53,12 @@ class PublicAddress(OfficeWithUpstreams):
 
         for path in "/healthz", "/readyz", "/client-config", "/client-config/ca.crt", "/client-config/docker":
             self.expect(hq.ask("GET", path, source=PUBLIC), 200)
+        for query in "ca=/" + "a" * 256, "&".join(f"url=https://{number}.test" for number in range(17)), "registry=docker.io&" * 65:
+            self.assertIn(b"at most 16 URLs", self.expect(hq.ask("GET", f"/client-config?{query}", source=PUBLIC), 400).body)
         self.assertIn("Bearer", self.expect(hq.ask("GET", "/v2/", source=PUBLIC), 401).headers["WWW-Authenticate"])
         session = json.loads(self.expect(hq.ask("GET", "/v2/token", hq.ci, source=PUBLIC), 200).body)
         for login in hq.ci, f"Bearer {session['token']}":
             self.assertIn("private", self.expect(hq.ask("GET", MANIFEST, login, source=PUBLIC), 200).headers["Cache-Control"])
-        # go has no login after the command for CI, so it keeps its default proxy as a fallback.
-        scripts = [hq.ask("GET", "/client-config/go", source=source).body for source in (PUBLIC, "10.9.0.5")]
-        self.assertEqual([b"|https://proxy.golang.org" in script for script in scripts], [True, False])
 
     def test_cached_responses_and_proxies_do_not_open_the_node(self):
         hq = self.office('[access]\ntrusted_proxies = ["10.9.0.1"]\n')

@@ -36,7 +36,9 @@ enum SiteText {
 
     static func outcome(of change: SiteChange, _ reply: SiteListing) -> [String] {
         switch change.action {
-        case .add: return ["added site \(change.name)"] + joining(reply)
+        case .add:
+            return ["added site \(change.name)"] + reply.sites.map { "scope: \(scope(of: $0))" }
+                + joining(reply)
         case .imaging, .token: return joining(reply)
         case .set: return details(reply) + authorityChange(change, reply)
         case .replace:
