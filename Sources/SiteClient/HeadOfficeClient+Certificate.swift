@@ -64,6 +64,24 @@ extension NodeConfiguration {
         try await StateFile.onThread { [next] in try next.installSiteFiles(extendingAuthority: true) }
     }
 
+    /// Non-nil if the node has left all networks that its certificate from the head office covers. Blocks.
+    var uncertifiedAddressProblem: String? {
+        guard tls == nil, let enrollment, enrollment.certificate != nil,
+            !node.listen.allSatisfy(\.isLoopback)
+        else { return nil }
+        func remote(_ addresses: [String]) -> [String] {
+            NetworkInterfaces.outward(addresses).filter { !$0.contains(":") }
+        }
+        let certified = remote((tlsDirectory.certificate?.hosts ?? []).filter(\.isAddress).map(\.description))
+        let own = remote(NetworkInterfaces.addresses)
+        guard let address = own.first, !certified.isEmpty, !own.contains(where: certified.contains) else {
+            return nil
+        }
+        return
+            "the node has moved to another network, and clients reject its certificate at \(address); at the "
+            + "head office, run: edgenode site set \(enrollment.profile.site.name) --certificate-name \(address)"
+    }
+
     /// The addresses at which clients may reach this node, IPv4 first, with the prefix lengths of their interfaces.
     /// Blocks.
     fileprivate var ownNetworks: [String] {

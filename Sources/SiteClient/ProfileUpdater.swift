@@ -8,7 +8,7 @@ import Support
 /// Fetches and applies the node's profile when the head office offers another one.
 package struct ProfileUpdater: Sendable {
     private let offered = Watched<[UInt8]?>(nil)
-    /// Why the latest profile is not applied.
+    /// Why the latest profile is not applied, or why its certificate does not serve the site's clients.
     package let problem = Watched<String?>(nil)
 
     package init() {}
@@ -40,6 +40,7 @@ package struct ProfileUpdater: Sendable {
                     try await StateFile.onThread { try configuration().installSiteFiles() }
                     logger.notice("applied the site's new profile")
                 }
+                failure = try await StateFile.onThread { configuration().uncertifiedAddressProblem }
             } catch {
                 failure = "failed to apply the site's new profile: \(error)"
             }

@@ -1,5 +1,6 @@
 """The CA of an enrolled site, and its clients' record of it (docs/reference/joining.md)."""
 
+import ctypes
 import json
 import re
 import shutil
@@ -9,6 +10,8 @@ from pathlib import Path
 
 from harness import ROOT, wait_until
 from ports import free_port
+from requirements import needs_root
+from rollouts import site_of
 from sites import SiteScenario
 from test_site_inventory import InventoryScenario, login
 from test_site_join import (
@@ -23,6 +26,7 @@ from test_tls import openssl
 
 FIXTURE = ROOT / "Tests/Data/releases/site-authority"
 SELF, SYSTEM = "/api/v1/sites/self", "usr/local/share/ca-certificates"
+CLONE_NEWNET = 0x40000000
 LOOPBACK = {"localhost", "127.0.0.1", "0:0:0:0:0:0:0:1"}
 
 
@@ -66,6 +70,34 @@ class Nodes(SiteScenario):
         oslo.start()
         self.assertTrue(is_valid(oslo, "hq.corp.example", root))
         self.assertEqual(served_authority(oslo), root)
+
+    @needs_root
+    def test_a_node_moves_within_its_network_offline_and_reports_another_network(self):
+        def move(address):
+            subprocess.run(["sh", "-ec", f"ip address flush dev lan; ip address add {address}/24 dev lan"], check=True)
+
+        # Only this thread and its child processes enter the new network namespace.
+        libc = ctypes.CDLL(None)
+        self.addCleanup(libc.setns, self.enterContext(Path("/proc/thread-self/ns/net").open()).fileno(), CLONE_NEWNET)
+        self.assertEqual(libc.unshare(CLONE_NEWNET), 0)
+        subprocess.run(["sh", "-ec", "ip link set lo up; ip link add lan up type veth peer other"], check=True)
+        move("10.1.1.5")
+        hq, node = self.head_office(), self.machine("oslo-1")
+        node.environment["EDGENODE_NODE_LISTEN"] = f"127.0.0.1:{free_port()},0.0.0.0:4890"
+        node.command("join", self.add_site("oslo"))
+        root = authority(node)
+        hq.stop()
+        move("10.1.1.77")
+        node.start()
+        self.assertTrue(is_valid(node, "10.1.1.77", root))
+        self.assertIn("https://10.1.1.77:", node.command("tls", "show").stdout)
+
+        hq.start()
+        move("192.168.7.5")
+        wait_until(lambda: "--certificate-name 192.168.7.5" in hq.command("fleet").stdout, "the head office shows the problem", 60)
+        self.assertFalse(is_valid(node, "192.168.7.5", root))
+        self.site("set", "oslo", "--certificate-name", "192.168.7.5")
+        wait_until(lambda: is_valid(node, "192.168.7.5", root) and site_of(hq, "oslo")["state"] == "ok", "the problem ends", 60)
 
     def test_a_released_enrollment_serves_its_certificate(self):
         node = self.machine("box")

@@ -18,7 +18,8 @@ extension SiteText {
         if !uncertified.isEmpty {
             lines += [
                 "", "These nodes have no certificate for their address yet: \(abridged(uncertified))",
-                "Upgrade a node of release 0.4.0. For one that has moved to another network, run `edgenode site set SITE --certificate-name ADDRESS`.",
+                "A node gets one after its next report, unless it runs release 0.4.0 or has moved to another network.",
+                "In that case, upgrade it, or run `edgenode site set SITE --certificate-name ADDRESS`.",
             ]
         }
         return lines
