@@ -52,9 +52,9 @@ class PublicAddress(OfficeWithUpstreams):
         self.assertRegex(refusal, f"{PUBLIC}.*access.anonymous_networks.*docker login")
 
         for path in "/healthz", "/readyz", "/client-config", "/client-config/ca.crt", "/client-config/docker":
-            self.expect(hq.ask("GET", path, source=PUBLIC), 200)
+            self.expect(hq.ask("GET", path, headers={"Accept": "*/*"}, source=PUBLIC), 200)
         for query in "ca=/" + "a" * 256, "&".join(f"url=https://{number}.test" for number in range(17)), "registry=docker.io&" * 65:
-            self.assertIn(b"at most 16 URLs", self.expect(hq.ask("GET", f"/client-config?{query}", source=PUBLIC), 400).body)
+            self.assertIn(b"at most 16 URLs", self.expect(hq.ask("GET", f"/client-config?{query}", headers={"Accept": "*/*"}, source=PUBLIC), 400).body)
         self.assertIn("Bearer", self.expect(hq.ask("GET", "/v2/", source=PUBLIC), 401).headers["WWW-Authenticate"])
         session = json.loads(self.expect(hq.ask("GET", "/v2/token", hq.ci, source=PUBLIC), 200).body)
         for login in hq.ci, f"Bearer {session['token']}":
