@@ -170,6 +170,8 @@ class SmallSite(RolloutScenario):
     def test_temporary_files_exceed_the_capacity_only_for_a_while(self) -> None:
         shop = self.start(*tar_releases(2, 23 * MIB), more='[store]\ncapacity = "64 MiB"\n')
         self.install(1)
+        # The first layer arrived compressed, as a delta without a base, which is cached.
+        shop.command("gc")
         self.assertLess(self.install(2)["wan_bytes"], MIB)
         wait_until(lambda: status(shop)["node"]["store"]["bytes"] < 47 * MIB, "the temporary files are no longer counted")
 
