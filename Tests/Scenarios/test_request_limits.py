@@ -29,6 +29,8 @@ class Limits(SiteScenario):
             (ROLLOUT, admin, draft(settings="#" * (1 << 21)), 400, "settings is longer than 1048576 bytes"),
             (ROLLOUT, hq.ci, draft(settings="not TOML"), 403, "admin is required for a rollout with settings"),
             (ROLLOUT, hq.ci, draft(targets=shops), 400, "targets has more than 256 entries"),
+            (ROLLOUT, hq.ci, draft(targets=["*," * 16 + "*"]), 400, "selector of sites has more than 16 terms"),
+            (ROLLOUT, hq.ci, draft(images=[{"name": "site/app:" + "*," * 16 + "*"}]), 422, "tag selector has more than 16 terms"),
             (ROLLOUT + "/plan", hq.ci, draft(canaries=shops), 400, "canaries has more than 256 entries"),
             (ROLLOUT, hq.ci, draft(images=[{"name": "site/app:1"}] * 1001), 400, "images has more than 1000 entries"),
             (ROLLOUT, hq.ci, draft(files=["go/a"] * 20_001), 400, "files has more than 20000 entries"),

@@ -5,7 +5,7 @@ import shutil
 import sys
 import time
 
-from harness import ROOT, token, token_table, wait_until
+from harness import ROOT, Node, token, token_table, wait_until
 from layer_updates import APP
 from rollouts import RolloutScenario, fleet, key_of, site_of
 from sites import SiteScenario
@@ -34,16 +34,18 @@ class UnknownNodes(SiteScenario, RolloutScenario):
     def setUp(self):
         """The rollout has public content, so the access rules would let anyone read its list."""
         self.source = self.registry(Image("1"), Image("2"))
-        self.head_office(self.upstream(self.source))
+        self.head_office(self.upstream(self.source) + '[access]\ntrusted_proxies = ["127.0.0.5/32"]\n')
 
     def anonymous(self, path, source="127.0.0.9", node=None):
-        node = node or self.hq
-        return type(node).ask(node, "GET", path, source=source)
+        return Node.ask(node or self.hq, "GET", path, source=source)
 
     def test_strangers_change_nothing(self):
         hq = self.hq
-        self.add_site("shop-oslo")
         self.create("--refresh", "1s")
+        for path in SimulatedSite("shop-far").report(), LIST:
+            reply = Node.ask(hq, "GET", path, headers={"X-Forwarded-For": "203.0.113.9"}, source="127.0.0.5")
+            self.assertIn(b"requires a login from 203.0.113.9", self.expect(reply, 401, 403).body)
+        self.add_site("shop-oslo")
         for number in range(120):
             stranger = SimulatedSite(f"shop-x{number}", rollouts={"till": Progress(int(time.time()) + 1000)})
             self.assertIn(b"site adopt", self.expect(self.anonymous(stranger.report()), 403).body)

@@ -57,9 +57,7 @@ extension RolloutHistory.Revision {
             // The command appends the canaries to the targets.
             let implied = Array(delivery.targets.suffix(delivery.canaries.count)) == delivery.canaries
             let targets = delivery.targets.dropLast(implied ? delivery.canaries.count : 0)
-            pairs = targets.enumerated().filter { index, target in
-                !targets.prefix(index).contains { $0.covers(target) }
-            }.map { ("--to", $0.element.rawValue) }
+            pairs = SiteSelector.withoutCovered(targets).map { ("--to", $0.rawValue) }
             if let seconds = canarySeconds {
                 let (unit, size) =
                     [("h", 3600), ("m", 60)].first { seconds.isMultiple(of: $0.1) } ?? ("s", 1)

@@ -17,6 +17,7 @@ package struct RolloutDraft: Codable, Sendable, Equatable {
     /// The canary time of a revision that only `rollout promote` releases.
     package static let manualPromotion = Int(Int32.max)
     package static let settingsByteLimit = 1 << 20
+    private static let termLimit = 16
     private static let settingsLimits = TOMLLimits(entries: 10_000)
     private static let limits = JSONLimits(
         lists: ["images": Rollout.imageLimit, "files": Rollout.fileLimit],
@@ -44,6 +45,9 @@ package struct RolloutDraft: Codable, Sendable, Equatable {
                 "the rollout exceeds a limit: \(excess); split it, or select sites by patterns or labels")
         } catch {
             throw CommandFailure(.usage, "the body is not a valid rollout; use edgenode rollout create")
+        }
+        guard (delivery.targets + delivery.canaries).allSatisfy({ $0.terms.count <= Self.termLimit }) else {
+            throw CommandFailure(.usage, "a selector of sites has more than \(Self.termLimit) terms")
         }
         do { try Self.settingsLimits.check(settings ?? "") } catch {
             throw CommandFailure(.usage, "settings:\(error.line ?? 1): \(error)")

@@ -28,7 +28,7 @@ package struct SiteSelector: Codable, Sendable, Equatable, RawRepresentable {
 
     package init(rawValue: String) { self.rawValue = rawValue }
 
-    private var terms: [Substring] { rawValue.split(separator: ",", omittingEmptySubsequences: false) }
+    var terms: [Substring] { rawValue.split(separator: ",", omittingEmptySubsequences: false) }
 
     package func matches(_ site: SiteIdentity) -> Bool {
         terms.allSatisfy { term in
@@ -38,11 +38,20 @@ package struct SiteSelector: Codable, Sendable, Equatable, RawRepresentable {
         }
     }
 
-    /// Whether `other` certainly selects no further site.
-    func covers(_ other: SiteSelector) -> Bool {
-        self == other || rawValue == "*"
-            || other.rawValue.utf8.allSatisfy(SiteIdentity.isNameByte)
-                && matches(SiteIdentity(name: other.rawValue))
+    /// Leaves out each selector that certainly selects no site besides those of an earlier one.
+    static func withoutCovered(_ selectors: ArraySlice<SiteSelector>) -> [SiteSelector] {
+        var (kept, seen) = ([SiteSelector](), Set<String>())
+        var namePatterns: [[TextPattern]] = []
+        for selector in selectors where !seen.contains("*") && seen.insert(selector.rawValue).inserted {
+            let text = selector.rawValue
+            if text.utf8.allSatisfy(SiteIdentity.isNameByte) {
+                if namePatterns.contains(where: { $0.allSatisfy { $0.matches(text) } }) { continue }
+            } else if !text.utf8.contains(UInt8(ascii: "=")) {
+                namePatterns.append(selector.terms.map { TextPattern(String($0)) })
+            }
+            kept.append(selector)
+        }
+        return kept
     }
 
     var defect: String? {

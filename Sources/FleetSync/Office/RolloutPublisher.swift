@@ -443,7 +443,7 @@ actor RolloutPublisher {
     private func resolve(_ draft: RolloutDraft, notes: inout [String]) async throws -> Rollout.Content {
         let prefetcher = environment.value.prefetcher
         var (content, failures) = (Rollout.Content(), [String]())
-        var images: Set<Rollout.Image> = []
+        var (images, resolved) = (Set<Rollout.Image>(), Set<String>())
         // An entry can select many tags.
         for entry in draft.images where failures.count < 20 && images.count <= Rollout.imageLimit {
             do {
@@ -451,7 +451,7 @@ actor RolloutPublisher {
                 if try TagSelector(entry.name) != nil {
                     notes.append(TagSelector.note(entry.name, chose: selected))
                 }
-                for named in selected {
+                for named in selected where resolved.insert("\(named)").inserted {
                     let (image, warning) = try await prefetcher.resolve(named, revalidates: true)
                     if warning != nil {
                         notes.append("\(named) was resolved from the cache and may be outdated")

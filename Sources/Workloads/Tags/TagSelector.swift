@@ -11,6 +11,7 @@ package struct TagSelector: Sendable {
     }
 
     static let matchLimit = 100
+    private static let termLimit = 16
 
     /// The name before the colon.
     package let repository: String
@@ -27,7 +28,11 @@ package struct TagSelector: Sendable {
             text[colon...].utf8.contains(where: "*?<>=^~,".utf8.contains)
         else { return nil }
         repository = String(text[..<colon])
-        for term in text[colon...].dropFirst().split(separator: ",", omittingEmptySubsequences: false) {
+        let terms = text[colon...].dropFirst().split(separator: ",", omittingEmptySubsequences: false)
+        guard terms.count <= Self.termLimit else {
+            throw CommandFailure(.usage, "a tag selector has more than \(Self.termLimit) terms")
+        }
+        for term in terms {
             guard add(term) else {
                 throw CommandFailure(
                     .usage,
