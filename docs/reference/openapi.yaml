@@ -1410,6 +1410,9 @@ components:
         nodes: {type: array, items: {$ref: "#/components/schemas/SiteNode"}, description: The site's nodes.}
         scope: {type: string, enum: [all, rollouts], description: "The site's own scope, or else `access.site_scope`."}
         allow: {type: array, items: {type: string}, description: The site's patterns and those of `access.site_allow`.}
+        ca: {type: string, enum: [head-office, shared], description: Who has the key of the site's CA. Absent until a node has joined.}
+        networks: {type: array, items: {type: string}, description: The networks that the head office's certificates for the site cover.}
+        uncertified_nodes: {type: array, items: {type: string}, description: The nodes that have no certificate for their address.}
 
     SiteNode:
       type: object
@@ -1461,6 +1464,7 @@ components:
         scope: {type: string, enum: [all, rollouts, default], description: The private content that the site may pull.}
         allow: {type: array, items: {type: string}, description: "Content patterns to add to the scope, such as `oci/site/tools`. A site has at most 64."}
         remove_allow: {type: array, items: {type: string}, description: Content patterns to remove.}
+        ca: {type: string, enum: [head-office, shared], description: Who has the key of the site's CA.}
         valid_seconds: {type: integer, description: "The lifetime of the new token. The default is 7 days, and the maximum 730."}
         single_use: {type: boolean, description: Whether the token enrolls only one node.}
       examples: [{action: add, name: shop-oslo, labels: [region=north]}]
