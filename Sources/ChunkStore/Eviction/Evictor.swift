@@ -67,13 +67,20 @@ final class Evictor: SpaceReclaimer {
     func reclaimSpace(for bytes: Int64) async -> Bool {
         await throttle.hurrying {
             await gate.locked {
-                await releasingDeleted(bytes) {
-                    await free(incoming: bytes)
-                    return (try? await environment.pool.run { try self.blobWriter.space.fits(bytes) })
-                        ?? false
-                }
+                await releasingDeleted(bytes) { await freeUntilFits(bytes) }
             }
         }
+    }
+
+    /// Evicts again if other writers take the space while it is being freed.
+    private func freeUntilFits(_ bytes: Int64) async -> Bool {
+        let space = blobWriter.space
+        for _ in 0..<SpaceAccount.reclaimAttempts {
+            let canFreeMore = await free(incoming: bytes)
+            if (try? await environment.pool.run { try space.fits(bytes) }) == true { return true }
+            if !canFreeMore { break }
+        }
+        return false
     }
 
     func reclaimFromDeltas(for bytes: Int64, includesBases: Bool) async -> Bool {
@@ -84,7 +91,7 @@ final class Evictor: SpaceReclaimer {
                 // Evicting an open file frees none of the disk, so it helps only with the capacity.
                 let capacity = space.watermarks.capacity
                 if includesBases, deltas.hasBases, capacity > 0, space.used + bytes > capacity {
-                    await free(incoming: bytes, sparesBases: false)
+                    _ = await free(incoming: bytes, sparesBases: false)
                 }
                 return (try? await environment.pool.run { try space.fits(bytes) }) ?? false
             }
@@ -121,7 +128,7 @@ final class Evictor: SpaceReclaimer {
     }
 
     /// Evicts down to the low watermark if usage exceeds the high one.
-    func trim() async { await gate.locked { await free(incoming: 0) } }
+    func trim() async { await gate.locked { _ = await free(incoming: 0) } }
 
     /// Evicts one blob unless it is pinned.
     /// - Returns: false if the blob was kept or is not stored.
@@ -139,13 +146,15 @@ final class Evictor: SpaceReclaimer {
     /// The space that a detached index may need when its log is written back to disk.
     private static let indexRoom: Int64 = 1 << 20
 
-    private func free(incoming: Int64, sparesBases: Bool = true) async {
+    /// - Returns: false if another call cannot free more.
+    private func free(incoming: Int64, sparesBases: Bool = true) async -> Bool {
         let isDetached = index.databases.isDetached(environment.layout.index)
         let (incoming, space) = (incoming + (isDetached ? Self.indexRoom : 0), blobWriter.space)
         do {
             try await ingests.discardNeedlessPartials()
             let lacksFiles = try await lacksFiles()
-            guard try await excess(incoming) > 0 || lacksFiles, try await canDelete() else { return }
+            guard try await excess(incoming) > 0 || lacksFiles else { return true }
+            guard try await canDelete() else { return false }
             try await learn()
             if lacksFiles { try await freeFiles() }
             // The excess is 0 as soon as usage is below the high watermark, so the target must be remembered.
@@ -154,15 +163,17 @@ final class Evictor: SpaceReclaimer {
                 let surplus = try await excess(incoming)
                 if surplus > 0 { lowWater = min(lowWater, space.used - surplus) }
                 let target = lowWater
-                guard space.used > target else { return }
+                guard space.used > target else { return true }
                 await evictDeltas(includesRecent: false) { space.used > target }
                 let ranOut = try await evict(downTo: target, incoming: incoming, sparesBases: sparesBases)
                 let freed = try await packRewriter.rewritePacks(toFree: space.used - target)
-                if ranOut && freed == 0 { return }
+                if ranOut && freed == 0 { return false }
             }
+            return true
         } catch {
-            if throttle.isStopped { return }
+            if throttle.isStopped { return false }
             environment.logger.error("eviction failed", metadata: ["reason": "\(error)"])
+            return false
         }
     }
 

@@ -51,6 +51,8 @@ package final class SpaceAccount: Sendable {
     /// Free space is queried once per this many bytes, and at least this often, because other programs take space too.
     private static let allowance: Int64 = 64 << 20
     private static let allowanceLifetime = Duration.seconds(1)
+    /// How often a writer evicts for one reservation while other writers keep taking the space.
+    static let reclaimAttempts = 16
     private static let exemptionPeriod = Duration.seconds(60)
     /// How long content that does not fit waits for temporary files to be deleted.
     private static let temporaryFileTimeout = Duration.seconds(10)
@@ -148,7 +150,7 @@ package final class SpaceAccount: Sendable {
     private func reclaim(
         _ bytes: Int64, with reclaimer: any SpaceReclaimer, until attempt: () throws(StoreError) -> Bool
     ) async throws(StoreError) -> Bool {
-        for _ in 0..<3 {
+        for _ in 0..<Self.reclaimAttempts {
             let isFreed = await reclaimer.reclaimSpace(for: bytes)
             if try attempt() { return true }
             if !isFreed { break }
