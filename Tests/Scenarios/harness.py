@@ -19,11 +19,14 @@ Reply = namedtuple("Reply", "status headers body")
 
 def wait_until(condition, what, seconds=120):
     deadline = time.monotonic() + seconds
-    while not (result := condition()):
-        if time.monotonic() > deadline:
+    while True:
+        start = time.monotonic()
+        if result := condition():
+            return result
+        if (now := time.monotonic()) > deadline:
             raise AssertionError(f"not within {seconds} s: {what}")
-        time.sleep(0.05)
-    return result
+        # A condition that runs a command would otherwise take the CPU from the nodes that it waits for.
+        time.sleep(min(0.4, max(0.05, 2 * (now - start))))
 
 
 def basic(user, password):
