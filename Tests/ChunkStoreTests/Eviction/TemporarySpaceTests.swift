@@ -10,19 +10,25 @@ struct TemporarySpaceTests {
     /// A disk of 1 MB that has nothing but the store's content and temporary files.
     private final class SmallDisk: LayeredFileSystem {
         let account = Mutex<SpaceAccount?>(nil)
+        /// The number of queries after which another writer has taken 400 kB.
+        let queriesUntilTaken = Mutex(Int.max)
 
         func freeSpace(at path: String) throws(FileError) -> Int64 {
-            1_000_000 - (account.withLock { $0 }?.used ?? 0)
+            let remaining = queriesUntilTaken.withLock { count in
+                count -= 1
+                return count
+            }
+            let size: Int64 = remaining < 0 ? 600_000 : 1_000_000
+            return size - (account.withLock { $0 }?.used ?? 0)
         }
         func synchronize(_ file: OpenFile) throws(FileError) {}
         func synchronizeDirectory(_ path: String) throws(FileError) {}
     }
 
     /// Returns a store with twenty blobs of 50 kB, oldest first, which fill its capacity or its disk.
-    private func fullStore(_ directory: TestDirectory, hasCapacity: Bool) async throws -> (
-        ChunkStore, [Digest]
-    ) {
-        let disk = SmallDisk()
+    private func fullStore(_ directory: TestDirectory, hasCapacity: Bool, disk: SmallDisk = SmallDisk())
+        async throws -> (ChunkStore, [Digest])
+    {
         let files: any FileSystem = hasCapacity ? NoSyncFileSystem() : disk
         let store = try await directory.open(files: files) {
             $0.capacity = hasCapacity ? 1_000_000 : 0
@@ -44,6 +50,15 @@ struct TemporarySpaceTests {
         let (store, _) = try await fullStore(directory, hasCapacity: hasCapacity)
         try await store.publish(randomBytes(50_000, seed: 20))
         #expect(store.usedBytes == (hasCapacity ? 600_000 : 700_000))
+        await store.close()
+    }
+
+    @Test(arguments: 1...10)
+    func evictsAgainIfAnotherWriterTakesTheFreedSpace(queries: Int) async throws {
+        let (directory, disk) = (TestDirectory(), SmallDisk())
+        let (store, _) = try await fullStore(directory, hasCapacity: false, disk: disk)
+        disk.queriesUntilTaken.withLock { $0 = queries }
+        await #expect(throws: Never.self) { try await store.space.reserve(50_000) }
         await store.close()
     }
 
