@@ -1,12 +1,12 @@
 import Foundation
 import Testing
 
-/// Everyday commands of the oldest and the newest Go release, and of all releases in `make soak`.
+/// Everyday commands of the newest Go release, and of all releases in `make soak`.
 @Suite("The go command through a node", .timeLimit(.minutes(15)))
 struct GoCommandTests {
     @Test(
         "downloads, gets, lists and installs: online, with the upstream gone, and after a restart without it",
-        arguments: Project.isSoak ? GoClient.releases : ["1.19", "1.27.3"])
+        arguments: Project.isSoak ? GoClient.releases : ["1.27.3"])
     func daily(release: String) async throws {
         try await withSite(.modules) { site in
             try await work(site, release, versions: "v0.3.0 v0.39.0 v0.45.0")
