@@ -25,7 +25,7 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
             "a foreign certificate is accepted")
     }
     // The names pass through libcrypto's configuration syntax, where a separator would add another name.
-    if let issued = try? authority.issue(to: request.key, for: request.hosts, now: 0) {
+    if let issued = try? authority.issue(to: request.key, for: request.hosts) {
         precondition(issued.hosts == request.hosts, "the certificate has other names than the request")
     }
     return 0
