@@ -342,7 +342,7 @@ package struct PullPlan: Sendable {
     package func continuesWithoutReaders(received: Int64) -> Bool {
         guard !body.isForNobody, let total else { return true }
         let missing = total - received
-        return missing < policy.finishLimit || missing * 2 < total
+        return missing < policy.finishLimit || missing < received
     }
 
     /// Returns the step for a body that has no readers and is far from complete.

@@ -134,6 +134,13 @@ import Upstream
         play(Self.with(Self.layer) { $0.isForNobody = true }, lines + [Line(left, next, isWanted: false)])
     }
 
+    @Test func transferOfAnAbsurdSizeEndsWithoutReaders() {
+        let size = Int64.max
+        let plan = play(
+            Self.layer, [Line(.start(), .ask(.init(0))), Line(.answered(total: size), .begin(size: size))])
+        #expect(!plan.continuesWithoutReaders(received: 1))
+    }
+
     @Test func aModuleWaitsForAReaderForAWhile() {
         let lines = reading("v") + [Line(.received(end: 2), .waitForDemand(.seconds(600)), isWanted: false)]
         play(Self.module, lines + [Line(.done, .ask(.init(0, from: 2, validator: "v")))])
