@@ -71,9 +71,11 @@ class Enrolled(SiteScenario):
         shop = self.enrolled_shop("shop-a")
         full_by = min(50, RELEASES * 3 // 4)
         size = max(300_000, 13 * MIB // (full_by - 1))
-        for node in hq, shop:
-            leave_room(node, 13 * MIB)
         for number in range(1, RELEASES + 1):
+            if number == full_by - 3:
+                # The databases' logs have grown by now. On a disk of 13 MiB in all, they would leave no room for releases.
+                for node in hq, shop:
+                    leave_room(node, 0)
             self.expect(self.push(number, release(number, size)), 201)
             self.roll_out(number)
 
