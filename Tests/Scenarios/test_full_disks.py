@@ -70,7 +70,8 @@ class Enrolled(SiteScenario):
         self.add_to_setup(RETENTION)
         shop = self.enrolled_shop("shop-a")
         full_by = min(50, RELEASES * 3 // 4)
-        size = max(300_000, 13 * MIB // (full_by - 1))
+        # The full disks must leave room for the hosted log and the audit log, which grow by about 14 kB per release.
+        size = max(600_000, 13 * MIB // (full_by - 1))
         for number in range(1, RELEASES + 1):
             if number == full_by - 3:
                 # The databases' logs have grown by now. On a disk of 13 MiB in all, they would leave no room for releases.
