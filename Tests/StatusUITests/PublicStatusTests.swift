@@ -15,7 +15,7 @@ struct PublicStatusTests {
         "name", "version", "notReadyBecause", "aloneBecause", "store.notKeptBecause", "upstreams.name",
         "upstreams.url", "registries.name", "peers.node", "peers.zone", "peers.state", "peers.address",
         "peers.software", "peers.name", "warming.name", "certificates.name", "site.name", "checks.name",
-        "checks.summary",
+        "checks.summary", "site.rollouts.key.wholeLayers.reason",
     ]
 
     private func get(_ path: String, _ status: NodeStatus) async -> String {
