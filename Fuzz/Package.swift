@@ -106,22 +106,20 @@ let package = Package(
         .target(
             name: "OCI", dependencies: ["Support"], sources: ["Names", "Manifests"], swiftSettings: settings),
         .target(name: "Bandwidth", sources: ["WeekHours.swift"], swiftSettings: settings),
-        .target(name: "SiteInventory", dependencies: ["Support", "Gossip"], swiftSettings: settings),
-        .target(name: "InputLimits", swiftSettings: settings),
         .target(
-            name: "Fleet",
-            dependencies: ["Support", "Bandwidth", "Gossip", "OCI", "SiteInventory", "InputLimits"],
+            name: "FleetModel",
+            dependencies: ["Support", "Bandwidth", "Gossip", "OCI"],
             swiftSettings: settings),
         .executableTarget(
-            name: "FuzzFleet", dependencies: ["Fleet", "Gossip", "SiteInventory", "Support"],
+            name: "FuzzFleet", dependencies: ["FleetModel", "Gossip", "Support"],
             swiftSettings: settings),
         // TOML, and the JSON of requests.
         .target(name: "CTOMLParser"),
         .target(
-            name: "NodeConfig", dependencies: ["Support", "CTOMLParser", "InputLimits"],
+            name: "NodeConfig", dependencies: ["Support", "CTOMLParser"],
             sources: ["ConfigurationIssue.swift", "TOMLDocument.swift"], swiftSettings: settings),
         .executableTarget(
-            name: "FuzzRequest", dependencies: ["Fleet", "InputLimits", "NodeConfig", "SiteInventory"],
+            name: "FuzzRequest", dependencies: ["FleetModel", "NodeConfig", "Support"],
             swiftSettings: settings),
         // Tokens and their keys, signatures and trusted roots, and the vulnerability database.
         .target(name: "Certificates", dependencies: ["Support", "CCipher"], swiftSettings: settings),
@@ -138,8 +136,8 @@ let package = Package(
         .executableTarget(
             name: "FuzzSignature", dependencies: ["Support", "OCI", "Sigstore"], swiftSettings: settings),
         .target(
-            name: "Vulnerabilities", dependencies: ["Support", "Deflate", "GoModule"], swiftSettings: settings
-        ),
+            name: "Vulnerabilities", dependencies: ["Support", "Deflate", "GoModule"], sources: ["Database"],
+            swiftSettings: settings),
         .executableTarget(
             name: "FuzzVulnDB", dependencies: ["Deflate", "GoModule", "Vulnerabilities"],
             swiftSettings: settings),

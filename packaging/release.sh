@@ -13,7 +13,7 @@ multiarch_image=dist/edgenode-image_$version
 
 check_tag() {
     [ "${1:-}" = "v$release" ] ||
-        fail "The tag \"${1:-}\" does not match version $release in Sources/CVersion/version.c." \
+        fail "The tag \"${1:-}\" does not match version $release in Sources/Base/CVersion/version.c." \
             "Tag the commit v$release, or change the version first."
 }
 

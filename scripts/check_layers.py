@@ -106,8 +106,14 @@ def cycles(graph: Graph) -> Iterator[list[Path]]:
             yield cycle
 
 
+def all_targets() -> list[Path]:
+    """A folder of Sources is a target, or a group of targets if it has a README."""
+    folders = sorted(Path("Sources").glob("*/"))
+    return [target for folder in folders for target in (sorted(folder.glob("*/")) if (folder / "README.md").exists() else [folder])]
+
+
 def main(arguments: list[str]) -> int:
-    targets = [Path(argument) for argument in arguments] or sorted(Path("Sources").glob("*/"))
+    targets = [Path(argument) for argument in arguments] or all_targets()
     if not targets or not all(target.is_dir() for target in targets):
         print("No such target directory. Run this from the root of the repository.", file=sys.stderr)
         return 2

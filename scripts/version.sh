@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-release=$(sed -n 's/^#define RELEASE "\(.*\)"$/\1/p' Sources/CVersion/version.c)
+release=$(sed -n 's/^#define RELEASE "\(.*\)"$/\1/p' Sources/Base/CVersion/version.c)
 build=
 if [ "$(git rev-parse --show-toplevel 2>/dev/null)" = "$(pwd -P)" ]; then
     if [ "$(git rev-parse --is-shallow-repository)" = true ]; then

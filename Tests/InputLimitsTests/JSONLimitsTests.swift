@@ -1,4 +1,4 @@
-import InputLimits
+import Support
 import Testing
 
 struct JSONLimitsTests {

@@ -1,7 +1,6 @@
-import Fleet
-import InputLimits
+import FleetModel
 import NodeConfig
-import SiteInventory
+import Support
 
 /// What must hold for any input to the parsers of TOML and of JSON requests. The fuzzer `FuzzRequest` shares this file.
 enum RequestCheck {

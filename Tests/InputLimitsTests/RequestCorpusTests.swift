@@ -1,5 +1,4 @@
-import Enrollment
-import InputLimits
+import FleetHeadOffice
 import NodeTestSupport
 import Support
 import Testing

@@ -1,5 +1,5 @@
-import InputLimits
 import NodeConfig
+import Support
 import Testing
 
 struct TOMLLimitsTests {

@@ -137,7 +137,7 @@ class AccessMatrix(Scenario):
         self.assertEqual(routes_in_sources(), {row.route for row in rows})
 
     def test_no_registry_handler_opens_content_by_digest(self):
-        directories = ["ProxyFront/Registry", "RegistryCore", "Hosting", "OCI", "OCIClient", "Routing"]
+        directories = ["ProxyFront/Registry", "Cache/RegistryCore", "Hosted/Hosting", "Formats/OCI", "Cache/OCIClient", "Cache/Routing"]
         files = [path for name in directories for path in (ROOT / "Sources" / name).rglob("*.swift")]
         pattern = r"\bobject\(|coordinator\.cached\(|(hot|peek)Object\("
         opening = {path.name for path in files if re.search(pattern, re.sub(r"(value|glance|signature)\.object", "", path.read_text()))}

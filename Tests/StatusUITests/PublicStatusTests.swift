@@ -1,4 +1,4 @@
-import Fleet
+import FleetModel
 import Foundation
 import HTTPFront
 import Testing

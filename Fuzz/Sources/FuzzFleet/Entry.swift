@@ -1,4 +1,4 @@
-import Fleet
+import FleetModel
 import Gossip
 
 private let key = try? NodeKey(seedBytes: Array(repeating: 7, count: 32))

@@ -1,5 +1,5 @@
+import FleetModel
 import Gossip
-import SiteInventory
 import Support
 
 /// Parses the input as the body of a site token, as a join request and as an inventory.

@@ -1,9 +1,9 @@
 import Access
 import ClientConfig
+import FleetModel
 import HTTPFront
 import Identity
 import RegistryCore
-import SiteInventory
 
 /// The routes that need no login from any address (docs/reference/access.md, "Clients without a login").
 enum PublicRoutes {

@@ -1,6 +1,6 @@
 import Bundles
 import ChunkStore
-import FleetSync
+import FleetSite
 import HTTPFront
 import Hosting
 import NodeHealth

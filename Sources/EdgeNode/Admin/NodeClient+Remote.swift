@@ -1,4 +1,3 @@
-import ContentAPI
 import FoundationEssentials
 import NodeCluster
 import Prefetch

@@ -1,7 +1,7 @@
-import ContentAPI
 import FoundationEssentials
 import GoModule
 import OCI
+import Prefetch
 import Support
 
 /// The `ContentService` of a running node, for commands. The node applies the rights of the client's login.

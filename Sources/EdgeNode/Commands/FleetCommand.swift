@@ -1,5 +1,5 @@
 import ArgumentParser
-import FleetSync
+import FleetSite
 import FoundationEssentials
 import StatusReport
 import Support

@@ -1,13 +1,13 @@
 import ArgumentParser
 import Certificates
+import FleetModel
+import FleetSiteJoin
 import Gossip
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import NodeHealth
 import Routing
-import SiteClient
-import SiteInventory
 import Support
 
 struct JoinCommand: AsyncParsableCommand {

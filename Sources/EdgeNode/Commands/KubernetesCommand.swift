@@ -4,9 +4,9 @@ import ContainerdConfig
 import FeatureSettings
 import FoundationEssentials
 import Glibc
-import Kubernetes
 import NodeEnvironment
 import Support
+import Workloads
 
 struct KubernetesCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,6 +1,6 @@
 import ArgumentParser
-import Fleet
-import FleetSync
+import FleetModel
+import FleetSite
 import NodeConfig
 import StatusReport
 import Support

@@ -1,6 +1,6 @@
 import ArgumentParser
-import Fleet
-import FleetSync
+import FleetModel
+import FleetSite
 import NodeConfig
 import Prefetch
 import Selectors

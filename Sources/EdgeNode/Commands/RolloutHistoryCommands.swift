@@ -1,5 +1,5 @@
 import ArgumentParser
-import Fleet
+import FleetModel
 import NodeConfig
 import Support
 

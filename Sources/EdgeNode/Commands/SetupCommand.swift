@@ -1,10 +1,10 @@
 import Access
 import ArgumentParser
 import Certificates
+import FleetModel
 import NodeConfig
 import NodeEnvironment
 import NodeHealth
-import SiteInventory
 import Support
 
 extension SiteScope.Mode: ExpressibleByArgument {}

@@ -1,5 +1,5 @@
 import Access
-import SiteInventory
+import FleetModel
 import Support
 import Upstream
 

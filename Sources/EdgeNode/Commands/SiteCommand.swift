@@ -1,9 +1,9 @@
 import ArgumentParser
-import Enrollment
-import FleetSync
+import FleetHeadOffice
+import FleetModel
+import FleetSite
 import FoundationEssentials
 import NodeConfig
-import SiteInventory
 import Support
 
 struct SiteCommand: AsyncParsableCommand {

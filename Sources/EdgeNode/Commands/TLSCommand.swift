@@ -1,13 +1,13 @@
 import ArgumentParser
 import AutoTLS
 import Certificates
+import FleetSiteJoin
 import Glibc
 import Gossip
 import HTTPFront
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
-import SiteClient
 import Support
 import Upstream
 

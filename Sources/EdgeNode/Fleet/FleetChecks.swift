@@ -1,4 +1,4 @@
-import Fleet
+import FleetModel
 import NodeConfig
 import NodeHealth
 

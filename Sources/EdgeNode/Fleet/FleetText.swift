@@ -1,5 +1,5 @@
-import Fleet
-import FleetSync
+import FleetModel
+import FleetSite
 import FoundationEssentials
 import Glibc
 import NodeConfig

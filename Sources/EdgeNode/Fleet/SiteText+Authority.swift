@@ -1,5 +1,5 @@
-import Enrollment
-import SiteInventory
+import FleetHeadOffice
+import FleetModel
 
 /// Tells the operator what the sites' CAs and certificates need (docs/reference/joining.md).
 extension SiteText {

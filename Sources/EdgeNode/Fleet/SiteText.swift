@@ -1,6 +1,6 @@
-import Enrollment
+import FleetHeadOffice
+import FleetModel
 import FoundationEssentials
-import SiteInventory
 import Support
 
 /// Formats the site inventory for a terminal.

@@ -1,9 +1,9 @@
 import Access
-import Enrollment
+import FleetHeadOffice
+import FleetModel
 import Gossip
 import NodeConfig
 import NodeEnvironment
-import SiteInventory
 
 extension EnrollmentService {
     convenience init(_ configuration: NodeConfiguration, over persistent: PersistentComponents) {

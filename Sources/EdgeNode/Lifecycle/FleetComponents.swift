@@ -2,9 +2,10 @@ import Access
 import ChunkStore
 import ContainerdConfig
 import DeltaTransfer
-import Enrollment
-import Fleet
-import FleetSync
+import FleetHeadOffice
+import FleetModel
+import FleetSite
+import FleetSiteJoin
 import Gossip
 import HTTPFront
 import HostedLog
@@ -18,7 +19,6 @@ import Prefetch
 import PullThrough
 import Replication
 import Routing
-import SiteClient
 import StatusReport
 import Support
 import Synchronization

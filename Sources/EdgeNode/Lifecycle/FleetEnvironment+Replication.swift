@@ -1,6 +1,6 @@
 import Certificates
-import Enrollment
-import FleetSync
+import FleetHeadOffice
+import FleetSite
 import NodeConfig
 import NodeEnvironment
 import Upstream

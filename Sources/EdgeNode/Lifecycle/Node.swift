@@ -1,7 +1,8 @@
 import Access
 import Bandwidth
 import ChunkStore
-import FleetSync
+import FleetSite
+import FleetSiteJoin
 import Glibc
 import Gossip
 import HTTPFront
@@ -12,7 +13,6 @@ import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import NodeLogging
-import SiteClient
 import Support
 import Warming
 

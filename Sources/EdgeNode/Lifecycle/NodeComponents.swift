@@ -6,8 +6,9 @@ import BucketStore
 import ChunkStore
 import ContentPolicy
 import DeltaTransfer
-import Enrollment
-import FleetSync
+import FleetHeadOffice
+import FleetSite
+import FleetSiteJoin
 import Glibc
 import Gossip
 import HTTPFront
@@ -24,13 +25,12 @@ import ProxyFront
 import PullThrough
 import Replication
 import Routing
-import SiteClient
 import StatusReport
 import StatusUI
 import Support
 import Synchronization
 import Upstream
-import VulnerabilityMirror
+import Vulnerabilities
 import Warming
 import Webhooks
 

@@ -1,5 +1,5 @@
 import Certificates
-import FleetSync
+import FleetSite
 import HostedLog
 import NodeConfig
 import NodeEnvironment

@@ -1,6 +1,6 @@
+import FleetSiteJoin
 import NodeCluster
 import NodeConfig
-import SiteClient
 
 /// Waits for the changes that need a restart of the node within its process.
 struct RestartWatcher: Sendable {

@@ -3,12 +3,12 @@ import Bandwidth
 import BucketStore
 import ChunkStore
 import ClientConfig
-import ContentAPI
 import ContentAdmin
 import ContentPolicy
 import DeltaTransfer
-import Enrollment
-import FleetSync
+import FleetHeadOffice
+import FleetSite
+import FleetSiteJoin
 import GoGit
 import GoProxyCore
 import Gossip
@@ -26,12 +26,11 @@ import ProxyFront
 import PullThrough
 import Routing
 import Selectors
-import SiteClient
 import StatusReport
 import StatusUI
 import Support
 import Upstream
-import VulnerabilityMirror
+import Vulnerabilities
 import Webhooks
 
 /// The components that last for the node's whole run, across configuration reloads.

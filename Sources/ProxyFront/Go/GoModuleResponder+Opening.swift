@@ -1,9 +1,9 @@
 import Access
 import ChunkStore
-import ContentAPI
 import GoModule
 import GoProxyCore
 import HTTPFront
+import Prefetch
 import PullThrough
 import Support
 

@@ -1,10 +1,10 @@
 import Access
 import ChunkStore
-import ContentAPI
 import DeltaTransfer
 import GoModule
 import GoProxyCore
 import HTTPFront
+import Prefetch
 import PullThrough
 import Support
 

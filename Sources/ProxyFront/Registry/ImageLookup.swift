@@ -1,8 +1,8 @@
 import Access
-import ContentAPI
 import HTTPFront
 import Hosting
 import OCI
+import Prefetch
 import PullThrough
 import RegistryCore
 import Routing

@@ -1,10 +1,10 @@
 import Access
 import Bandwidth
-import ContentAPI
 import GoModule
 import GoProxyCore
 import HTTPFront
 import NIOCore
+import Prefetch
 import RegistryCore
 import Support
 import Synchronization

@@ -1,11 +1,11 @@
 import Bandwidth
 import ChunkStore
-import ContentAPI
 import GoModule
 import GoProxyCore
 import HTTPFront
 import NIOCore
 import OCI
+import Prefetch
 import PullThrough
 import RegistryCore
 import Support

@@ -1,7 +1,7 @@
 import Access
-import ContentAPI
 import HTTPFront
 import OCI
+import Prefetch
 
 extension Caller {
     func admission(to resource: AccessResource, by access: any AccessControl) async -> Result<

@@ -1,4 +1,3 @@
-import ContentAPI
 import EdgeNode
 import OCI
 import Prefetch

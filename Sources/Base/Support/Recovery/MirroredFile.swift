@@ -1,0 +1,48 @@
+import Glibc
+import Logging
+
+/// A JSON state file with a checksummed copy in `PATH.copy`, so that its value survives the loss of either.
+/// The caller serializes writes.
+package struct MirroredFile<Value: Codable & Sendable>: Sendable {
+    private let file: StateFile
+    private let copy: ChecksummedFile
+    private let logger: Logger
+
+    package init(_ path: String, logger: Logger) {
+        (file, copy, self.logger) = (StateFile(path), ChecksummedFile(path: path + ".copy"), logger)
+    }
+
+    /// Returns the value, and repairs the file or its copy if one is damaged. Blocks.
+    /// - Throws: like `StateFile.read`, if the file is damaged and has no intact copy.
+    package func read() throws -> Value? {
+        let saved = copy.read()
+        let found = RecoverableFile(file.path, copy: saved) {
+            (try? JSONCoding.decode(Value.self, from: $0)) != nil
+        }
+        guard let bytes = found.bytes else { return try file.read(Value.self) }
+        found.repair(logger: logger)
+        if bytes != saved, updateCopy(bytes), saved == nil {
+            logger.notice("created \(copy.path), which was missing or damaged")
+        }
+        return try JSONCoding.decode(Value.self, from: bytes)
+    }
+
+    /// Succeeds once the file is written, even if the copy cannot be.
+    package func save(_ value: Value) async throws {
+        try await StateFile.onThread {
+            let bytes = try JSONCoding.encode(value)
+            try file.write(bytes)
+            _ = updateCopy(bytes)
+        }
+    }
+
+    private func updateCopy(_ bytes: [UInt8]) -> Bool {
+        do { try copy.write(bytes) } catch {
+            // An outdated copy must not replace the file later.
+            unlink(copy.path)
+            logger.warning("failed to save a copy of \(file.path)", metadata: ["reason": "\(error)"])
+            return false
+        }
+        return true
+    }
+}

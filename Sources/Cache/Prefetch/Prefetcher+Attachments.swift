@@ -1,0 +1,65 @@
+import OCI
+import Support
+
+/// Signatures, attestations and SBOMs.
+extension Prefetcher {
+    /// The manifests that a registry has attached to a manifest.
+    package struct Attachments: Sendable {
+        package var tagged: [Digest] = []
+        package var referrers: [Descriptor] = []
+        /// Why the lists may be incomplete.
+        package var failure: (any Error)?
+    }
+
+    /// Asks the registry for the manifests that are attached to a manifest.
+    package func findAttachments(
+        of digest: Digest, in repository: Repository, tags: [Tag], revalidates: Bool = false
+    ) async -> Attachments {
+        let lookups: [Tag?] = [nil] + tags
+        let options = FetchOptions(priority: priority, revalidates: revalidates)
+        return await withTaskGroup(of: Attachments.self) { group in
+            for tag in lookups {
+                group.addTask {
+                    do throws(ContentFailure) {
+                        guard let tag else {
+                            return Attachments(
+                                referrers: try await content.referrers(
+                                    of: digest, in: repository, options: options))
+                        }
+                        let stored = try await content.ensure(
+                            .manifest(repository, .tag(tag)), options: options)
+                        return Attachments(tagged: [Digest(of: stored.bytes)])
+                    } catch { return Attachments(failure: error.kind == .notFound ? nil : error) }
+                }
+            }
+            return await group.reduce(into: Attachments()) { all, part in
+                all.tagged += part.tagged
+                all.referrers += part.referrers
+                all.failure = all.failure ?? part.failure
+            }
+        }
+    }
+
+    /// Fetches what it can of the images' attachments. It skips a registry that was unreachable for two images in a row.
+    /// - Returns: the images for which a later attempt may find more.
+    @discardableResult
+    package func fetchAttachments(of images: [ImageReference], scope: ImageList.Scope = .attachments) async
+        -> [ImageReference]
+    {
+        var (run, unfinished) = (makeRun(), [ImageReference]())
+        run.givesUp = { summary in summary.causes.count { $0 == .unavailable } >= 2 * Self.failureLimit }
+        var outages: [RegistryHost: Int] = [:]
+        for image in images {
+            var plan = PrefetchPlan(WarmList(), ImageList(platforms, scope: scope))
+            plan.images.add(image)
+            let failed = outages[image.repository.registry, default: 0]
+            guard failed < 2, (try? await run.fetchItems(of: &plan)) != nil else {
+                unfinished.append(image)
+                continue
+            }
+            outages[image.repository.registry] = plan.hadLookupOutage ? failed + 1 : 0
+            if plan.summary.causes.contains(.unavailable) { unfinished.append(image) }
+        }
+        return unfinished
+    }
+}

@@ -1,0 +1,137 @@
+import AsyncHTTPClient
+import FeatureSettings
+import NIOCore
+import Prefetch
+import Support
+
+import struct FoundationEssentials.Data
+import class FoundationEssentials.JSONDecoder
+
+/// Lists and watches the pods, workloads and nodes of a Kubernetes cluster for the images that they use.
+final class KubernetesWatcher: Sendable {
+    /// What is kept of one object.
+    struct Usage: Sendable {
+        var images: Set<String> = []
+        var showsPauseImage = false
+        var neverPulled: Set<String> = []
+        var defaultPauseImage: String?
+
+        mutating func add(_ object: KubernetesObject) {
+            images.formUnion(object.images)
+            showsPauseImage = object.showsPauseImage
+            neverPulled.formUnion(object.neverPulled)
+            defaultPauseImage = object.defaultPauseImage
+        }
+    }
+
+    struct State: Sendable {
+        /// The images of each object, by resource and UID. A failed list leaves the last ones in place.
+        var objects: [String: [String: Usage]] = [:]
+        var failures: [String: String] = [:]
+        /// Incremented to wake the task that waits for changes.
+        var wakeUps = 0
+
+        var images: Set<String> {
+            objects.values.lazy.flatMap(\.values).reduce(into: []) { $0.formUnion($1.images) }
+        }
+        /// The images that a kubelet may pull.
+        var pulledImages: Set<String> {
+            objects.values.lazy.flatMap(\.values).reduce(into: []) {
+                $0.formUnion($1.images.subtracting($1.neverPulled))
+            }
+        }
+        var nodes: [Usage] { (objects["api/v1/nodes"] ?? [:]).map(\.value) }
+        var isComplete: Bool { failures.isEmpty && objects.count == KubernetesWatcher.resources.count }
+    }
+
+    private static let resources = [
+        "api/v1/pods", "api/v1/nodes", "apis/apps/v1/deployments", "apis/apps/v1/statefulsets",
+        "apis/apps/v1/daemonsets",
+        "apis/batch/v1/cronjobs",
+    ]
+    private static let (pageLimit, eventLimit) = (64 << 20, 8 << 20)
+    private static let watchSeconds: Int64 = 600
+
+    let state = Watched(State())
+    private let api: KeepSettings.Kubernetes
+
+    init(_ api: KeepSettings.Kubernetes) { self.api = api }
+
+    /// Runs until the task is cancelled.
+    func run() async {
+        await KubernetesClient.with(api, timeout: .seconds(Self.watchSeconds + 30)) { client in
+            await withDiscardingTaskGroup { group in
+                for resource in Self.resources { group.addTask { await self.follow(resource, client) } }
+            }
+        }
+    }
+
+    private func follow(_ resource: String, _ client: KubernetesClient) async {
+        var backoff = Backoff(initial: .seconds(1), maximum: .seconds(30))
+        await PeriodicTask.run {
+            do {
+                let version = try await list(resource, client)
+                backoff.reset()
+                try await watch(resource, from: version, client)
+            } catch {
+                state.update { $0.failures[resource] = "cannot read \(api.server)/\(resource): \(error)" }
+                _ = backoff.next()
+            }
+            return backoff.current
+        }
+    }
+
+    private func get(_ target: String, _ client: KubernetesClient) async throws -> HTTPClientResponse.Body {
+        do {
+            return try await client.stream("GET", target)
+        } catch let error as KubernetesClient.StatusError where error.code == 403 {
+            throw Prefetcher.Failure("\(error); allow the service account to list and watch it")
+        }
+    }
+
+    /// - Returns: the list's resource version.
+    private func list(_ resource: String, _ client: KubernetesClient) async throws -> String {
+        struct Page: Decodable {
+            var metadata: KubernetesObject.Metadata
+            var items: [KubernetesObject]
+        }
+        var (objects, next) = ([String: Usage](), "")
+        while true {
+            let body = try await get("\(resource)?limit=250&continue=\(next)", client).collect(
+                upTo: Self.pageLimit)
+            let page = try JSONDecoder().decode(Page.self, from: Data(body.readableBytesView))
+            for item in page.items { objects[item.metadata?.uid ?? "", default: Usage()].add(item) }
+            next = page.metadata.continue ?? ""
+            guard next.isEmpty else { continue }
+            state.update { [objects] in ($0.objects[resource], $0.failures[resource]) = (objects, nil) }
+            return page.metadata.resourceVersion ?? ""
+        }
+    }
+
+    /// Returns when the server ends the watch.
+    private func watch(_ resource: String, from version: String, _ client: KubernetesClient) async throws {
+        struct Event: Decodable { var type: String }
+        struct Change: Decodable { var object: KubernetesObject }
+        var rest: [UInt8] = []
+        let target = "\(resource)?watch=1&resourceVersion=\(version)&timeoutSeconds=\(Self.watchSeconds)"
+        for try await part in try await get(target, client) {
+            rest += part.readableBytesView
+            guard rest.count <= Self.eventLimit else {
+                throw Prefetcher.Failure("an event is larger than 8 MiB")
+            }
+            guard part.readableBytesView.contains(UInt8(ascii: "\n")),
+                let end = rest.lastIndex(of: UInt8(ascii: "\n"))
+            else { continue }
+            for line in rest[..<end].split(separator: UInt8(ascii: "\n")).map({ Data($0) }) {
+                let type = try JSONDecoder().decode(Event.self, from: line).type
+                guard type != "ERROR" else { return }
+                let object = try JSONDecoder().decode(Change.self, from: line).object
+                guard let uid = object.metadata?.uid else { continue }
+                var usage = Usage()
+                usage.add(object)
+                state.update { [usage] in $0.objects[resource]?[uid] = type == "DELETED" ? nil : usage }
+            }
+            rest.removeSubrange(...end)
+        }
+    }
+}

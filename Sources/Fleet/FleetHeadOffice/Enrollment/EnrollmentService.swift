@@ -1,0 +1,171 @@
+import Access
+import FleetModel
+import Glibc
+import Gossip
+import Logging
+import Support
+import Synchronization
+
+/// Enrolls sites and gives them their profiles, under one version of the head office's configuration.
+package final class EnrollmentService: Sendable {
+    /// How sites reach and verify this node.
+    package struct Address: Sendable {
+        /// Nil without TLS.
+        let url: String?
+        let fingerprint: Digest?
+
+        package init(url: String?, fingerprint: Digest?) { (self.url, self.fingerprint) = (url, fingerprint) }
+    }
+
+    package struct HeadOffice: Sendable {
+        /// Blocks.
+        let address: @Sendable () -> Address
+        package var signers: @Sendable () -> [NodeID] = { [] }
+        package var registryHosts: [String] = []
+        package var hostedContent: [String] = []
+        /// The mode of the sites that have none, and the patterns of all sites.
+        package var defaultScope = SiteScope()
+        /// Returns why a pattern matches nothing at this head office.
+        package var patternComplaint: @Sendable (ContentPattern) -> String? = { _ in nil }
+
+        package init(address: @escaping @Sendable () -> Address) { self.address = address }
+    }
+
+    /// Returns the latest report of each node that counts and whose site name passes the test.
+    package typealias Reports = @Sendable ((String) -> Bool) -> [SignedReport]
+
+    /// Returns the reports that claim a site and do not count.
+    package typealias Candidates = @Sendable (_ site: String) -> [SignedReport]
+
+    private struct Replicas: Sendable {
+        let urls: @Sendable () -> [String]
+    }
+
+    let store: InventoryStore
+    private let office: HeadOffice
+    private let logger: Logger
+    private let replicas = Watched<Replicas?>(nil)
+    private let lastAddress = Mutex<(value: Address, expires: ContinuousClock.Instant)?>(nil)
+
+    package init(_ store: InventoryStore, office: HeadOffice, logger: Logger) {
+        (self.store, self.office, self.logger) = (store, office, logger)
+    }
+
+    /// Adds the other head office nodes to the parents in each profile.
+    package func connect(otherURLs: @escaping @Sendable () -> [String]) {
+        replicas.update { $0 = Replicas(urls: otherURLs) }
+    }
+
+    /// The names in a profile that come from this node's configuration.
+    package var hostedNames: [String] { office.registryHosts + office.hostedContent }
+
+    package func ownURL() async throws -> String? { try await address().url }
+
+    static var now: Int64 { Int64(time(nil)) }
+
+    /// Records the address of a node that has joined, and returns the hash of its profile.
+    package func checkIn(_ node: NodeID, address: String?) async -> [UInt8]? {
+        let key = "\(node)"
+        guard let member = store.read({ $0.member(key: key) })?.value.value, member.credential != nil else {
+            return nil
+        }
+        do {
+            if let address, address != member.node.address, SiteRecord.Node.isAddress(address) {
+                try await store.update { index in
+                    var change = Inventory()
+                    if let (id, entry) = index.member(key: key) {
+                        change.members[id] = entry.updated(now: Self.now) { $0.node.address = address }
+                    }
+                    return change
+                }
+            }
+        } catch {
+            logger.error("failed to save the address of \(member.node.name): \(error)")
+        }
+        return try? await profile(ofNode: key).hash
+    }
+
+    func profile(ofNode key: String) async throws -> SiteProfile {
+        let url = try await address().url
+        return try store.read { index in
+            guard let id = index.member(key: key)?.value.value.site, let site = index.site(id: id),
+                let record = index.record(id: id)
+            else { throw JoinRefusal.site("this node was removed from its site") }
+            // Sorted, so that every head office node computes the same profile.
+            let parents =
+                site.settings.parent.map { [$0] }
+                ?? url.map { Set([$0] + (replicas.value?.urls() ?? [])).sorted() }
+            guard let parents else {
+                throw CommandFailure(
+                    .unavailable, "the head office has no TLS certificate; run edgenode tls init there")
+            }
+            var profile = SiteProfile(
+                site: record, secret: site.secret, parents: parents,
+                signers: Set(office.signers().map(\.description)).sorted())
+            (profile.registryHosts, profile.hostedContent) = (office.registryHosts, office.hostedContent)
+            let authority = index.authority(ofSite: id)
+            profile.ca = authority?.kind
+            profile.certificateVersion = SiteIssuer(authority, profile: profile)?.version
+            return profile
+        }
+    }
+
+    func join(_ request: JoinRequest, reports: Reports) async throws -> SiteProfile {
+        try await store.update { index in
+            var change = try index.join(request, now: Self.now, newSite: InventoryEdit.randomSite()) { name in
+                !unenrolled(reports { $0 == name }, in: index).isEmpty
+            }
+            change.authorities = index.firstAuthority(for: request, joining: change, now: Self.now)
+            return change
+        }
+        return try await profile(ofNode: request.key)
+    }
+
+    /// Lists one site and its tokens, or everything.
+    func list(site name: String?) throws -> SiteListing {
+        try store.checkReadable()
+        return try store.read { index in
+            let id = try name.map { try index.existingSite($0).key }
+            var listing = SiteListing()
+            listing.list(
+                sites: id.map { [$0] } ?? Array(index.inventory.sites.keys),
+                tokens: Array((id.map(index.tokens) ?? index.inventory.tokens).keys), in: index, now: Self.now
+            )
+            return listing.applying(office.defaultScope)
+        }
+    }
+
+    func apply(_ change: SiteChange, reports: Reports, candidates: Candidates) async throws -> SiteListing {
+        try await StateFile.onThread { try change.checkTimeZone() }
+        try change.checkPatterns(office.patternComplaint)
+        let (address, pattern, now) = (try await address(), TextPattern(change.name), Self.now)
+        var (records, reply) = (Inventory(), SiteListing())
+        try await store.update { index in
+            let matching = reports { change.action == .adopt ? pattern.matches($0) : $0 == change.name }
+            let edit = try InventoryEdit(
+                change, of: index, reports: unenrolled(matching, in: index),
+                candidates: candidates(change.name), address: address, now: now)
+            (records, reply) = (edit.records, edit.reply)
+            try records.addScopes(of: change, to: index, now: now)
+            return records
+        }
+        store.read {
+            reply.list(sites: Array(records.sites.keys), tokens: Array(records.tokens.keys), in: $0, now: now)
+        }
+        return reply.applying(office.defaultScope)
+    }
+
+    /// Leaves out the head office's own nodes, and keys that are or were in the inventory.
+    private func unenrolled(_ reports: [SignedReport], in index: InventoryIndex) -> [SignedReport] {
+        let signers = office.signers()
+        return reports.filter { !signers.contains($0.node) && index.allMembers(.key("\($0.node)")).isEmpty }
+    }
+
+    /// Every report needs the address, so the certificate files are read at most every five seconds.
+    private func address() async throws -> Address {
+        if let last = lastAddress.withLock({ $0 }), last.expires > .now { return last.value }
+        let address = try await StateFile.onThread(office.address)
+        lastAddress.withLock { $0 = (address, .now + .seconds(5)) }
+        return address
+    }
+}

@@ -1,0 +1,208 @@
+import FleetModel
+import Gossip
+import Support
+
+/// Checks an operator's change against the inventory, and computes the records to save.
+struct InventoryEdit {
+    private static let day: Int64 = 86_400
+
+    private(set) var records = Inventory()
+    /// Lacks the sites and tokens, which are listed after the records are saved.
+    private(set) var reply = SiteListing()
+    private let change: SiteChange
+    private let index: InventoryIndex
+    private let address: EnrollmentService.Address
+    private let now: Int64
+
+    /// - Parameters:
+    ///   - reports: the latest reports that count, of nodes outside the inventory whose site matches the change's name.
+    ///   - candidates: the reports that do not count, and claim exactly that name.
+    init(
+        _ change: SiteChange, of index: InventoryIndex, reports: [SignedReport], candidates: [SignedReport],
+        address: EnrollmentService.Address,
+        now: Int64
+    ) throws(CommandFailure) {
+        (self.change, self.index, self.address, self.now) = (change, index, address, now)
+        switch change.action {
+        case .add: try add(isReported: !reports.isEmpty)
+        case .adopt: try adopt(reports, candidates: candidates)
+        case .revoke: try revokeToken()
+        case .imaging:
+            guard MemberRecord.isName(String(change.name.map { "*?".contains($0) ? "x" : $0 })) else {
+                throw CommandFailure(
+                    .usage, "invalid pattern \(QuotedText(change.name)); use one such as 'shop-*'")
+            }
+            let settings = try change.applied(to: Inventory.Settings())
+            try issueToken(.imaging(pattern: change.name, settings: settings), settings)
+        case .set:
+            let (id, site) = try index.existingSite(change.name)
+            let settings = try change.applied(to: site.value.settings)
+            records.sites[id] = site.updated(now: now) { $0.settings = settings }
+            records.authorities = change.ca.map { index.setting($0, ofSite: id, now: now) }
+        case .token, .replace:
+            let (id, site) = try index.existingSite(change.name)
+            if change.action == .replace { try revokeNodes(of: id) }
+            records.sites[id] = site
+            try issueToken(.site(id: id), site.value.settings)
+        case .remove:
+            let (id, site) = try index.existingSite(change.name)
+            try revokeNodes(of: id)
+            records.sites =
+                change.node != nil
+                ? [id: site]
+                : index.allSites(named: change.name).mapValues {
+                    $0.updated(now: now) { $0.secret = "" }.tombstone
+                }
+            if change.node == nil, let authority = index.inventory.authorities?[id] {
+                records.authorities = [id: authority.updated(now: now) { $0.secret = "" }.tombstone]
+            }
+        }
+    }
+
+    static func randomSite() -> (id: String, secret: String) {
+        (Hex.encode(Blake2b.random(12)), Base64URL.encode(Blake2b.random(32)))
+    }
+
+    private mutating func add(isReported: Bool) throws(CommandFailure) {
+        let name = change.name
+        guard MemberRecord.isName(name) else {
+            throw CommandFailure(
+                .usage,
+                "invalid site name \(QuotedText(name)); use up to 63 letters, digits, dots and dashes, "
+                    + "or --imaging for a pattern")
+        }
+        guard index.site(named: name) == nil else {
+            throw CommandFailure(
+                .usage, "the site \(name) exists; for another token, run: edgenode site token \(name)")
+        }
+        guard !isReported else {
+            throw CommandFailure(
+                .usage,
+                "nodes already report as \(name); keep them with edgenode site adopt \(name), "
+                    + "or first run edgenode fleet forget \(name)")
+        }
+        let settings = try change.applied(to: Inventory.Settings())
+        let id = createSite(name, .added, settings)
+        try issueToken(.site(id: id), settings)
+    }
+
+    private mutating func createSite(
+        _ name: String, _ origin: Inventory.Site.Origin, _ settings: Inventory.Settings
+    )
+        -> String
+    {
+        let (id, secret) = Self.randomSite()
+        records.sites[id] = Inventory.Entry(
+            Inventory.Site(name: name, created: now, origin: origin, secret: secret, settings: settings),
+            now: now)
+        return id
+    }
+
+    /// Any node can claim a site's name, so an existing site gains a node only by its key.
+    /// Anyone can become a candidate, so no pattern selects one, and only its key adds one to other nodes.
+    private mutating func adopt(_ counting: [SignedReport], candidates: [SignedReport]) throws(CommandFailure)
+    {
+        var reports = counting
+        if let key = change.node {
+            guard index.site(named: change.name) == nil,
+                let candidate = candidates.first(where: { "\($0.node)" == key })
+            else { return try adopt(key: key) }
+            reports.append(candidate)
+        } else if reports.isEmpty {
+            guard candidates.count <= 1 else {
+                throw CommandFailure(
+                    .usage,
+                    "\(candidates.count) nodes report as \(change.name); choose one with --node KEY from edgenode fleet"
+                )
+            }
+            reports = candidates
+        }
+        for (name, reports) in Dictionary(grouping: reports, by: \.report.site.name)
+        where index.site(named: name) == nil {
+            var settings = Inventory.Settings()
+            settings.labels = Set(reports.flatMap(\.report.site.labels).filter(SiteIdentity.isLabel)).sorted()
+            let id = createSite(name, .adopted, try change.applied(to: settings))
+            for signed in reports { addMember(signed.node, name: signed.report.name, site: id) }
+        }
+        guard records.isEmpty, MemberRecord.isName(change.name) else { return }
+        throw CommandFailure(
+            .usage,
+            index.site(named: change.name) == nil
+                ? "no node outside the inventory reports as \(change.name); see edgenode fleet"
+                : "the site \(change.name) exists; add a node that is configured by hand with --node KEY")
+    }
+
+    private mutating func adopt(key: String) throws(CommandFailure) {
+        let (id, site) = try index.existingSite(change.name)
+        let node: NodeID
+        do { node = try NodeID(parsing: key) } catch { throw CommandFailure(.usage, "\(error)") }
+        if let other = index.member(key: "\(node)").flatMap({ index.site(id: $0.value.value.site) }) {
+            throw CommandFailure(.usage, "the key is already enrolled in the site \(other.name)")
+        }
+        let settings = try change.applied(to: site.value.settings)
+        records.sites[id] = site.updated(now: now) { $0.settings = settings }
+        addMember(node, name: "node-" + Base64URL.encode(node.bytes).prefix(8), site: id)
+    }
+
+    private mutating func addMember(_ key: NodeID, name: String, site: String) {
+        let node = SiteRecord.Node(key: "\(key)", name: name, enrolled: now)
+        records.members[Hex.encode(Blake2b.random(16))] = Inventory.Entry(
+            Inventory.Member(site: site, node: node), now: now)
+    }
+
+    /// Also revokes the site's tokens, with which a revoked machine could join under a new key.
+    private mutating func revokeNodes(of id: String) throws(CommandFailure) {
+        var members = index.members(.site(id))
+        if let node = change.node {
+            members = members.filter { [$0.node.name, $0.node.key].contains(node) }
+            guard members.count == 1 else {
+                throw CommandFailure(
+                    .usage,
+                    "\(change.name) has \(pluralize(members.count, "node")) named \(QuotedText(node)); "
+                        + "use a key from edgenode site show \(change.name)")
+            }
+        }
+        for member in members {
+            records.members.merge(index.allMembers(.key(member.node.key)).mapValues(\.tombstone)) { $1 }
+        }
+        records.tokens = index.tokens(ofSite: id).mapValues(\.tombstone)
+        let used = Set(index.allMembers(.site(id)).values.compactMap(\.value.token))
+        let valid = used.subtracting(records.tokens.keys).filter {
+            index.defect(ofToken: $0, now: now) == nil
+        }
+        reply.validImagingTokens = valid.map(SiteListing.Token.id).sorted()
+        reply.wasAdopted = index.allMembers(.site(id)).contains { $1.value.token == nil }
+        reply.revokedNodes = members.map { [change] in SiteListing.Node($0, site: change.name) }
+    }
+
+    private mutating func revokeToken() throws(CommandFailure) {
+        let found = index.inventory.tokens.first { SiteListing.Token.id(hash: $0.key) == change.name }
+        guard let (hash, token) = found else {
+            throw CommandFailure(.usage, "the inventory has no such token; see the IDs in edgenode site list")
+        }
+        records.tokens[hash] = token.tombstone
+        reply.joinedNodes = index.members(.token(hash)).map { [index] in
+            SiteListing.Node($0, site: index.site(id: $0.site)?.name ?? $0.site)
+        }
+    }
+
+    private mutating func issueToken(_ scope: Inventory.Token.Scope, _ settings: Inventory.Settings)
+        throws(CommandFailure)
+    {
+        let seconds = change.validSeconds ?? 7 * Self.day
+        guard (1...730 * Self.day).contains(seconds) else {
+            throw CommandFailure(.usage, "a token must be valid for between 1s and 730d")
+        }
+        guard let url = settings.parent ?? address.url else {
+            throw CommandFailure(
+                .usage,
+                "sites join over HTTPS, but this node has no certificate; run edgenode setup or edgenode tls init, "
+                    + "or name a TLS proxy with --parent")
+        }
+        let token = SiteToken(url: url, fingerprint: address.fingerprint)
+        records.tokens[SiteToken.hash(of: token.secret)] = Inventory.Entry(
+            Inventory.Token(scope: scope, expires: now + seconds, singleUse: change.singleUse == true),
+            now: now)
+        reply.token = token.text
+    }
+}

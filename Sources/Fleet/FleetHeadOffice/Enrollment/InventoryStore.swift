@@ -1,0 +1,120 @@
+import Access
+import FleetModel
+import Glibc
+import Logging
+import Support
+import Synchronization
+
+/// The inventory of a head office, kept in a journal of changes. A change takes effect after it is durable.
+package final class InventoryStore: SiteLogins {
+    private struct State {
+        var index: InventoryIndex
+        var generation = 0
+        var directory: SiteDirectory?
+        var digest: [UInt8]?
+        /// The changes since the journal was rewritten. Nil if it may be missing or end with a partial line.
+        var appends: Int?
+    }
+
+    /// Why the journal could not be read. If set, no site can log in and nothing can be changed.
+    package let failure: String?
+    private let file: StateFile
+    private let state: Mutex<State>
+    private let writing = AsyncMutex()
+
+    package init(directory: String, logger: Logger) async {
+        let file = StateFile("\(directory)/inventory.jsonl")
+        var (inventory, failure) = (Inventory(), String?.none)
+        do {
+            if let bytes = try await file.load() { inventory = try Inventory(parsing: bytes) }
+        } catch {
+            let message =
+                "cannot read the site inventory \(file.path): \(error); "
+                + "repair the file or restore it from a backup, then restart the node"
+            logger.critical("\(message)")
+            failure = message
+        }
+        (self.file, self.failure) = (file, failure)
+        state = Mutex(State(index: InventoryIndex(inventory)))
+    }
+
+    package var isEmpty: Bool { read(\.inventory.isEmpty) }
+
+    package var directory: SiteDirectory {
+        var directory = cached(\.directory) { $0.directory }
+        directory.failure = failure
+        return directory
+    }
+
+    /// All records, including the sites' secrets. Check `failure` first.
+    package var exported: [UInt8] { read(\.inventory).encoded }
+
+    /// The SHA-256 of `exported`.
+    package var digest: [UInt8] { cached(\.digest) { SHA256.hash($0.inventory.encoded) } }
+
+    /// Merges the records that another node or a backup has exported.
+    package func merge(_ bytes: [UInt8]) async throws {
+        let other = try Inventory(parsing: bytes)
+        try await update { _ in other }
+    }
+
+    /// Returns the site's name and the node's key for a node's bearer token.
+    package func site(forToken token: String) -> (site: String, node: String)? {
+        let hash = SiteToken.hash(of: token)
+        return read { index in
+            guard let member = index.members(.credential(hash)).first else { return nil }
+            return index.site(id: member.site).map { ($0.name, member.node.key) }
+        }
+    }
+
+    /// Runs `body` on a snapshot, outside the lock that logins need.
+    func read<Value>(_ body: (InventoryIndex) throws -> Value) rethrows -> Value {
+        try body(state.withLock { $0.index })
+    }
+
+    func checkReadable() throws(CommandFailure) {
+        if let failure { throw CommandFailure(.unavailable, failure) }
+    }
+
+    /// Saves and applies the change that `body` returns. Updates run one at a time.
+    func update(_ body: (InventoryIndex) throws -> Inventory) async throws {
+        try checkReadable()
+        try await writing.locked {
+            let change = try read { try body($0).newer(than: $0.inventory) }
+            guard !change.isEmpty else { return }
+            let appends = try await StateFile.onThread { try self.write(change) }
+            state.withLock {
+                $0.index.merge(change)
+                ($0.generation, $0.appends, $0.directory, $0.digest) = ($0.generation + 1, appends, nil, nil)
+            }
+        }
+    }
+
+    /// Blocks. Returns the new value of `State.appends`.
+    private func write(_ change: Inventory) throws -> Int {
+        var (inventory, appends) = state.withLock { ($0.index.inventory, $0.appends.take()) }
+        let descriptor = open(file.path, O_WRONLY | O_APPEND | O_CLOEXEC)
+        defer { if descriptor >= 0 { close(descriptor) } }
+        guard descriptor >= 0, let appends, appends < inventory.count + 100 else {
+            inventory.merge(change)
+            try file.write(inventory.encoded)
+            return 0
+        }
+        var code = change.encoded.withUnsafeBytes { writeAll($0, to: descriptor) }
+        if code == 0, fdatasync(descriptor) != 0 { code = errno }
+        guard code == 0 else {
+            throw CommandFailure(.inputOutput, "cannot write \(file.path): \(ErrorMessage.system(code))")
+        }
+        return appends + 1
+    }
+
+    private func cached<Value: Sendable>(
+        _ slot: any WritableKeyPath<State, Value?> & Sendable, compute: (InventoryIndex) -> Value
+    ) -> Value {
+        let before = state.withLock { $0 }
+        if let value = before[keyPath: slot] { return value }
+        let value = compute(before.index)
+        state.withLock { if $0.generation == before.generation { $0[keyPath: slot] = value } }
+        return value
+    }
+}

@@ -1,0 +1,109 @@
+import Certificates
+import FleetModel
+import Support
+import Upstream
+
+/// The body of `POST /api/v1/sites`: an operator's change to the inventory (docs/reference/http.md).
+package struct SiteChange: Codable, Sendable {
+    package enum Action: String, Codable, Sendable {
+        case add, imaging, set, token, replace, remove, adopt, revoke
+    }
+
+    package static let path = "/api/v1/sites"
+
+    package var action: Action
+    /// A site's name; a pattern for `imaging` and `adopt`; a token's ID for `revoke`.
+    package var name: String
+    /// The name or key of the only node to replace or remove.
+    package var node: String?
+    package var labels: [String]?
+    package var removeLabels: [String]?
+    package var certificateNames: [String]?
+    package var removeCertificateNames: [String]?
+    /// Only for `set`.
+    package var ca: SiteAuthority.Kind?
+    /// An empty string clears the time zone.
+    package var timeZone: String?
+    /// An empty string restores the default.
+    package var parent: String?
+    /// `all`, `rollouts`, or `default` for the head office's `access.site_scope`.
+    package var scope: String?
+    package var allow: [String]?
+    package var removeAllow: [String]?
+    package var validSeconds: Int64?
+    package var singleUse: Bool?
+
+    package init(_ action: Action, _ name: String) { (self.action, self.name) = (action, name) }
+
+    /// Returns `settings` with this change applied. A label replaces earlier ones that have its key.
+    func applied(to settings: Inventory.Settings) throws(CommandFailure) -> Inventory.Settings {
+        func key(_ label: String) -> String { String(label.prefix { $0 != "=" }) }
+        var next = settings
+        for label in removeLabels ?? [] {
+            guard settings.labels.contains(where: { [$0, key($0)].contains(label) }) else {
+                throw CommandFailure(.usage, "\(name) has no label \(QuotedText(label))")
+            }
+            next.labels.removeAll { [$0, key($0)].contains(label) }
+        }
+        let added = Set(labels ?? [])
+        next.labels = added.union(next.labels.filter { !added.map(key).contains(key($0)) }).sorted()
+        guard next.labels.count <= SiteIdentity.labelLimit, added.allSatisfy(SiteIdentity.isLabel) else {
+            throw CommandFailure(
+                .usage,
+                "a site has at most \(SiteIdentity.labelLimit) labels of up to 63 characters, such as region=north"
+            )
+        }
+        let removed = try Self.hosts(removeCertificateNames)
+        if let absent = removed.subtracting(settings.certificateNames).min() {
+            throw CommandFailure(.usage, "\(name) has no certificate name \(absent)")
+        }
+        next.certificateNames = try Self.hosts(certificateNames).union(next.certificateNames).subtracting(
+            removed
+        ).sorted()
+        guard next.certificateNames.count <= 16 else {
+            throw CommandFailure(.usage, "a site has at most 16 certificate names")
+        }
+        if let timeZone { next.timeZone = timeZone.isEmpty ? nil : timeZone }
+        if let parent { next.parent = parent.isEmpty ? nil : try Self.origin(parent) }
+        return next
+    }
+
+    /// Blocks.
+    func checkTimeZone() throws(CommandFailure) {
+        guard let timeZone, !timeZone.isEmpty else { return }
+        let isName =
+            timeZone.utf8.count <= 63 && timeZone.first?.isUppercase == true
+            && timeZone.utf8.allSatisfy { ASCII.isAlphanumeric($0) || "/_+-".utf8.contains($0) }
+        guard isName,
+            (try? StateFile("/usr/share/zoneinfo/" + timeZone).read())?.starts(with: "TZif".utf8) == true
+        else {
+            throw CommandFailure(
+                .usage,
+                "unknown time zone \(QuotedText(timeZone)); use a name such as Europe/Oslo from the package tzdata"
+            )
+        }
+    }
+
+    private static func hosts(_ names: [String]?) throws(CommandFailure) -> Set<String> {
+        var hosts = Set<String>()
+        for name in names ?? [] {
+            guard let host = HostName(name) else {
+                throw CommandFailure(
+                    .usage, "invalid certificate name \(QuotedText(name)); use a DNS name or an IP address")
+            }
+            hosts.insert("\(host)")
+        }
+        return hosts
+    }
+
+    private static func origin(_ text: String) throws(CommandFailure) -> String {
+        guard text.utf8.count <= 300, text.split(separator: "/").count == 2,
+            let origin = try? UpstreamURL(parsing: text).origin, origin.scheme == .https
+        else {
+            throw CommandFailure(
+                .usage, "the parent must be an https URL without a path, such as https://hq.corp.example:4890"
+            )
+        }
+        return "\(origin)"
+    }
+}

@@ -1,0 +1,140 @@
+import FleetModel
+import Support
+
+/// The response of `/api/v1/sites`: the inventory, or the part that a change affected. Times are seconds since 1970.
+package struct SiteListing: Codable, Sendable {
+    package struct Node: Codable, Sendable {
+        package let name: String
+        package let key: String
+        package let site: String
+        package let enrolled: Int64
+        package let address: String?
+        /// The ID of the token with which it joined. Nil for an adopted node.
+        package let joinedWith: String?
+
+        init(_ member: Inventory.Member, site: String) {
+            (name, key, self.site) = (member.node.name, member.node.key, site)
+            (enrolled, address, joinedWith) = (
+                member.node.enrolled, member.node.address, member.token.map(Token.id)
+            )
+        }
+    }
+
+    package struct Site: Codable, Sendable {
+        package enum State: String, Codable, Sendable { case pending, enrolled, adopted }
+
+        package let name: String
+        package let state: State
+        package let created: Int64
+        package let labels: [String]
+        package let timeZone: String?
+        package let certificateNames: [String]
+        package let parent: String?
+        package let nodes: [Node]
+        /// The scope that is in effect. Both fields are nil in a response of release 0.4.0.
+        package var scope: SiteScope.Mode?
+        package var allow: [String]?
+        /// Nil until a node has joined.
+        package let ca: SiteAuthority.Kind?
+        /// With the head office's CA: the networks that the nodes' certificates cover.
+        package private(set) var networks: [String]?
+        /// With the head office's CA: the nodes that have no certificate for their address.
+        package private(set) var uncertifiedNodes: [String]?
+
+        init?(id: String, in index: InventoryIndex) {
+            guard let site = index.site(id: id) else { return nil }
+            nodes = index.members(.site(id)).map { Node($0, site: site.name) }.sorted { $0.name < $1.name }
+            state = nodes.isEmpty ? .pending : nodes.contains { $0.joinedWith == nil } ? .adopted : .enrolled
+            (name, created, labels, parent) = (
+                site.name, site.created, site.settings.labels, site.settings.parent
+            )
+            (timeZone, certificateNames) = (site.settings.timeZone, site.settings.certificateNames)
+            let own = index.inventory[scopeOf: id]?.value
+            (scope, allow) = (own?.mode, own?.patterns)
+            ca = index.authorityKind(ofSite: id)
+            guard ca == .headOffice else { return }
+            let joined = index.members(.site(id)).filter { $0.credential != nil }.map(\.node)
+            networks = Set(joined.flatMap { index.networks(ofNode: $0.key) ?? [] }.map(\.description))
+                .sorted()
+            uncertifiedNodes =
+                joined.filter { !index.isCertified($0, names: site.settings.certificateNames) }.map(\.name)
+                .sorted()
+        }
+    }
+
+    /// A token that can still enroll a node.
+    package struct Token: Codable, Sendable {
+        package let id: String
+        /// A name, or the pattern of an imaging token.
+        package let site: String
+        package let imaging: Bool
+        package let expires: Int64
+        package let singleUse: Bool
+        package let uses: Int
+        /// For an imaging token: the scope that the sites that it creates get.
+        package var scope: SiteScope.Mode?
+
+        package static func id(hash: String) -> String { String(hash.prefix(12)) }
+
+        init?(hash: String, in index: InventoryIndex, now: Int64) {
+            guard let token = index.inventory.tokens[hash]?.value,
+                index.defect(ofToken: hash, now: now) == nil
+            else { return nil }
+            switch token.scope {
+            case .site(let id): (site, imaging) = (index.site(id: id)?.name ?? id, false)
+            case .imaging(let pattern, _): (site, imaging) = (pattern, true)
+            }
+            (id, expires, singleUse) = (Self.id(hash: hash), token.expires, token.singleUse)
+            uses = index.allMembers(.token(hash)).count
+            scope = index.inventory[scopeOf: hash]?.value.mode
+        }
+    }
+
+    package var sites: [Site] = []
+    package var tokens: [Token] = []
+    /// The text of a new token. It cannot be shown again.
+    package var token: String?
+    /// The nodes that the change has revoked.
+    package var revokedNodes: [Node]?
+    /// Whether the site of `revokedNodes` may also have a login or membership that was created by hand.
+    package var wasAdopted: Bool?
+    /// The IDs of the imaging tokens that the site's nodes have used, and that can still create sites.
+    package var validImagingTokens: [String]?
+    /// After a token is revoked: the nodes that joined with it and remain enrolled.
+    package var joinedNodes: [Node]?
+
+    package init() {}
+
+    /// Completes the scopes with the head office's settings.
+    func applying(_ defaults: SiteScope) -> SiteListing {
+        var listing = self
+        for (index, site) in sites.enumerated() {
+            listing.sites[index].scope = site.scope ?? defaults.mode ?? .all
+            listing.sites[index].allow = Set((site.allow ?? []) + defaults.patterns).sorted()
+        }
+        for (index, token) in tokens.enumerated() where token.imaging {
+            listing.tokens[index].scope = token.scope ?? defaults.mode ?? .all
+        }
+        return listing
+    }
+
+    mutating func list(sites ids: [String], tokens hashes: [String], in index: InventoryIndex, now: Int64) {
+        sites = ids.compactMap { Site(id: $0, in: index) }.sorted { $0.name < $1.name }
+        tokens = hashes.compactMap { Token(hash: $0, in: index, now: now) }
+            .sorted { ($0.site, $0.expires, $0.id) < ($1.site, $1.expires, $1.id) }
+    }
+}
+
+extension InventoryIndex {
+    func existingSite(_ name: String) throws(CommandFailure) -> Sites.Element {
+        guard let site = site(named: name) else {
+            throw CommandFailure(
+                .usage, "the inventory has no site \(QuotedText(name)); see edgenode site list")
+        }
+        return site
+    }
+
+    func tokens(ofSite id: String) -> [String: Inventory.Entry<Inventory.Token>] {
+        inventory.tokens.filter { $1.value.scope == .site(id: id) }
+    }
+}

@@ -1,0 +1,183 @@
+import Gossip
+import Support
+
+/// The latest report of each node. Times are milliseconds since 1970 and are passed in.
+package struct FleetTable: Sendable {
+    /// A cluster member. Without an inventory, it is expected to report.
+    package struct Member: Sendable {
+        let node: NodeID
+        let name: String
+        let site: String
+
+        package init(_ node: NodeID, name: String, site: String) {
+            (self.node, self.name, self.site) = (node, name, site)
+        }
+    }
+
+    package enum Outcome: Sendable { case recorded, replayed, full }
+
+    /// The number of reports from which on only enrolled keys are added.
+    package static let nodeLimit = 16_384
+
+    package private(set) var rows: [NodeID: FleetRow] = [:]
+    /// The number of nodes, counting each clone and each former site name of a key.
+    package private(set) var reportCount = 0
+    private var clonedKeys: Set<NodeID> = []
+    private var oldRelays: Set<NodeID> = []
+
+    package init() {}
+
+    /// Whether a regional parent of release 0.3 reports.
+    package var hasOldRelay: Bool { !oldRelays.isEmpty }
+
+    /// Makes every change of `rows`, so that no report needs a pass over the table.
+    private mutating func set(_ row: FleetRow?, for node: NodeID) {
+        reportCount += (row?.reportCount ?? 0) - (rows[node]?.reportCount ?? 0)
+        rows[node] = row
+        if row?.isCloned == true { clonedKeys.insert(node) } else { clonedKeys.remove(node) }
+        if row?.isOldRelay == true { oldRelays.insert(node) } else { oldRelays.remove(node) }
+    }
+
+    /// - Parameter isEnrolled: whether the inventory has the key, for which there is always room.
+    package mutating func record(_ signed: SignedReport, isEnrolled: Bool = false, now: Int64) -> Outcome {
+        let hasRoom = isEnrolled || reportCount < Self.nodeLimit
+        if var row = rows[signed.node] {
+            guard row.signed.report.sequence < signed.report.sequence else { return .replayed }
+            guard hasRoom || row.reports.contains(where: { $0.report.site.name == signed.report.site.name })
+            else { return .full }
+            row.record(signed, now: now)
+            set(row, for: signed.node)
+            return .recorded
+        }
+        guard hasRoom else { return .full }
+        for node in clonedKeys where signed.report.origin?.machine != nil {
+            var row = rows[node]
+            row?.dropClone(rekeyedAs: signed.report)
+            set(row, for: node)
+        }
+        set(FleetRow([ReceivedReport(signed: signed, received: now, since: now)]), for: signed.node)
+        return .recorded
+    }
+
+    /// Removes the nodes of a site, or a node by its name or key, and returns how many there were.
+    package mutating func forget(_ name: String) -> Int {
+        let before = reportCount
+        for (node, row) in rows {
+            // A site that was renamed can leave its former name as the name of its node.
+            let isSite = row.reports.contains { $0.report.site.name == name }
+            let rest = row.reports.filter {
+                (isSite ? $0.report.site.name : $0.report.name) != name && "\(node)" != name
+            }
+            set(FleetRow(rest), for: node)
+        }
+        return before - reportCount
+    }
+
+    /// Returns the rows of the keys that the inventory does not refuse.
+    package func acceptedRows(of inventory: SiteDirectory) -> [FleetRow] {
+        rows.values.filter {
+            inventory.refusal(of: "\($0.signed.node)", claiming: $0.signed.report.site.name) == nil
+        }
+    }
+
+    /// Adds the rows of another head office node, except for those of keys that the inventory refuses.
+    package mutating func merge(_ other: FleetTable, of inventory: SiteDirectory) {
+        for row in other.acceptedRows(of: inventory) {
+            var merged = rows[row.signed.node] ?? row
+            merged.merge(row)
+            set(merged, for: row.signed.node)
+        }
+    }
+
+    package mutating func remove(_ node: NodeID) { set(nil, for: node) }
+
+    /// Returns the reports of revoked keys. That of a cluster member stays until its site has another node, because
+    /// nothing else records that the site exists.
+    package func obsoleteReports(inventory: SiteDirectory, revokedMembers: Set<NodeID>) -> [SignedReport] {
+        let reports = rows.values.map(\.signed)
+        let served = Set(reports.filter { !revokedMembers.contains($0.node) }.map(\.report.site.name))
+        return reports.filter {
+            let key = "\($0.node)"
+            guard inventory.site(ofNode: key) == nil else { return false }
+            return inventory.revokedKeys.contains(key)
+                || revokedMembers.contains($0.node) && served.contains($0.report.site.name)
+        }
+    }
+
+    package func status(
+        of rollouts: [Rollout], expecting members: [Member], inventory: SiteDirectory = SiteDirectory(),
+        now: Int64
+    ) -> FleetStatus {
+        let rollouts = rollouts.filter { !$0.removed }.sorted { $0.name < $1.name }
+        let sites = sites(expecting: members, inventory: inventory, now: now)
+        var status = FleetStatus()
+        status.sites = sites.keys.sorted().compactMap { sites[$0]?.status(of: rollouts) }
+        status.rollouts = rollouts.map { rollout in
+            let all = status.sites.compactMap { $0.rollouts[rollout.name] }
+            var summary = FleetStatus.Summary(
+                name: rollout.name, revision: rollout.revision, created: rollout.created,
+                restores: rollout.restores, delivery: rollout.delivery, promoted: rollout.promoted,
+                images: rollout.content.images.map(\.text),
+                modules: rollout.content.files.count { $0.name.hasSuffix(".zip") }, sites: all.count,
+                states: Dictionary(all.map { ($0.state.rawValue, 1) }, uniquingKeysWith: +))
+            for progress in all {
+                guard let wan = progress.wanBytes, let plain = progress.plainBytes else { continue }
+                summary.wanBytes = (summary.wanBytes ?? 0) + wan
+                summary.plainBytes = (summary.plainBytes ?? 0) + plain
+            }
+            return summary
+        }
+        return status
+    }
+
+    private func sites(expecting members: [Member], inventory: SiteDirectory, now: Int64) -> [String:
+        SiteReports]
+    {
+        func empty(_ name: String) -> SiteReports { SiteReports(name, inventory: inventory, now: now) }
+        var sites = inventory.sites.mapValues { empty($0.name) }
+        for (node, row) in rows {
+            let key = "\(node)"
+            let names = inventory.site(ofNode: key).map { [$0.name] } ?? row.reports.map(\.report.site.name)
+            for name in Set(names) where inventory.refusal(of: key, claiming: name) == nil {
+                sites[name, default: empty(name)].add(row, key: key)
+            }
+        }
+        for record in inventory.sites.values {
+            for node in record.nodes { sites[record.name]?.expect(key: node.key, name: node.name) }
+        }
+        for member in members where !inventory.exists && rows[member.node] == nil {
+            sites[member.site, default: empty(member.site)].expect(key: "\(member.node)", name: member.name)
+        }
+        return sites
+    }
+}
+
+extension FleetTable {
+    private static let magic = Array("edgenode-fleet-v2\n".utf8)
+
+    package var encoded: [UInt8] {
+        var writer = WireWriter()
+        writer.write(Self.magic)
+        for entry in rows.values.flatMap(\.reports) {
+            writer.writeNumber(UInt64(clamping: entry.received))
+            writer.writeBlock(entry.signed.bytes)
+            writer.writeNumber(UInt64(clamping: entry.since))
+            writer.writeNumber(entry.isClone ? 1 : 0)
+        }
+        return writer.bytes
+    }
+
+    package init(parsing bytes: [UInt8]) throws(WireError) {
+        let isVersion1 = bytes.starts(with: "edgenode-fleet-v1\n".utf8)
+        guard isVersion1 || bytes.starts(with: Self.magic) else { throw .malformed("not a table of reports") }
+        var reader = WireReader(bytes.dropFirst(Self.magic.count))
+        while !reader.isAtEnd {
+            let received = Int64(try reader.readNumber(limit: 1 << 53))
+            let signed = try SignedReport(parsing: Array(try reader.readBlock(limit: 1 << 16)))
+            let since = isVersion1 ? 0 : Int64(try reader.readNumber(limit: 1 << 53))
+            var entry = ReceivedReport(signed: signed, received: received, since: since)
+            if !isVersion1 { entry.isClone = try reader.readNumber() & 1 != 0 }
+            set(FleetRow((rows[signed.node]?.reports ?? []) + [entry]), for: signed.node)
+        }
+    }
+}

@@ -1,0 +1,179 @@
+import Gossip
+
+/// Derives the status of one site from its inventory record and the reports of its nodes.
+struct SiteReports {
+    private struct Source {
+        let last: ReceivedReport
+        let node: FleetStatus.Node
+        /// Whether several machines report for this site with the node's key.
+        let isAmbiguous: Bool
+
+        var report: NodeReport { last.report }
+    }
+
+    private static let skewLimit = Duration.seconds(300)
+
+    private let name: String
+    private let record: SiteRecord?
+    private let inventory: SiteDirectory
+    private let now: Int64
+    /// By key.
+    private var sources: [String: Source] = [:]
+    /// The nodes that are expected to report, but never have.
+    private var silent: [FleetStatus.Node] = []
+
+    init(_ name: String, inventory: SiteDirectory, now: Int64) {
+        (self.name, record, self.inventory, self.now) = (name, inventory.sites[name], inventory, now)
+    }
+
+    /// Has no effect on a node that was added before.
+    mutating func expect(key: String, name: String) {
+        guard sources[key] == nil else { return }
+        silent.append(FleetStatus.Node(key: key, name: name, state: .unknown))
+    }
+
+    mutating func add(_ row: FleetRow, key: String) {
+        let reports = row.reports.filter { record != nil || $0.report.site.name == name }
+        guard let last = reports.last else { return }
+        let report = last.report
+        var node = FleetStatus.Node(
+            key: key, name: report.name, state: .ok, lastSeenSeconds: Int(max(0, now - last.received) / 1000),
+            health: report.health)
+        node.clockSkewSeconds = report.origin.map { Int($0.time - last.received / 1000) }
+        node.timeZone = report.origin?.timeZone
+        node.cloned = row.isCloned ? true : report.origin == nil ? nil : false
+        let warnings = [keyWarning(node, row), Self.clockWarning(node, report), timeZoneWarning(node)]
+            .compactMap { $0 }
+        node.warnings = warnings.isEmpty ? nil : warnings
+        if report.health.problem != nil || !warnings.isEmpty { node.state = .problem }
+        if last.isOffline(now: now) { node.state = .offline }
+        sources[key] = Source(
+            last: last, node: node, isAmbiguous: reports.dropLast().contains(where: \.isClone))
+    }
+
+    private func keyWarning(_ node: FleetStatus.Node, _ row: FleetRow) -> String? {
+        let remedy =
+            record == nil
+            ? "give the copy a key of its own (docs/reference/fleet.md)"
+            : "run edgenode join with a new token on the copy"
+        if row.isCloned {
+            return "node \(node.name) is cloned: several machines have used its key; \(remedy). "
+                + "If only one machine has the key now, run edgenode fleet forget \(node.key)"
+        }
+        let current = row.signed.report.site.name
+        guard record == nil, current != name else { return nil }
+        return
+            "the key of node \(node.name) now reports as \(current); if the machine was cloned, \(remedy). "
+            + "If the site was renamed, run edgenode fleet forget \(name)"
+    }
+
+    private static func clockWarning(_ node: FleetStatus.Node, _ report: NodeReport) -> String? {
+        // A regional parent can hold a report for one interval.
+        guard let skew = node.clockSkewSeconds,
+            .seconds(skew) > skewLimit || .seconds(-skew) > skewLimit + report.interval
+        else { return nil }
+        let minutes = (abs(skew) + 30) / 60
+        let amount = minutes < 120 ? "\(minutes) minutes" : "\((minutes + 30) / 60) hours"
+        return
+            "the clock of node \(node.name) is \(amount) \(skew > 0 ? "ahead of" : "behind") the head office's; "
+            + "run timedatectl set-ntp true on the machine that is wrong"
+    }
+
+    private func timeZoneWarning(_ node: FleetStatus.Node) -> String? {
+        guard let wanted = record?.timeZone, let actual = node.timeZone, wanted != actual else { return nil }
+        return "node \(node.name) uses the time zone \(actual); run timedatectl set-timezone \(wanted) on it"
+    }
+
+    func status(of rollouts: [Rollout]) -> FleetStatus.Site {
+        let sources = self.sources.values.sorted { $0.node.key < $1.node.key }
+        let online = sources.filter { $0.node.state != .offline }
+        // A node that is offline while others are not cannot hold up the site.
+        let counted = online.isEmpty ? sources : online
+        // Outside the inventory, any key can claim the site. Only one that reported alongside a node may stand in for it.
+        let onlineSince = online.map(\.last.since).min() ?? .min
+        let superseded = sources.filter {
+            record == nil && $0.node.state == .offline && onlineSince > $0.last.received
+        }
+        let nodes = sources.map(\.node) + silent
+        var site = FleetStatus.Site(
+            name: name,
+            labels: Set(record?.labels ?? (counted + superseded).flatMap(\.report.site.labels)).sorted(),
+            state: .ok, lastSeenSeconds: nodes.compactMap(\.lastSeenSeconds).min(),
+            nodes: nodes.sorted { ($0.name, $0.key) < ($1.name, $1.key) }, rollouts: [:])
+        site.enrolled = inventory.exists && inventory.failure == nil ? record != nil : nil
+        site.timeZone = record?.timeZone ?? counted.compactMap(\.node.timeZone).first
+        for rollout in rollouts {
+            var all = counted.filter { rollout.targets(record?.identity ?? $0.report.site) }.map {
+                progress(of: $0, with: rollout)
+            }
+            let (wan, plain) = (all.compactMap(\.wanBytes), all.compactMap(\.plainBytes))
+            if let absence, rollout.targets(record?.identity ?? SiteIdentity(name: name)) {
+                all.append(RolloutProgress(.pending, absence))
+            }
+            if !rollout.promoted, rollout.isCanary(SiteIdentity(name: name, labels: site.labels)),
+                let obstacle = canaryObstacle(rollout, superseded: superseded.first?.node)
+            {
+                all.append(RolloutProgress(.pending, obstacle))
+            }
+            var worst = all.min { ($0.state.rank, $0.percent ?? 0) < ($1.state.rank, $1.percent ?? 0) }
+            if online.isEmpty { worst?.secondsLeft = nil }
+            worst?.wanBytes = wan.isEmpty ? nil : wan.reduce(0, +)
+            worst?.plainBytes = plain.max()
+            let whole = WholeLayers.merging(all.flatMap { $0.wholeLayers ?? [] })
+            worst?.wholeLayers = whole.isEmpty ? nil : whole
+            site.rollouts[rollout.name] = worst
+        }
+        site.state =
+            if online.isEmpty { sources.isEmpty ? .unknown : .offline } else if !site.problems.isEmpty {
+                .problem
+            } else { silent.isEmpty && inventory.failure == nil ? .ok : .unknown }
+        return site
+    }
+
+    /// Why reports that the site needs to be complete are missing.
+    private var absence: String? {
+        if inventory.failure != nil {
+            return "the head office cannot read its inventory; see edgenode site list"
+        }
+        if let node = silent.first {
+            return "\(node.name) has never reported; start or upgrade it"
+                + (record == nil ? "" : ", or run edgenode site replace \(name) --node \(node.key)")
+        }
+        return sources.isEmpty ? "no node has joined; run edgenode join at the site" : nil
+    }
+
+    /// Why the site's reports must not release a revision to other sites.
+    private func canaryObstacle(_ rollout: Rollout, superseded: FleetStatus.Node?) -> String? {
+        if let superseded {
+            return "node \(superseded.name) is offline, and a new key cannot pass its canary; "
+                + "if the machine was replaced, run edgenode fleet forget \(superseded.key)"
+        }
+        guard record == nil, !inventory.sites.isEmpty,
+            sources.values.allSatisfy({ $0.last.since / 1000 > rollout.created })
+        else { return nil }
+        return
+            "a new site outside the inventory cannot pass a canary; adopt it, or run edgenode rollout promote"
+    }
+
+    private func progress(of source: Source, with rollout: Rollout) -> RolloutProgress {
+        let entry = source.report.rollouts[rollout.name]
+        // A node decides by its own settings whether it is a target or a canary.
+        let claimed = source.report.site
+        let missesCanary =
+            !rollout.promoted && rollout.isCanary(record?.identity ?? claimed) && !rollout.isCanary(claimed)
+        var progress = RolloutProgress(.pending)
+        if source.isAmbiguous {
+            progress.detail = "node \(source.node.name) is cloned; see edgenode fleet"
+        } else if let entry, entry.serial > rollout.serial {
+            progress = RolloutProgress(
+                .failed, "the node has a newer list of this name; create the rollout again")
+        } else if let entry, entry.serial >= rollout.id, entry.progress.state != .untargeted, !missesCanary {
+            return entry.progress
+        } else if missesCanary || !rollout.targets(claimed) {
+            progress.detail =
+                "fleet.site or fleet.labels on node \(source.node.name) differs from the inventory"
+        }
+        progress.activeRevision = entry?.progress.activeRevision
+        return progress
+    }
+}

@@ -1,0 +1,44 @@
+import FleetModel
+import Support
+
+/// The site inventory in a backup. Calls block.
+package struct InventoryBackup {
+    /// Relative to the data directory.
+    package static let path = "fleet/inventory.jsonl"
+
+    private let file: StateFile
+
+    package init(dataDirectory: String) { file = StateFile("\(dataDirectory)/\(Self.path)") }
+
+    /// Returns nil if the node has no inventory.
+    /// - Throws: if it is corrupt, so that it cannot displace the snapshots with an intact one.
+    func read() throws -> [UInt8]? {
+        guard let bytes = try file.read() else { return nil }
+        do { return try Inventory(parsing: bytes).encoded } catch {
+            throw CommandFailure(
+                .badData, "cannot read \(file.path): \(error); stop the node and run edgenode restore")
+        }
+    }
+
+    /// Merges the inventory in `files` into that of the data directory, and returns notes for the operator.
+    /// - Parameter obstacle: why nothing may be written, such as a running node.
+    package func restore(from files: [String: [UInt8]], obstacle: String?) throws -> [String] {
+        guard let saved = try files[Self.path].map({ try Inventory(parsing: $0) }) else { return [] }
+        let bytes = try file.read()
+        let current = bytes.flatMap { try? Inventory(parsing: $0) }
+        var merged = current ?? Inventory()
+        merged.merge(saved)
+        guard merged != current else { return [] }
+        if let obstacle { return ["the site inventory was not restored: \(obstacle)"] }
+        var notes = [
+            "restored the site inventory; repeat the edgenode site commands that followed the snapshot, especially "
+                + "removals, unless another head office node has them"
+        ]
+        if let bytes, current == nil {
+            try StateFile(file.path + ".corrupt").write(bytes)
+            notes.append("the unreadable inventory is in \(file.path).corrupt")
+        }
+        try file.write(merged.encoded)
+        return notes
+    }
+}

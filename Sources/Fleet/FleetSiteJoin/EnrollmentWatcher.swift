@@ -1,0 +1,74 @@
+import FleetModel
+import Gossip
+import Logging
+import NodeConfig
+import NodeEnvironment
+import Support
+
+/// Tells a running node when it has joined a site. A reload cannot change its key, listeners or cluster.
+package struct EnrollmentWatcher: Sendable {
+    /// Why the node has not joined with the site token in `cluster.join_token_file`.
+    package let problem = Watched<String?>(nil)
+    private let started: NodeConfiguration
+    private let logger: Logger
+
+    /// - Parameter started: the configuration with which the node started.
+    package init(_ started: NodeConfiguration, logger: Logger) {
+        (self.started, self.logger) = (started, logger)
+    }
+
+    /// Waits for a new enrollment, and returns the configuration to restart with, or nil if the task is cancelled.
+    package func next(reading: @escaping @Sendable () throws -> NodeConfiguration) async -> NodeConfiguration?
+    {
+        async let _: Void = joinWithTokenFile(reading)
+        var next: NodeConfiguration?
+        await PeriodicTask.run(after: .seconds(1)) {
+            do {
+                next = try await StateFile.onThread { isEnrolledAnew ? try reading() : nil }
+                if next?.enrollmentFailure != nil { next = nil }
+            } catch {
+                logger.error("the node has joined a site, but its configuration is invalid: \(error)")
+                return .seconds(30)
+            }
+            return next == nil ? .seconds(2) : nil
+        }
+        return next
+    }
+
+    /// Blocks.
+    private var isEnrolledAnew: Bool {
+        let data = DataDirectory(started.node.dataDirectory)
+        guard let saved = try? SiteEnrollment.read(in: data.path),
+            saved.login != started.enrollment?.login || saved.profile.secret != started.siteProfile?.secret
+        else { return false }
+        return (try? IdentityFiles(data).loadKey())?.id.description == saved.key
+    }
+
+    /// Retries until the node has joined with the site token in `cluster.join_token_file`.
+    private func joinWithTokenFile(_ reading: @escaping @Sendable () throws -> NodeConfiguration) async {
+        guard let file = started.cluster.joinTokenFile, started.enrollment == nil else { return }
+        var backoff = Backoff(initial: .seconds(1), maximum: .seconds(60))
+        await PeriodicTask.run {
+            // `ClusterRuntime` reports a missing or unreadable file, and handles cluster tokens.
+            let text = try? await StateFile.onThread {
+                try NodeSecrets.token(in: file, key: "cluster.join_token_file")
+            }
+            guard let text, text.hasPrefix(SiteToken.prefix) else {
+                problem.update { $0 = nil }
+                return .seconds(2)
+            }
+            do {
+                let enroller = try await StateFile.onThread {
+                    try SiteEnroller(try SiteToken(parsing: text), site: nil, configuration: try reading())
+                }
+                _ = try await enroller.enroll()
+                return nil
+            } catch {
+                let failure = "failed to join the site; retrying: \(error)"
+                if failure != problem.value, !Task.isCancelled { logger.error("\(failure)") }
+                problem.update { $0 = failure }
+                return backoff.next()
+            }
+        }
+    }
+}

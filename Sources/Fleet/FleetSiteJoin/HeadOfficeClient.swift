@@ -1,0 +1,202 @@
+import AsyncHTTPClient
+import Certificates
+import FleetModel
+import Glibc
+import Logging
+import NIOCore
+import NIOPosix
+import NIOSSL
+import NodeConfig
+import NodeEnvironment
+import Support
+import Upstream
+
+/// Sends a node's enrollment requests to the head office, with the node's proxies and CAs.
+package struct HeadOfficeClient: Sendable {
+    /// The head office has denied the request, so a retry does not help.
+    package struct Refusal: Error, CustomStringConvertible {
+        package let description: String
+    }
+
+    private static let sizeLimit = 1 << 20
+    private static let timeout = Duration.seconds(30)
+
+    let configuration: NodeConfiguration
+    private var settings: HTTPUpstreamClient.Configuration
+    private let directory: String
+
+    /// Blocks.
+    package init(_ configuration: NodeConfiguration) throws {
+        self.configuration = configuration
+        directory = SiteEnrollment.Files(dataDirectory: configuration.node.dataDirectory).directory
+        settings = HTTPUpstreamClient.Configuration(
+            redirects: RedirectPolicy(configured: [], redirectHosts: [], onlyRedirectHosts: true))
+        settings.proxies = try NodeSecrets.proxies(configuration.upstream)
+        settings.certificateAuthorities = configuration.upstreamAuthorities
+        settings.connectTimeout = max(configuration.upstream.connectTimeout, .seconds(10))
+    }
+
+    /// Runs `body` with a client that trusts only the system's CAs and `authority`, or with this one if that is nil.
+    func trusting<Value>(_ authority: String?, _ body: (HeadOfficeClient) async throws -> Value) async throws
+        -> Value
+    {
+        guard let authority else { return try await body(self) }
+        let file = StateFile("\(directory)/pending-\(getpid()).crt")
+        try await file.save(Array(authority.utf8))
+        defer { unlink(file.path) }
+        var client = self
+        client.settings.certificateAuthorities = [file.path]
+        return try await body(client)
+    }
+
+    /// Returns the head office's CA. The download is authenticated by the fingerprint alone, and sends no secret.
+    func authority(of base: UpstreamURL, fingerprint: Digest) async throws -> Certificate {
+        func find(in bytes: [UInt8]) -> Certificate? {
+            Certificate.all(pem: String(decoding: bytes, as: UTF8.self)).first {
+                $0.fingerprint == fingerprint
+            }
+        }
+        for file in settings.certificateAuthorities {
+            if let known = find(in: try await StateFile(file).load() ?? []) { return known }
+        }
+        guard let found = find(in: try await downloadAuthority(from: base)) else {
+            throw CommandFailure(
+                .badData,
+                "\(base.origin) does not have the CA that the token names, so the token was not sent; check that the "
+                    + "name resolves to the head office, or create a new token there if its CA has changed")
+        }
+        return found
+    }
+
+    /// Returns another certificate for the key of the known CA, as `edgenode tls init` creates to permit more names.
+    /// The result is not authenticated until a connection has been verified with it.
+    func reissuedAuthority(for enrollment: SiteEnrollment) async throws -> Certificate? {
+        guard let known = Certificate.all(pem: enrollment.authority ?? "").first else { return nil }
+        for parent in enrollment.parents {
+            guard let bytes = try? await downloadAuthority(from: try UpstreamURL(parsing: parent)),
+                let found = Certificate.all(pem: String(decoding: bytes, as: UTF8.self)).first
+            else { continue }
+            if found.der != known.der, try found.publicKey.der == known.publicKey.der { return found }
+        }
+        return nil
+    }
+
+    /// Does not verify the server.
+    private func downloadAuthority(from base: UpstreamURL) async throws -> [UInt8] {
+        let url = base.appending("client-config/ca.crt")
+        var tls = TLSConfiguration.makeClientConfiguration()
+        tls.certificateVerification = .none
+        var configuration = HTTPClient.Configuration.base(
+            tls: tls,
+            timeout: .init(connect: TimeAmount(settings.connectTimeout), read: TimeAmount(Self.timeout)))
+        if let proxy = settings.proxies.first(where: { $0.serves(url.origin) }) {
+            guard proxy.origin.scheme == .http else {
+                throw CommandFailure(
+                    .configuration,
+                    "cannot download the head office's CA through an https:// proxy; copy tls/ca.crt from its data "
+                        + "directory, and add the copy to upstream.ca_files")
+            }
+            var login: HTTPClient.Authorization?
+            if case .basic(let user, let password) = proxy.credential {
+                login = .basic(username: user, password: password)
+            }
+            configuration.proxy = .server(
+                host: proxy.origin.host, port: proxy.origin.port, authorization: login)
+        }
+        let client = HTTPClient(eventLoopGroupProvider: .singleton, configuration: configuration)
+        defer { client.shutdown { _ in } }
+        do {
+            let response = try await client.execute(
+                HTTPClientRequest(url: "\(url)"), timeout: TimeAmount(Self.timeout))
+            guard response.status.code < 500 else { throw CommandFailure(.unavailable, "\(response.status)") }
+            return Array(try await response.body.collect(upTo: Self.sizeLimit).readableBytesView)
+        } catch {
+            throw Self.unreachable(url, "\(error)")
+        }
+    }
+
+    func join(_ request: JoinRequest, at base: UpstreamURL) async throws -> SiteProfile {
+        let post = UpstreamWriteRequest(
+            .post, contentType: "application/json", body: .bytes(try JSONCoding.encode(request)))
+        return try await send(.change(post), to: base.appending(JoinRequest.path), .none)
+    }
+
+    /// Returns the node's current profile from the first head office node that has it.
+    package func profile(for enrollment: SiteEnrollment) async throws -> SiteProfile {
+        try await profile(from: enrollment.parents, login: enrollment.login).profile
+    }
+
+    /// Returns the enrollment with the current profile and certificate. If none of that profile's URLs works, the node keeps the one
+    /// that does, because it could otherwise never receive a correction.
+    func refreshing(_ enrollment: SiteEnrollment, extending: Bool = false) async throws -> SiteEnrollment {
+        let (current, parent) = try await profile(from: enrollment.parents, login: enrollment.login)
+        var next = enrollment
+        next.profile = current
+        if current.parents != enrollment.profile.parents {
+            var isReachable = current.parents.contains(parent)
+            if !isReachable {
+                isReachable = (try? await profile(from: current.parents, login: next.login)) != nil
+            }
+            next.url = isReachable ? nil : parent
+        }
+        guard current.ca == nil else { return try await certifying(next, at: parent, extending: extending) }
+        // A head office node of release 0.4.0, or one restored from an old backup, must not cut the clients off.
+        (next.profile.ca, next.profile.certificateVersion) = (
+            enrollment.profile.ca, enrollment.profile.certificateVersion
+        )
+        return next
+    }
+
+    private func profile(from parents: [String], login: String) async throws -> (
+        profile: SiteProfile, parent: String
+    ) {
+        var failure: any Error = CancellationError()
+        for parent in parents {
+            do {
+                let url = try UpstreamURL(parsing: parent).appending(SiteProfile.path)
+                return (try await send(.get, to: url, .explicit(.bearer(token: login))), parent)
+            } catch {
+                if !(failure is Refusal) { failure = error }
+            }
+        }
+        throw failure
+    }
+
+    func send<Reply: Decodable>(
+        _ method: UpstreamRequest.Method, to url: UpstreamURL, _ authorization: UpstreamRequest.Authorization
+    ) async throws -> Reply {
+        guard url.origin.scheme == .https || url.origin.isLoopback else {
+            throw CommandFailure(
+                .badData, "\(url.origin) does not use TLS; run edgenode tls init at the head office")
+        }
+        let client = try await StateFile.onThread {
+            try HTTPUpstreamClient(
+                settings, group: MultiThreadedEventLoopGroup.singleton,
+                logger: Logger(label: "site") { _ in SwiftLogNoOpLogHandler() })
+        }
+        defer { Task { try? await client.shutdown() } }
+        var request = UpstreamRequest(
+            url, limit: Int64(Self.sizeLimit), method: method, authorization: authorization)
+        request.timeout = Self.timeout
+        do {
+            return try JSONCoding.decode(Reply.self, from: try await client.get(request).body.whole())
+        } catch UpstreamFailure.refused(let response) {
+            let reason = TerminalText.line(response.words)
+            guard response.status < 500, response.status != 429 else {
+                throw CommandFailure(.unavailable, "the head office \(url.origin) is unavailable: \(reason)")
+            }
+            throw Refusal(description: reason)
+        } catch is DecodingError {
+            throw CommandFailure(.badData, "the response of \(url.origin) is not that of a head office")
+        } catch {
+            throw Self.unreachable(url, "\(error)")
+        }
+    }
+
+    private static func unreachable(_ url: UpstreamURL, _ reason: String) -> CommandFailure {
+        CommandFailure(
+            .unavailable,
+            "cannot reach the head office \(url.origin): \(reason); check DNS, the firewall and upstream.proxy"
+        )
+    }
+}

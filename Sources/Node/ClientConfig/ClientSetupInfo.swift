@@ -1,0 +1,160 @@
+import FleetModel
+import FoundationEssentials
+import Logging
+import NIOPosix
+import NodeConfig
+import NodeEnvironment
+import OCI
+import Routing
+import Support
+import Upstream
+
+/// The information that clients need about a node besides its address. The node serves it to machines that do
+/// not have its configuration.
+package struct ClientSetupInfo: Codable, Sendable, Equatable {
+    /// A registry name under which images are pulled, and the server that clients fall back to if the node
+    /// fails.
+    package struct Registry: Codable, Sendable, Equatable {
+        package var name: String
+        package var server: String
+    }
+
+    package struct SumDB: Codable, Sendable, Equatable {
+        package var name: String
+        /// The verifier key.
+        package var key: String
+    }
+
+    /// The facts about an enrolled site.
+    package struct Site: Codable, Sendable, Equatable {
+        /// The addresses of the site's other nodes.
+        package var peers: [String]
+        /// The registry names that the nodes' certificates cover.
+        package var registryHosts: [String]
+        /// The ports on which the node serves clients.
+        package var ports: [Int]
+    }
+
+    package var registries: [Registry]
+    /// The registry for image names that do not specify one.
+    package var defaultRegistry: String?
+    /// Patterns of modules that no public checksum database knows.
+    package var privateModules: [String]
+    package var sumDatabases: [SumDB]
+    /// True if the node or a parent hosts images.
+    package var hostsImages: Bool?
+    /// The built-in CA that has issued the node's certificate, as PEM.
+    package var authority: String?
+    package var site: Site?
+
+    /// Returns a node's URL, followed by those of the site's other nodes, which are assumed to use the same port.
+    package func nodes(startingWith url: String) -> [String] {
+        guard let site, let first = try? UpstreamURL(parsing: url).origin else { return [url] }
+        return [url]
+            + site.peers.filter { $0 != first.host }.map {
+                "\(UpstreamOrigin(scheme: first.scheme, host: $0, port: first.port))"
+            }
+    }
+}
+
+extension NodeConfiguration {
+    /// The complete, unfiltered setup information.
+    package var clientFacts: ClientSetupInfo {
+        var facts = clientFacts { _ in true }
+        (facts.authority, facts.site) = (builtInAuthority, clientSite)
+        return facts
+    }
+
+    /// Nil unless the node is enrolled.
+    var clientSite: ClientSetupInfo.Site? {
+        guard let siteProfile else { return nil }
+        let own = Set(ownHosts.map(\.description))
+        let addresses = siteProfile.site.nodes.compactMap(\.address).compactMap {
+            try? UpstreamURL(parsing: "https://\($0)").origin.host
+        }
+        // Few clients accept an IPv6 address.
+        return ClientSetupInfo.Site(
+            peers: Set(addresses).subtracting(own).filter { !$0.contains(":") }.sorted(),
+            registryHosts: siteProfile.registryHosts, ports: node.listen.map { Int($0.port) })
+    }
+
+    /// The CA of the node's certificate as PEM, unless that is the operator's own. Blocks.
+    var builtInAuthority: String? { tls == nil ? tlsDirectory.authority?.pem : nil }
+
+    /// - Parameter isTold: returns whether the caller may see a part.
+    package func clientFacts(where isTold: (ClientSetupProvider.Part) -> Bool) -> ClientSetupInfo {
+        let upstreams = registry.entries.map(\.upstream).filter { isTold(.registry($0)) }
+        return ClientSetupInfo(
+            registries: upstreams.flatMap { Self.registries(of: $0) } + parentRegistries(where: isTold),
+            defaultRegistry: defaultRegistry.flatMap { host in
+                upstreams.contains { $0.host == host || $0.aliases.contains(host) } ? host.text : nil
+            },
+            privateModules: privateModules.patterns.filter { isTold(.privateModules($0)) }.map(\.text),
+            sumDatabases: sumdbs.filter { isTold(.sumDatabase($0)) }.map {
+                .init(name: $0.name, key: $0.key)
+            },
+            hostsImages: registry.hosted.isEmpty && upstream.parents.isEmpty ? nil : true
+        )
+    }
+
+    /// Returns the DNS names of the parents' hosted registries.
+    private func parentRegistries(where isTold: (ClientSetupProvider.Part) -> Bool) -> [ClientSetupInfo
+        .Registry]
+    {
+        let hosted = inherited.registries.filter { $0.isHosted && isTold(.hostedRegistry($0.host)) }.map(
+            \.host)
+        let listed = Set(registry.entries.flatMap { [$0.upstream.host] + $0.upstream.aliases })
+        var names = hosted.filter { !$0.isShort }
+        // These names are in the parent's certificate, so they are no secret.
+        names += inherited.hosts.filter { !hosted.contains($0) }
+        return names.filter { !listed.contains($0) }.flatMap {
+            Self.registries(of: RegistryUpstream(host: $0, endpoints: upstream.parents))
+        }
+    }
+
+    /// Returns one entry for each name that clients use for the registry. Clients already know Docker Hub's
+    /// aliases.
+    private static func registries(of upstream: RegistryUpstream) -> [ClientSetupInfo.Registry] {
+        let names = [upstream.host] + (upstream.host == .dockerHub ? [] : upstream.aliases)
+        return names.map { .init(name: $0.text, server: "\(server(of: $0, upstream))") }
+    }
+
+    private static func server(of name: RegistryHost, _ upstream: RegistryUpstream) -> UpstreamOrigin {
+        if name == .dockerHub { return UpstreamOrigin(scheme: .https, host: "registry-1.docker.io") }
+        let own = upstream.endpoints.map(\.origin).first { $0.scheme == .http && $0.authority == name.text }
+        return own ?? name.standardURL.origin
+    }
+}
+
+extension ClientSetupInfo {
+    /// The path at which a node serves this information.
+    package static let path = "/client-config"
+
+    /// Fetches the information from a node, with the credentials in `~/.netrc`, which go also uses.
+    /// - Parameter caFile: a PEM file with CAs to trust in addition to the system's.
+    /// - Throws: the error of the request or of decoding the response.
+    package static func fetch(from node: UpstreamOrigin, caFile: String?) async throws -> ClientSetupInfo {
+        var configuration = HTTPUpstreamClient.Configuration(redirects: RedirectPolicy(configured: [node]))
+        configuration.firstByteTimeout = .seconds(10)
+        configuration.certificateAuthorities = [caFile].compactMap(\.self)
+        let environment = ProcessInfo.processInfo.environment
+        let netrc = environment["NETRC"] ?? environment["HOME"].map { $0 + "/.netrc" }
+        if let text = try? netrc.map({ try TextFile($0).text }), let logins = try? Netrc(parsing: text) {
+            configuration.credentials.netrc = logins
+        }
+        let client = try HTTPUpstreamClient(
+            configuration, group: MultiThreadedEventLoopGroup.singleton,
+            logger: Logger(label: "client") { _ in SwiftLogNoOpLogHandler() })
+        do {
+            let answer = try await client.get(
+                UpstreamRequest(node.url.appending(path), limit: 1 << 20, accept: ["application/json"]))
+            let metadata = try JSONDecoder().decode(
+                ClientSetupInfo.self, from: Data(try await answer.body.whole()))
+            try await client.shutdown()
+            return metadata
+        } catch {
+            try? await client.shutdown()
+            throw error
+        }
+    }
+}

@@ -1,0 +1,221 @@
+import FeatureSettings
+import FleetModel
+import FoundationEssentials
+import Glibc
+import Gossip
+import Logging
+import NodeConfig
+import NodeEnvironment
+import Support
+import Workloads
+
+/// Forms a cluster from the pods that can read a Kubernetes Secret (docs/reference/cluster.md).
+package struct KubernetesMembership: Sendable {
+    /// A membership that the node takes at its next start, because a running node cannot change its cluster.
+    package struct Change: Sendable {
+        fileprivate let token: ClusterToken
+        fileprivate var keys: SharedClusterKeys?
+    }
+
+    /// The state of this node's files.
+    private struct Local: Sendable {
+        /// Nil unless the node can take part in a cluster with it.
+        var membership: ClusterMembership?
+        var keys: SharedClusterKeys?
+        var token: ClusterToken?
+        /// The cluster that an operator chose, which the node never leaves by itself.
+        var manualRoot: NodeID?
+    }
+
+    /// The failure that needs the operator's attention, if any.
+    package let problem = Watched<String?>(nil)
+    private let failedToJoin = Watched(false)
+    private let name: String
+    private let configuration: NodeConfiguration
+    private let key: NodeKey
+    private let logger: Logger
+
+    private var files: ClusterDirectory { ClusterDirectory(DataDirectory(configuration.node.dataDirectory)) }
+    private var enrollment: ClusterEnrollment { ClusterEnrollment(folder: files, key: key) }
+    private var settings: ClusterSettings { configuration.cluster }
+    /// A member list, such as that of a site, takes precedence over the Secret.
+    private var usesSecret: Bool { settings.members.isEmpty && configuration.enrollmentFailure == nil }
+
+    /// Returns nil unless `cluster.kubernetes_secret` is set.
+    package init?(_ configuration: NodeConfiguration, key: NodeKey, logger: Logger) {
+        guard let name = configuration.cluster.kubernetesSecret else { return nil }
+        (self.name, self.configuration, self.key, self.logger) = (name, configuration, key, logger)
+    }
+
+    /// Joins before the cluster services start. A node that is already a member does not wait for the API.
+    package func prepare(applying pending: Change?) async {
+        var change = pending
+        if change == nil, usesSecret, !files.isJoined { change = await poll(nil, timeout: .seconds(3)) }
+        do {
+            try await StateFile.onThread { [change] in
+                if !settings.members.isEmpty {
+                    try files.removeIfGenerated()
+                } else if let change {
+                    try apply(change)
+                }
+            }
+        } catch {
+            failedToJoin.update { $0 = true }
+            report("failed to join the cluster: \(error)")
+        }
+    }
+
+    /// Keeps the Secret, the certificate and the seeds current.
+    /// - Returns: the change for which the node must restart, or nil if the task is cancelled.
+    package func run(_ runtime: ClusterRuntime?) async -> Change? {
+        var change: Change?
+        var backoff = Backoff(initial: .seconds(1), maximum: .seconds(10))
+        await PeriodicTask.run(after: failedToJoin.value ? .seconds(300) : nil) {
+            change = await poll(runtime, timeout: .seconds(10))
+            // Every pod lists all pods, so a larger cluster polls less often.
+            return change == nil
+                ? backoff.next() + .milliseconds(200) * (runtime?.pods.value.current.count ?? 0) : nil
+        }
+        return change
+    }
+
+    private func poll(_ runtime: ClusterRuntime?, timeout: Duration) async -> Change? {
+        do {
+            let local = try await StateFile.onThread { try readLocal() }
+            let change = try await KubernetesClient.with(settings.kubernetes, timeout: timeout) { client in
+                let secret = try await ClusterSecretObject(name, client: client)
+                try await runtime?.setPods(try await secret.podAddresses())
+                guard usesSecret else { return Change?.none }
+                do {
+                    return try await reconcile(local, with: secret, runtime)
+                } catch let error as KubernetesClient.StatusError where error.code == 409 {
+                    return try await reconcile(
+                        local, with: ClusterSecretObject(name, client: client), runtime)
+                }
+            }
+            problem.update { $0 = nil }
+            return change
+        } catch let failure as CommandFailure {
+            report(failure.message)
+        } catch let error as KubernetesClient.StatusError where [403, 404].contains(error.code) {
+            report(
+                "cannot use the Secret \(name): \(error); create it without data, and allow the service account to "
+                    + "get and patch it and to list pods")
+        } catch {
+            let text = "cannot read the Secret \(name) from \(settings.kubernetes.server): \(error); retrying"
+            // A member does not need the API.
+            if runtime == nil { report(text) } else { logger.debug("\(text)") }
+        }
+        return nil
+    }
+
+    private func report(_ text: String) {
+        guard text != problem.value, !Task.isCancelled else { return }
+        logger.warning("\(text)")
+        problem.update { $0 = text }
+    }
+
+    /// Blocks.
+    private func readLocal() throws -> Local {
+        var local = Local()
+        guard usesSecret else { return local }
+        if let saved = try? ClusterMembership.read(files.membership) {
+            local.keys = try? SharedClusterKeys(files, saved)
+            if !files.isGenerated { local.manualRoot = saved.root }
+            if saved.certificate.node == key.id, (try? files.readKeyring(root: saved.root)) != nil {
+                local.membership = saved
+            }
+        } else if !files.isGenerated, files.isJoined || access(files.rootKey, F_OK) == 0 {
+            throw CommandFailure(
+                .badData,
+                "cannot read \(files.membership); restore it, or move \(files.path) away to join the other pods"
+            )
+        }
+        if let file = settings.joinTokenFile, access(file, F_OK) == 0 {
+            do throws(CommandFailure) {
+                let text = try NodeSecrets.token(in: file, key: "cluster.join_token_file")
+                if !text.hasPrefix(SiteToken.prefix) { local.token = try ClusterToken(parsing: text) }
+            } catch {
+                throw CommandFailure(.configuration, "cannot use the join token \(file): \(error)")
+            }
+        }
+        return local
+    }
+
+    private func reconcile(_ local: Local, with secret: ClusterSecretObject, _ runtime: ClusterRuntime?)
+        async throws -> Change?
+    {
+        var shared = try secret.keys()
+        var root = local.manualRoot ?? local.token?.root ?? shared?.root ?? local.keys?.root
+        if let update = root == nil ? try SharedClusterKeys.generate() : newerKeys(local, root, than: shared)
+        {
+            try await secret.write(update)
+            logger.notice("saved the cluster's keys in the Secret \(name)")
+            (shared, root) = (update, update.root)
+        }
+        guard let keys = shared, keys.root == root else { return try joinWithToken(local, root, shared) }
+        guard let membership = local.membership, membership.root == root else {
+            return Change(token: try keys.token(for: enrollment), keys: keys)
+        }
+        try await StateFile.onThread { try keys.installRootKey(in: files) }
+        guard let gossip = runtime?.gossip, let certificate = gossip.certifiedRecord.certificate,
+            keys.keyring.generation >= gossip.credentials.keyring.value.generation
+        else { return nil }
+        // A rotation excludes a node that certified itself just before the new keys reached the Secret.
+        if keys.isGenerated, !gossip.refusedBy.isEmpty,
+            (try? certificate.verify(root: keys.rootKey.id, cluster: certificate.cluster)) == nil
+        {
+            return Change(token: try keys.token(for: enrollment), keys: keys)
+        }
+        if certificate.expires.timeIntervalSince(enrollment.now()) < ClusterEnrollment.certificateLife / 2 {
+            _ = await gossip.applyCertificate(
+                try enrollment.renew(certificate, roles: certificate.roles, root: keys.rootKey))
+        }
+        return nil
+    }
+
+    /// Returns this node's keys if the Secret should have them.
+    private func newerKeys(_ local: Local, _ root: NodeID?, than shared: SharedClusterKeys?)
+        -> SharedClusterKeys?
+    {
+        guard let own = local.keys, own.root == root else { return nil }
+        guard let shared else { return own }
+        if shared.root == own.root { return own.keyring.generation > shared.keyring.generation ? own : nil }
+        return shared.isGenerated && local.token?.root == own.root ? own : nil
+    }
+
+    /// Handles a cluster whose root key is not in the Secret.
+    private func joinWithToken(_ local: Local, _ root: NodeID?, _ shared: SharedClusterKeys?) throws
+        -> Change?
+    {
+        guard let token = local.token, token.root == root else {
+            if shared == nil { return nil }
+            throw CommandFailure(
+                .configuration,
+                "this node is in another cluster than the one in the Secret \(name); to move this node, remove "
+                    + "\(files.path), or to move the others, give them a reusable join token of this node's cluster"
+            )
+        }
+        guard local.membership?.root != root else { return nil }
+        guard enrollment.now() <= token.invitation.deadline else {
+            throw CommandFailure(
+                .noPermission,
+                "the join token has expired; replace it with one from `edgenode cluster invite --reusable`, or "
+                    + "delete it to let the pods form their own cluster")
+        }
+        return Change(token: token)
+    }
+
+    /// Blocks.
+    private func apply(_ change: Change) throws {
+        if (try? ClusterMembership.read(files.membership))?.root != change.token.root {
+            try files.removeIfGenerated()
+            // A running node saves its gossip state again after the operator has removed the directory.
+            unlink(files.state)
+        }
+        try files.create()
+        try change.keys?.installRootKey(in: files)
+        try enrollment.accept(change.token)
+        logger.notice("joined the cluster", metadata: ["cluster": "\(ClusterID(root: change.token.root))"])
+    }
+}

@@ -1,0 +1,384 @@
+import Bandwidth
+import ChunkStore
+import FleetModel
+import Glibc
+import Gossip
+import HTTPFront
+import Logging
+import NIOPosix
+import NodeConfig
+import NodeEnvironment
+import NodeLogging
+import PeerExchange
+import PullThrough
+import Routing
+import Support
+
+/// This node's cluster services: gossip, connections to peers, and the server for peers. It starts in two
+/// steps, `bind` and `serve`, because the content that it serves comes from components that depend on it.
+package final class ClusterRuntime: Sendable {
+    package let files: ClusterDirectory
+    package let gossip: GossipService
+    package let network: PeerNetwork
+    package let connectivityProbes: PeerProber
+    package let rotation: RotationService
+    /// Whether the node knew any peer addresses at startup.
+    let hasSeeds: Bool
+    /// Empty outside Kubernetes.
+    let pods: Watched<PodAddresses>
+    private let connections: PeerConnections
+    private let pieceLists: PieceListStore
+    private let identity: SessionIdentity
+    private let limits: SessionLimits
+    private let revocations: RevocationAge
+    private let settings: ClusterSettings
+    private let host: String
+    private let addresses: ClusterAddresses
+    private let logger: Logger
+    private let credentials: ClusterCredentials
+    private let running: Running
+
+    /// The state that `serve` starts.
+    private actor Running {
+        var server: PeerServer?
+        /// Observes the store for as long as it is retained.
+        private var inventory: PeerInventory?
+        private var tasks: [Task<Void, Never>] = []
+
+        func begin(
+            _ server: PeerServer, _ inventory: PeerInventory, _ follow: @escaping @Sendable () async -> Void
+        ) {
+            (self.server, self.inventory) = (server, inventory)
+            tasks = [Task { await inventory.run() }, Task { await follow() }]
+        }
+
+        func end() async {
+            for task in tasks { task.cancel() }
+            inventory = nil
+            await server?.stop()
+        }
+    }
+
+    private init(
+        gossip: GossipService, network: PeerNetwork, connections: PeerConnections, pieceLists: PieceListStore,
+        identity: SessionIdentity, limits: SessionLimits, revocations: RevocationAge,
+        settings: ClusterSettings, host: String, addresses: ClusterAddresses,
+        credentials: ClusterCredentials, files: ClusterDirectory, logger: Logger
+    ) {
+        self.files = files
+        (self.gossip, self.network, self.connections, self.pieceLists) = (
+            gossip, network, connections, pieceLists
+        )
+        (self.identity, self.limits, self.settings, self.host) = (identity, limits, settings, host)
+        (self.credentials, self.revocations, self.logger) = (credentials, revocations, logger)
+        (self.addresses, hasSeeds) = (addresses, !addresses.known.isEmpty)
+        pods = Watched(
+            settings.kubernetesSecret.flatMap { _ in PodAddresses.read(from: files) } ?? PodAddresses())
+        running = Running()
+        rotation = RotationService(
+            gossip: gossip, network: network, connections: connections, files: files, logger: logger)
+        connectivityProbes = PeerProber(gossip: gossip, connections: connections)
+    }
+
+    /// The salt of the names that members announce.
+    var nameSalt: UInt32 { HashedNames.salt(of: credentials.cluster) }
+
+    /// Binds the UDP socket. Returns nil if this node is not in a cluster.
+    /// - Throws: `CommandFailure` with the problem and the remedy, or `ClusterStartupError` if the node
+    ///   should run without the cluster.
+    package static func bind(
+        _ configuration: NodeConfiguration, folder: DataDirectory, key: NodeKey, bandwidth: BandwidthLimiter,
+        output: LogOutput, version: String
+    ) async throws -> ClusterRuntime? {
+        let settings = configuration.cluster
+        let files = ClusterDirectory(folder)
+        if let token = settings.joinTokenFile, !files.isJoined, settings.members.isEmpty {
+            try join(token, files, key: key, logger: output.logger("cluster"))
+        }
+        guard files.isJoined || !settings.members.isEmpty else { return nil }
+        if configuration.isInSiteCluster, configuration.enrollment?.key != "\(key.id)" {
+            throw ClusterStartupError(
+                "\(folder.key) is not the key that joined the site; run edgenode join again")
+        }
+        if configuration.isInSiteCluster {
+            // The file is recreated at startup, unless the disk is full or read-only.
+            do { _ = try ClusterDirectory.readSecret(settings.secretFile ?? "") } catch {
+                throw ClusterStartupError("\(error.message); restart the node once its disk is writable")
+            }
+        }
+        let (credentials, seeds) = try credentials(settings, files, key: key)
+        let revocations: RevocationList?
+        do { revocations = try files.readRevocations() } catch { throw ClusterStartupError(error.message) }
+        let logger = output.logger("cluster")
+        do { try files.create() } catch {
+            // Members that are listed in the configuration need nothing from this directory.
+            logger.error(
+                "failed to create the cluster directory; cluster membership (gossip) state is not saved",
+                metadata: ["reason": "\(error)"])
+        }
+        let host = settings.host
+        let addresses = ClusterAddresses(settings, seeds: seeds)
+        var own = addresses.own()
+        if own.isEmpty { own = addresses.none }
+        var gossipSettings = GossipConfiguration(
+            endpoints: own, seeds: addresses.known, zoneOrder: settings.zoneOrder,
+            name: configuration.node.shownName ?? "", isParent: settings.isParent,
+            software: "edgenode \(version)")
+        let announcement = configuration.announcement(
+            salt: HashedNames.salt(of: credentials.cluster), byteLimit: MemberRecord.namesByteLimit)
+        gossipSettings.announce(names: announcement.bytes)
+        let group = MultiThreadedEventLoopGroup.singleton
+        let gossip: GossipService
+        do {
+            gossip = try await GossipService.bind(
+                gossipSettings, credentials: credentials,
+                trust: credentials.trust(strictExpiry: settings.strictExpiry),
+                host: host, port: settings.listen.port, stateFile: files.state, group: group, logger: logger)
+        } catch {
+            throw CommandFailure(
+                .unavailable,
+                "cluster.listen: cannot listen on UDP \(settings.listen): \(HTTPServerError.cause(error))")
+        }
+        if let revocations { gossip.applyRevocations(revocations) }
+        var limits = SessionLimits()
+        limits.uploadRate = settings.uploadRate
+        limits.streamsAtOnce = settings.uploadStreams
+        let counters = ExchangeCounters()
+        var identity = SessionIdentity(
+            credentials: credentials, certifiedRecord: { gossip.certifiedRecord },
+            admit: { await gossip.admit($0) })
+        identity.rotate = { step in gossip.changeKeyring { (try? $0.append(steps: step)) != nil } }
+        let connections = PeerConnections(
+            identity: identity, limits: limits, counters: counters, group: group, logger: logger
+        ) { node in gossip.members.first { $0.node == node && $0.state != .left }?.endpoint }
+        // Disconnect a node as soon as it is no longer a member.
+        gossip.observe { event in
+            switch event {
+            // New roles may change what the peer is allowed to access.
+            case .refused(let node, _), .roles(let node, _): connections.drop(node)
+            case .certified(let certificate): keep(certificate, in: files, logger)
+            case .died(let node): connections.retire(node)
+            // Gossip may not know every connected node, so drop all. Remaining members reconnect.
+            case .revoked: connections.dropAll()
+            default: break
+            }
+        }
+        let pieceLists = PieceListStore(credentials: credentials)
+        let oldest = settings.revocationMaxAge
+        let age = RevocationAge(
+            limit: oldest > .zero ? oldest : nil, age: { gossip.revocationAge }, logger: logger)
+        let caller = ThrottledPeerCaller(connections, bandwidth: bandwidth) { node in
+            gossip.members.first { $0.node == node }?.zone == credentials.zone
+        }
+        let network = PeerNetwork(
+            gossip: gossip, caller: caller, pieceLists: pieceLists, counters: counters, revocations: age,
+            logger: logger)
+        logger.notice(
+            "cluster mode enabled",
+            metadata: [
+                "cluster": "\(credentials.cluster)", "zone": "\(credentials.zone)",
+                "roles": "\(credentials.roles)",
+                "address": "\(own[0])",
+            ])
+        return ClusterRuntime(
+            gossip: gossip, network: network, connections: connections, pieceLists: pieceLists,
+            identity: identity,
+            limits: limits, revocations: age, settings: settings, host: host, addresses: addresses,
+            credentials: credentials, files: files, logger: logger)
+    }
+
+    /// Joins the cluster with a provisioned token file, as machine images and containers do.
+    private static func join(
+        _ file: String, _ files: ClusterDirectory, key: NodeKey, logger: Logger
+    ) throws(ClusterStartupError) {
+        // A container may start before its cluster has been created.
+        guard access(file, F_OK) == 0 || errno != ENOENT else {
+            return logger.warning(
+                "the join token file does not exist yet; running without a cluster",
+                metadata: ["file": "\(file)"])
+        }
+        do throws(CommandFailure) {
+            let text = try NodeSecrets.token(in: file, key: "cluster.join_token_file")
+            // A site token needs the head office, so the node uses it after it has started.
+            if text.hasPrefix(SiteToken.prefix) { return }
+            let token = try ClusterToken(parsing: text)
+            try ClusterEnrollment(folder: files, key: key).join(token)
+            logger.notice(
+                "joined the cluster",
+                metadata: [
+                    "cluster": "\(ClusterID(root: token.root))", "zone": "\(token.invitation.zone)",
+                ])
+        } catch {
+            throw ClusterStartupError("failed to join: \(error)")
+        }
+    }
+
+    /// Saves this node's new certificate. Otherwise the node would restart with its old roles until a peer
+    /// sent the certificate again.
+    private static func keep(_ certificate: NodeCertificate, in files: ClusterDirectory, _ logger: Logger) {
+        NIOThreadPool.singleton.submit { _ in
+            do throws(CommandFailure) {
+                var membership = try ClusterMembership.read(files.membership)
+                membership.certificate = certificate
+                try membership.write(to: files.membership)
+                logger.notice("this node's roles changed", metadata: ["roles": "\(certificate.roles)"])
+            } catch {
+                logger.error("failed to save this node's new certificate: \(error)")
+            }
+        }
+    }
+
+    /// Starts gossip and serves `content` to peers.
+    package func serve(_ content: any LocalContent, inventory: PeerInventory) async throws {
+        let answers = ContentServer(
+            content: content, pieceLists: pieceLists, credentials: credentials, limits: limits,
+            revocations: revocations, logger: logger)
+        let (gossip, connectivityProbes) = (gossip, connectivityProbes)
+        let server: PeerServer
+        do {
+            server = try await PeerServer.start(
+                host: host, port: settings.listen.port, identity: identity, limits: limits,
+                counters: network.counters, group: MultiThreadedEventLoopGroup.singleton, logger: logger
+            ) { request, peer in
+                switch request {
+                case .exchange(let bytes): .ok(await gossip.answerExchange(bytes, from: peer.id))
+                case .trial: await connectivityProbes.answer(peer.id)
+                default: await answers.answer(request, for: peer)
+                }
+            }
+        } catch {
+            throw CommandFailure(
+                .unavailable,
+                "cluster.listen: cannot listen on TCP \(settings.listen): \(HTTPServerError.cause(error))")
+        }
+        gossip.observe { event in
+            switch event {
+            case .refused(let node, _), .roles(let node, _): server.drop(node)
+            case .revoked: server.dropAll()
+            default: break
+            }
+        }
+        usePodsAsSeeds()
+        let (addresses, logger) = (addresses, logger)
+        await running.begin(server, inventory) {
+            var addresses = addresses
+            await addresses.follow(gossip, logger: logger)
+        }
+        gossip.begin(with: connections)
+    }
+
+    /// Returns the inventory that announces this node's content under the IDs that peers look up.
+    package func inventory(of store: ChunkStore, logger: Logger) -> PeerInventory {
+        let (gossip, secret) = (gossip, credentials.secret)
+        @Sendable func id(_ item: PeerInventory.Item) -> InventoryID {
+            switch item {
+            case .blob(let digest): InventoryID(blob: digest, secret: secret)
+            case .reference(let name): InventoryID(reference: name, secret: secret)
+            }
+        }
+        return PeerInventory(store: store, names: .all, logger: logger) { add, remove in
+            gossip.hold(add: add.map(id), remove: remove.map(id))
+        }
+    }
+
+    /// Applies a changed static member list, and contacts the new addresses.
+    package func setStaticMembers(of settings: ClusterSettings) {
+        gossip.setStaticMembers(settings.members)
+        addresses.replaceSeeds(Self.seeds(settings, own: credentials.key.id))
+    }
+
+    /// Records the IP addresses of the installation's pods, and uses them as seeds.
+    func setPods(_ hosts: [String]) async throws {
+        let (last, port) = (pods.value, UInt16(clamping: settings.listen.port))
+        var next = PodAddresses(
+            current: Set(hosts.compactMap { Endpoint(host: $0, port: port)?.description }))
+        next.removed = last.current.union(last.removed).subtracting(next.current)
+            .intersection(gossip.members.map(\.endpoint.description))
+        guard next != last else { return }
+        pods.update { [next] in $0 = next }
+        usePodsAsSeeds()
+        try await PodAddresses.file(in: files).save(json: next)
+    }
+
+    private func usePodsAsSeeds() {
+        guard settings.members.isEmpty else { return }
+        let others = pods.value.current.subtracting([gossip.endpoint.description]).sorted()
+        addresses.replaceSeeds(addresses.initial + others.prefix(ClusterToken.seedLimit).map { ($0, nil) })
+    }
+
+    /// The peers, except for the machines that were removed from Kubernetes.
+    var expectedMembers: [MemberView] {
+        let removed = pods.value.removed
+        return gossip.members.filter { $0.state == .alive || !removed.contains($0.endpoint.description) }
+    }
+
+    /// The address that this node advertises, or nil while the machine has none.
+    package var advertisedAddress: String? {
+        gossip.certifiedRecord.record.endpoints.first { !addresses.none.contains($0) }?.description
+    }
+
+    /// Returns the addresses of the other static members, and `cluster.seeds`.
+    private static func seeds(_ settings: ClusterSettings, own: NodeID) -> [(address: String, node: NodeID?)]
+    {
+        let listed = settings.members.compactMap { member -> (address: String, node: NodeID?)? in
+            guard member.key != own, let address = member.address else { return nil }
+            return (address, member.key)
+        }
+        return listed + settings.seeds.map { ("\($0)", nil) }
+    }
+
+    /// Leaves the cluster gracefully and releases all resources.
+    package func stop() async {
+        await gossip.stop()
+        await running.end()
+        await connections.stop()
+    }
+
+    /// - Throws: `ClusterStartupError` if this node's own files are unusable, or `CommandFailure` for a
+    ///   configuration error.
+    private static func credentials(
+        _ settings: ClusterSettings, _ files: ClusterDirectory, key: NodeKey
+    ) throws -> (ClusterCredentials, [(address: String, node: NodeID?)]) {
+        guard settings.members.isEmpty else {
+            let secret: ClusterSecret
+            do throws(CommandFailure) {
+                secret = try ClusterDirectory.readSecret(settings.secretFile ?? "")
+            } catch {
+                // A missing file is a configuration error; a corrupt file is not.
+                if error.status == .badData { throw ClusterStartupError(error.message) }
+                throw error
+            }
+            do {
+                let credentials = try ClusterCredentials(key: key, secret: secret, members: settings.members)
+                return (credentials, seeds(settings, own: key.id))
+            } catch {
+                throw CommandFailure(
+                    .configuration, "this node cannot take part in its cluster: \(error)")
+            }
+        }
+        let (membership, keyring): (ClusterMembership, ClusterKeyring)
+        do throws(CommandFailure) {
+            membership = try ClusterMembership.read(files.membership)
+            keyring = try files.readKeyring(root: membership.root)
+        } catch {
+            throw ClusterStartupError(
+                "\(error); restore the file from a backup (the secret is the same on every member), or join again "
+                    + "with a token from `edgenode cluster invite`")
+        }
+        do {
+            let credentials = try ClusterCredentials(
+                key: key, keyring: keyring, root: membership.root, certificate: membership.certificate)
+            return (
+                credentials, membership.seeds.map { ($0.address, $0.node) } + seeds(settings, own: key.id)
+            )
+        } catch {
+            throw ClusterStartupError("\(files.membership) is not valid for this node: \(error)")
+        }
+    }
+}
+
+/// An error that keeps a member from taking part in its cluster. The node still serves its cached content.
+package struct ClusterStartupError: Error, CustomStringConvertible {
+    package let description: String
+    package init(_ description: String) { self.description = description }
+}

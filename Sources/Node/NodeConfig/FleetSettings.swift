@@ -1,0 +1,53 @@
+import FleetModel
+import Gossip
+import OCI
+
+/// The `[fleet]` section: this node's site, and whose rollouts it accepts.
+package struct FleetSettings: Sendable, Equatable {
+    /// If empty, the zone or the node's name is used.
+    package var site = ""
+    package var labels: [String] = []
+    package var trustedKeys: [NodeID] = []
+    /// Never empty.
+    package var platforms = [Platform.ofThisMachine]
+    package var interval = Duration.seconds(30)
+    package var reports = true
+    package var requiresLogin = false
+    package var acceptsSettings = true
+}
+
+extension FleetSettings: KeyedSection {
+    static let tableName = "fleet"
+
+    static var keys: [SectionKey<Self>] {
+        [
+            SectionKey("site", \.site, .string, on: .reload),
+            SectionKey("labels", \.labels, .strings, on: .reload),
+            SectionKey("trusted_keys", \.trustedKeys, .nodeKeys, on: .reload),
+            SectionKey("platforms", \.platforms, on: .reload) { section, key, fallback in
+                let listed = section.read(key, SettingKind<Platform>.platform.list(), or: [])
+                return listed.isEmpty ? fallback : listed
+            },
+            SectionKey(
+                "interval", \.interval, .duration(.milliseconds(100)...Duration.seconds(86_400)), on: .reload),
+            SectionKey("report", \.reports, .flag, on: .reload),
+            SectionKey("require_login", \.requiresLogin, .flag, on: .reload),
+            SectionKey("accept_settings", \.acceptsSettings, .flag, on: .reload),
+        ]
+    }
+
+    init(_ section: SectionReader) {
+        self.init()
+        read(section)
+        if !site.isEmpty, !MemberRecord.isName(site) {
+            section.refuse(
+                "site", "must be at most 63 letters, digits, dots and dashes, such as \"shop-oslo\"")
+        }
+        if labels.count > SiteIdentity.labelLimit || !labels.allSatisfy(SiteIdentity.isLabel) {
+            section.refuse(
+                "labels",
+                "must be at most \(SiteIdentity.labelLimit) labels of up to 63 characters, such as \"region=north\""
+            )
+        }
+    }
+}

@@ -1,0 +1,212 @@
+import FeatureSettings
+import FleetModel
+import HTTPFront
+import ObjectStorage
+import Routing
+
+/// The parsed and validated configuration of a node.
+///
+/// Each section is a type that defines its defaults, parses itself and declares how a reload treats it.
+/// `cluster.example.toml` documents every key.
+package struct NodeConfiguration: Sendable, Equatable {
+    package var node: NodeSettings
+    package var https = TLSSection()
+    /// The operator's own certificate.
+    package var tls: TLSSettings? {
+        get { https.files }
+        set { (https.files, https.allowsHTTP) = (newValue, newValue == nil) }
+    }
+    package var limits = LimitSettings()
+    package var store = StoreSettings()
+    package var bucket = BucketSettings()
+    package var aws = AWSSettings()
+    package var upstream = UpstreamSettings()
+    package var bandwidth = BandwidthSettings()
+    package var warm: [WarmSettings] = []
+    package var keep = KeepSettings()
+    package var fleet = FleetSettings()
+    package var go = GoSettings()
+    package var sumdbs = [SumDBSettings.public]
+    package var registry = RegistrySettings()
+    package var cluster = ClusterSettings()
+    package var access = AccessSection()
+    package var policy: [PolicyEntry] = []
+    package var vulndb = VulnDBSettings()
+    package var webhooks: [WebhookEndpoint] = []
+    package var `import` = ImportSettings()
+    package var log = LogSettings()
+    package var audit = AuditSettings()
+    package var metrics = MetricsSettings()
+    /// The registry and module names learned from parents and peers at run time.
+    package var inherited = NameTable()
+    package var distributed = DistributedSettings()
+    /// Nil unless the node has joined a site with a site token. It contains secrets.
+    package var enrollment: SiteEnrollment?
+    /// Set if the node has joined a site, but its enrollment is corrupt. `enrollment` is then nil.
+    package var enrollmentFailure: ConfigurationError?
+    /// Describes the explicit settings that replace those of the site, or that have no effect there.
+    package var siteConflicts: [String] = []
+
+    package var siteProfile: SiteProfile? { enrollment?.profile }
+
+    /// Throws if the enrollment is corrupt, for operations that would otherwise treat the node as one without a site.
+    package func checkEnrollment() throws(ConfigurationError) {
+        if let enrollmentFailure { throw enrollmentFailure }
+    }
+
+    /// Whether the members of the node's cluster come from its site's profile.
+    package var isInSiteCluster: Bool {
+        cluster.secretFile == SiteEnrollment.Files(dataDirectory: node.dataDirectory).clusterSecret
+    }
+}
+
+extension NodeConfiguration {
+    /// The result of parsing: the configuration, and the settings that exist.
+    package struct Parsed: Sendable {
+        package var configuration: NodeConfiguration
+        /// Every key and table that the parser looked for, in the order of the sections.
+        package var names: [SettingNames]
+        /// The full standard name of every key in `names`.
+        package var keys: [String] { names.filter { !$0.isTable }.map(\.name) }
+        /// Every environment variable that overrides a key, including aliases.
+        package var variables: [String]
+        /// Settings that are accepted but are probably mistakes.
+        package var warnings: [ConfigurationIssue]
+        /// Returns the settings of the files and the environment as TOML.
+        package var text: @Sendable () -> String
+        /// Returns whether a file has the key with this path.
+        package var isSet: @Sendable ([String]) -> Bool
+    }
+
+    /// Parses a TOML document and applies the overrides in `environment`. An empty text yields the defaults.
+    ///
+    /// Reads neither files nor the environment of the process.
+    /// - Parameters:
+    ///   - file: The path of the document, used only in messages.
+    ///   - dropIns: More documents, which take precedence in their order.
+    ///   - enrollment: Returns the enrollment in a data directory, which provides more defaults.
+    /// - Throws: `ConfigurationError` with every error and its line.
+    package static func parse(
+        _ text: String, environment: [String: String], file: String? = nil,
+        dropIns: [(file: String, text: String)] = [],
+        enrollment: (String) throws(ConfigurationError) -> SiteEnrollment? = { _ in nil }
+    ) throws(ConfigurationError) -> Parsed {
+        var document = try ConfigurationDocument(text, file: file, dropIns: dropIns)
+        var reader = ConfigurationReader(document.root, environment: environment)
+        var configuration = NodeConfiguration(reader, environment: environment)
+        let data = configuration.node.dataDirectory
+        let hasListen = document.root.node(at: ["node", "listen"]) != nil
+        var (defaults, failure) = (SiteDefaults?.none, ConfigurationError?.none)
+        do throws(ConfigurationError) {
+            defaults = try enrollment(data).map {
+                SiteDefaults($0, under: configuration, hasListen: hasListen)
+            }
+        } catch {
+            guard error == SiteEnrollment.corruption(in: data) else { throw error }
+            failure = error
+        }
+        if defaults != nil || failure != nil {
+            let settings = defaults?.text ?? SiteDefaults.fallback(under: configuration, hasListen: hasListen)
+            // The defaults replace some values, but must not hide the errors in them.
+            let hidden = reader.issues.filter { SiteDefaults.replacedKeys.contains($0.key) }
+            document = try ConfigurationDocument(
+                text, file: file,
+                dropIns: dropIns + [(SiteEnrollment.Files(dataDirectory: data).enrollment, settings)])
+            reader = ConfigurationReader(document.root, environment: environment)
+            configuration = NodeConfiguration(reader, environment: environment)
+            for issue in hidden where !reader.issues.contains(issue) {
+                reader.report(issue.source, issue.key, issue.message)
+            }
+            defaults?.complete(&configuration)
+            configuration.enrollmentFailure = failure
+        }
+        reader.reportUnknown()
+        guard reader.issues.isEmpty else {
+            throw ConfigurationError(
+                file: file, issues: reader.issues.map(document.locate), access: configuration.access)
+        }
+        let variables = reader.variables
+        return Parsed(
+            configuration: configuration, names: reader.names, variables: reader.variables,
+            warnings: reader.warnings.map(document.locate),
+            text: { [document] in
+                document.lines(file: file ?? "", overrides: environment.filter { variables.contains($0.key) })
+                    .joined(separator: "\n")
+            }, isSet: { [document] in document.root.node(at: $0) != nil })
+    }
+
+    /// Reads the sections in dependency order: a section is validated against earlier ones.
+    private init(_ reader: ConfigurationReader, environment: [String: String]) {
+        node = NodeSettings(reader.section(NodeSettings.self), environment: environment)
+        https = TLSSection(reader.section(TLSSection.self))
+        limits = LimitSettings(reader.section(LimitSettings.self))
+        store = StoreSettings(reader.section(StoreSettings.self))
+        upstream = UpstreamSettings(
+            reader.section(UpstreamSettings.self), node: node, environment: environment)
+        bandwidth = BandwidthSettings(reader.section(BandwidthSettings.self))
+        warm = WarmSettings.read(reader.list(WarmSettings.self))
+        keep = KeepSettings(reader.section(KeepSettings.self), environment: environment)
+        fleet = FleetSettings(reader.section(FleetSettings.self))
+        sumdbs = SumDBSettings.read(reader.list(SumDBSettings.self))
+        go = GoSettings(reader.section(GoSettings.self), parents: upstream.parents, sumdbs: sumdbs)
+        registry = RegistrySettings(
+            reader.section(RegistrySettings.self), hasParents: !upstream.parents.isEmpty)
+        bucket = BucketSettings(
+            reader.section(BucketSettings.self), hostsContent: !registry.hosted.isEmpty || !go.hosted.isEmpty,
+            environment: environment)
+        aws = AWSSettings(reader.section(AWSSettings.self), environment: environment)
+        cluster = ClusterSettings(
+            reader.section(ClusterSettings.self), api: keep.kubernetes, environment: environment)
+        access = AccessSection(reader.section(AccessSection.self), registry: registry, go: go)
+        access.identity.useKubernetesAddress(environment: environment)
+        vulndb = VulnDBSettings(reader.section(VulnDBSettings.self))
+        policy = PolicyEntry.read(
+            reader.list(PolicyEntry.self), registry: registry, hasDatabase: vulndb.enabled)
+        webhooks = WebhookEndpoint.read(reader.list(WebhookEndpoint.self), registry: registry)
+        `import` = ImportSettings(reader.section(ImportSettings.self))
+        log = LogSettings(reader.section(LogSettings.self))
+        audit = AuditSettings(reader.section(AuditSettings.self))
+        metrics = MetricsSettings(reader.section(MetricsSettings.self))
+        self = withContainerdHosts()
+    }
+
+    /// The configuration that a node runs with after it reloads this one, and a report of the changes.
+    ///
+    /// Starts from `running`, so a value changes only if its section applies it.
+    package func reloaded(from running: NodeConfiguration) -> (NodeConfiguration, ReloadReport) {
+        var (next, report) = (running, ReloadReport())
+        func reload<Section: ConfigurationSection>(_ path: WritableKeyPath<NodeConfiguration, Section>) {
+            next[keyPath: path].reload(self[keyPath: path], report: &report)
+        }
+        reload(\.node)
+        reload(\.limits)
+        reload(\.store)
+        reload(\.bucket)
+        reload(\.aws)
+        reload(\.bandwidth)
+        reload(\.warm)
+        reload(\.keep)
+        reload(\.fleet)
+        reload(\.access)
+        reload(\.policy)
+        reload(\.vulndb)
+        reload(\.registry)
+        reload(\.upstream)
+        reload(\.go)
+        reload(\.sumdbs)
+        reload(\.webhooks)
+        reload(\.import)
+        reload(\.metrics)
+        reload(\.cluster)
+        reload(\.log)
+        reload(\.audit)
+        // The released order of the report has TLS first among applied changes and last among restarts.
+        var tlsReport = ReloadReport()
+        next.https.reload(https, report: &tlsReport)
+        report.taken = tlsReport.taken + report.taken
+        report.needRestart += tlsReport.needRestart
+        next.inherited = inherited
+        (next.enrollment, next.siteConflicts) = (enrollment, siteConflicts)
+        return (next, report)
+    }
+}

@@ -1,0 +1,205 @@
+import Glibc
+import Gossip
+import Logging
+import NodeConfig
+import Support
+
+/// Reads and writes a node's key, enrollment and learned names, so that they stay consistent after a crash and survive
+/// one damaged file (docs/reference/operations.md). All methods block.
+///
+/// A change goes to its own file first, and then to the `IdentityRecord`. Writing the enrollment commits a join: the
+/// node's key is the one that the enrollment names, even if that key is still pending.
+package struct IdentityFiles: Sendable {
+    private struct State {
+        var key: RecoverableFile
+        var enrollment: RecoverableFile
+        var names: RecoverableFile
+        /// The key that the enrollment names, if `key` is another one.
+        var enrolledKey: [UInt8]?
+        /// The file of a pending key that has become the node's key.
+        var usedPendingKey: String?
+
+        var keyBytes: [UInt8]? { enrolledKey ?? key.bytes }
+    }
+
+    private let folder: DataDirectory
+    private let logger: Logger?
+    private var site: SiteEnrollment.Files { SiteEnrollment.Files(dataDirectory: folder.path) }
+
+    /// - Parameter logger: receives a message for each repair.
+    package init(_ folder: DataDirectory, logger: Logger? = nil) {
+        (self.folder, self.logger) = (folder, logger)
+    }
+
+    // MARK: reading
+
+    /// The content that `node.key` has once it is repaired, or nil if the node has no valid key.
+    package var keyBytes: [UInt8]? { locked { read().keyBytes } }
+
+    /// The same for `site/enrollment.json`.
+    package var enrollmentBytes: [UInt8]? { locked { read().enrollment.bytes } }
+
+    /// Describes the files that `repair` would replace.
+    package var damage: [String] {
+        let state = locked { read() }
+        let described = [state.key, state.enrollment, state.names].compactMap { file in
+            file.damage.map { "\(file.path) is \($0.rawValue)" }
+        }
+        return described
+            + (state.enrolledKey == nil ? [] : ["\(folder.key) is not the key that joined the site"])
+    }
+
+    /// - Throws: `NodeKeyError`.
+    package func loadKey() throws -> NodeKey {
+        try locked { try recoveredKey(read()) ?? NodeKeyFile.load(from: folder.key) }
+    }
+
+    /// - Throws: `NodeKeyError`.
+    func loadOrCreateKey() throws -> NodeKey {
+        try locked {
+            let state = read()
+            let key = try recoveredKey(state) ?? NodeKeyFile.loadOrCreate(at: folder.key)
+            if state.keyBytes == nil { synchronize() }
+            return key
+        }
+    }
+
+    /// Returns no names if the node has stored none.
+    package func loadNames() throws -> LearnedNames {
+        let bytes = names(copy: IdentityRecord.read(in: folder.path)?.names).bytes
+        return try bytes.map { try LearnedNames(parsing: $0) } ?? LearnedNames(in: folder.names)
+    }
+
+    private func recoveredKey(_ state: State) throws -> NodeKey? {
+        try (state.enrolledKey ?? state.key.recovered).map { try NodeKeyFile.parse($0, path: folder.key) }
+    }
+
+    private func id(ofKey bytes: [UInt8]?) -> String? {
+        bytes.flatMap { try? NodeKeyFile.parse($0, path: folder.key) }?.id.description
+    }
+
+    /// - Parameter change: updates the record with a file that has just been written.
+    private func read(after change: (inout IdentityRecord) -> Void = { _ in }) -> State {
+        var record = IdentityRecord.read(in: folder.path) ?? IdentityRecord()
+        change(&record)
+        let keyCopy = exists(folder.key) || isKeyInUse(record) ? record.key : nil
+        var state = State(
+            key: RecoverableFile(folder.key, copy: keyCopy) { id(ofKey: $0) != nil },
+            enrollment: SiteEnrollment.file(in: folder.path, copy: record.enrollment),
+            names: names(copy: record.names))
+        guard let bytes = state.enrollment.bytes,
+            let enrollment = try? JSONCoding.decode(SiteEnrollment.self, from: bytes)
+        else { return state }
+        let pendingFile = site.pendingKey(id: enrollment.id)
+        let pending = try? StateFile(pendingFile).read()
+        if id(ofKey: state.key.bytes) != enrollment.key {
+            state.enrolledKey = [pending, record.key].compactMap(\.self).first {
+                id(ofKey: $0) == enrollment.key
+            }
+        }
+        if id(ofKey: pending) == enrollment.key { state.usedPendingKey = pendingFile }
+        return state
+    }
+
+    /// Whether other nodes know this one by its key. If not, a missing key counts as deleted on purpose. So does the
+    /// key of a member that has lost `cluster/` too.
+    private func isKeyInUse(_ record: IdentityRecord) -> Bool {
+        let isHeadOffice = ["inventory.jsonl", "drafts.json"].contains { exists("\(folder.fleet)/\($0)") }
+        return record.enrollment != nil || isMember || isHeadOffice && !record.isMember
+    }
+
+    private var isMember: Bool { exists(folder.path + "/cluster") }
+
+    private func names(copy: [UInt8]?) -> RecoverableFile {
+        var file = RecoverableFile(folder.names, copy: copy) { (try? LearnedNames(parsing: $0)) != nil }
+        // Deleting the file is the way to forget the names of former members. Current ones announce theirs again.
+        if file.damage == .missing, let copy, var names = try? LearnedNames(parsing: copy) {
+            names.members = [:]
+            file.bytes = (try? names.encoded()) ?? copy
+        }
+        return file
+    }
+
+    // MARK: writing
+
+    /// Saves an enrollment, and switches to its key if that is pending.
+    /// - Parameter isRefresh: saves it only if the current enrollment has the same login.
+    /// - Returns: whether it was saved.
+    package func save(_ enrollment: SiteEnrollment, isRefresh: Bool) throws -> Bool {
+        try locked {
+            if isRefresh, try SiteEnrollment.read(in: folder.path)?.login != enrollment.login { return false }
+            let bytes = try JSONCoding.encode(enrollment)
+            try StateFile(site.enrollment).write(bytes)
+            synchronize { $0.enrollment = bytes }
+            return true
+        }
+    }
+
+    package func save(_ names: LearnedNames) throws {
+        let bytes = try names.encoded()
+        try locked {
+            try StateFile(folder.names).write(bytes)
+            synchronize { $0.names = bytes }
+        }
+    }
+
+    /// Restores damaged files, completes an interrupted join and updates the record. Failures are only logged, because
+    /// reading does not depend on a repair.
+    package func repair() { locked { synchronize() } }
+
+    private func synchronize(after change: (inout IdentityRecord) -> Void = { _ in }) {
+        let state = read(after: change)
+        for file in [state.key, state.enrollment, state.names] { file.repair(logger: logger) }
+        do { try installEnrolledKey(state) } catch {
+            logger?.error(
+                "failed to save the key that joined the site; its copy is used instead",
+                metadata: ["reason": "\(error)"])
+        }
+        do { try updateRecord(state) } catch {
+            logger?.warning(
+                "failed to save a copy of the node's key, enrollment and learned names",
+                metadata: ["reason": "\(error)"])
+        }
+    }
+
+    private func installEnrolledKey(_ state: State) throws {
+        if let key = state.enrolledKey {
+            if let previous = state.key.bytes { try StateFile(site.previousKey).write(previous) }
+            try StateFile(folder.key).write(key)
+            logger?.notice("replaced \(folder.key) with the key that joined the site")
+        }
+        if let pending = state.usedPendingKey { unlink(pending) }
+    }
+
+    private func updateRecord(_ state: State) throws {
+        var record = IdentityRecord()
+        (record.key, record.enrollment) = (state.keyBytes, state.enrollment.bytes)
+        (record.names, record.isMember) = (state.names.bytes, isMember)
+        let isEnrolled = record.enrollment != nil || exists(site.enrollment)
+        let path = IdentityRecord.path(in: folder.path, isEnrolled: isEnrolled)
+        let saved = IdentityRecord.read(from: path)
+        if record != saved ?? IdentityRecord() {
+            try record.write(to: path)
+            if saved == nil { logger?.notice("created \(path), which was missing or damaged") }
+        }
+        unlink(IdentityRecord.path(in: folder.path, isEnrolled: !isEnrolled))
+    }
+
+    private func exists(_ path: String) -> Bool {
+        var status = stat()
+        return lstat(path, &status) == 0 || errno != ENOENT && errno != ENOTDIR
+    }
+
+    /// Excludes other threads and processes, such as `edgenode join` beside a running node. It is not reentrant.
+    private func locked<Value>(_ body: () throws -> Value) rethrows -> Value {
+        let descriptor = open(folder.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        guard descriptor >= 0 else { return try body() }
+        defer {
+            // A child process may have inherited the descriptor, so closing it is not enough.
+            flock(descriptor, LOCK_UN)
+            close(descriptor)
+        }
+        while flock(descriptor, LOCK_EX) != 0, errno == EINTR {}
+        return try body()
+    }
+}

@@ -1,0 +1,68 @@
+import Certificates
+import FleetModel
+import FleetSiteJoin
+import NodeConfig
+import NodeEnvironment
+import Upstream
+
+/// Checks the enrollment of a node that has joined a site, or that is configured to.
+package struct SiteChecks {
+    private let configuration: NodeConfiguration
+
+    package init(_ configuration: NodeConfiguration) { self.configuration = configuration }
+
+    /// Returns the problems with the node's own settings.
+    package var local: [Finding] {
+        if let failure = configuration.enrollmentFailure { return [.bad("site", "\(failure)")] }
+        guard configuration.enrollment != nil else { return pendingToken }
+        var findings = configuration.siteConflicts.map {
+            Finding.warning("site", $0, "remove that setting, then restart the node")
+        }
+        if configuration.tls == nil, let enrollment = configuration.enrollment, enrollment.certificate == nil
+        {
+            findings.append(
+                .warning(
+                    "site CA",
+                    "this node has the key of the CA that the site's clients trust, and so would a thief",
+                    "upgrade the head office and the site's nodes, run `edgenode site set \(enrollment.profile.site.name) "
+                        + "--ca head-office` there, and run the clients' command again"))
+        }
+        if configuration.node.listen.allSatisfy(\.isLoopback) {
+            findings.append(
+                .warning(
+                    "site", "node.listen lets only this machine connect",
+                    "if other machines pull from this node, remove that setting and restart the node"))
+        }
+        return findings
+            + configuration.upstream.parents.compactMap { HostsFile.problem(resolving: $0.origin.host) }.map {
+                .bad("site", $0)
+            }
+    }
+
+    private var pendingToken: [Finding] {
+        guard let file = configuration.cluster.joinTokenFile,
+            (try? NodeSecrets.token(in: file, key: "cluster.join_token_file"))?.hasPrefix(SiteToken.prefix)
+                == true
+        else { return [] }
+        return [.bad("site", "this node has not joined with the token in \(file) yet", "see the node's log")]
+    }
+
+    /// Checks that the head office accepts the node's login.
+    package func login() async -> [Finding] {
+        guard let enrollment = configuration.enrollment else { return [] }
+        let site = enrollment.profile.site.name
+        do {
+            _ = try await HeadOfficeClient(configuration).profile(for: enrollment)
+            return [.good("site", "the head office accepts this node as a node of \(site)")]
+        } catch let refusal as HeadOfficeClient.Refusal {
+            return [
+                .bad(
+                    "site", "the head office rejects this node of \(site): \(refusal)",
+                    "join again with a token from `edgenode site token \(site)`, or from `edgenode site add` if the site was removed"
+                )
+            ]
+        } catch {
+            return [.warning("site", "\(error)")]
+        }
+    }
+}

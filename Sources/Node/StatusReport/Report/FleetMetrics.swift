@@ -1,0 +1,108 @@
+import FleetModel
+import Support
+import Synchronization
+
+/// The metrics of the sites that report to this node, and of the images that it keeps.
+public final class FleetMetricsFamily: Metric {
+    private let state = Mutex<(fleet: FleetStatus, keep: NodeStatus.Keep?)>((FleetStatus(), nil))
+
+    public init() {}
+
+    package func update(_ fleet: FleetStatus, keep: NodeStatus.Keep?) {
+        state.withLock { $0 = (fleet, keep) }
+    }
+
+    public func render(into text: inout String) {
+        let (fleet, keep) = state.withLock { $0 }
+        func gauge(_ name: String, _ help: String, _ series: [(labels: [(String, String)], value: Int64?)]) {
+            MetricText.family(name, help, series, into: &text)
+        }
+        func bySite(_ name: String, _ help: String, _ value: (FleetStatus.Site) -> Int64?) {
+            gauge(name, help, fleet.sites.map { ([("site", $0.name)], value($0)) })
+        }
+        bySite(
+            "edgenode_site_up", "1 if the site reports, 0 if it is offline; absent if it has never reported."
+        ) {
+            $0.lastSeenSeconds == nil ? nil : $0.state == .offline ? 0 : 1
+        }
+        bySite("edgenode_site_last_seen_seconds", "Seconds since the site's last report.") {
+            $0.lastSeenSeconds.map(Int64.init)
+        }
+        bySite("edgenode_site_problems", "Problems that the site reports.") {
+            $0.lastSeenSeconds == nil ? nil : Int64($0.problems.count)
+        }
+        bySite(
+            "edgenode_site_enrolled",
+            "1 if the inventory has the site, 0 if not; absent without an inventory."
+        ) {
+            $0.enrolled.map { $0 ? 1 : 0 }
+        }
+        bySite("edgenode_site_cloned", "1 if several machines have used the key of one of the site's nodes.")
+        {
+            $0.nodes.compactMap(\.cloned).map { Int64($0 ? 1 : 0) }.max()
+        }
+        bySite(
+            "edgenode_site_clock_skew_seconds",
+            "How far the site's least accurate clock is ahead of this node's."
+        ) {
+            $0.nodes.compactMap(\.clockSkewSeconds).max { abs($0) < abs($1) }.map { Int64($0) }
+        }
+        bySite("edgenode_site_store_bytes", "Disk space used by the site's stores.") {
+            $0.total(\.storeBytes)
+        }
+        bySite("edgenode_site_store_limit_bytes", "How large the site's stores can grow.") {
+            $0.total(\.storeLimit)
+        }
+        bySite(
+            "edgenode_site_wan_bytes",
+            "Bytes that the site has received over the WAN since its nodes started."
+        ) {
+            $0.total(\.wanBytes)
+        }
+        bySite(
+            "edgenode_site_saved_bytes", "WAN bytes that the site has saved since its nodes started.",
+            \.savedBytes)
+        gauge(
+            "edgenode_rollout_revision", "The number of the rollout's current revision.",
+            fleet.rollouts.map { ([("rollout", $0.name)], Int64($0.revision)) })
+        gauge(
+            "edgenode_rollout_wan_bytes",
+            "Bytes that sites have received over the WAN for the current revision.",
+            fleet.rollouts.map { ([("rollout", $0.name)], $0.wanBytes) })
+        gauge(
+            "edgenode_rollout_plain_bytes",
+            "Bytes that plain pulls of the current revision would have transferred to the same sites.",
+            fleet.rollouts.map { ([("rollout", $0.name)], $0.plainBytes) })
+        gauge(
+            "edgenode_rollout_sites", "Targeted sites, by their state with the current revision.",
+            fleet.rollouts.flatMap { rollout in
+                RolloutProgress.State.allCases.filter { $0 != .untargeted }.map {
+                    (
+                        [("rollout", rollout.name), ("state", $0.rawValue)],
+                        Int64(rollout.states[$0.rawValue] ?? 0)
+                    )
+                }
+            })
+        var lasting: [String: [String: Int64]] = [:]
+        for (rollout, progress) in fleet.sites.flatMap(\.rollouts) {
+            for whole in progress.wholeLayers ?? [] where whole.lasting {
+                lasting[rollout, default: [:]][whole.reason, default: 0] += 1
+            }
+        }
+        gauge(
+            "edgenode_rollout_sites_without_deltas",
+            "Sites that got whole layers of the current revision for a lasting reason; absent if none reports one.",
+            lasting.sorted { $0.key < $1.key }.flatMap { rollout, counts in
+                counts.sorted { $0.key < $1.key }.map {
+                    ([("rollout", rollout), ("reason", $0.key)], $0.value)
+                }
+            })
+        gauge(
+            "edgenode_keep_images",
+            "Images that [keep] finds in use; absent while one of its sources cannot be read.",
+            [([], keep?.inUse.map(Int64.init))])
+        gauge(
+            "edgenode_keep_stored_images", "Images in use that are completely stored.",
+            [([], keep.map { Int64($0.stored) })])
+    }
+}

@@ -1,0 +1,14 @@
+import FleetModel
+
+/// The facts that the pages get from components in higher layers.
+package struct PageSources: Sendable {
+    package var rolloutHistory: @Sendable (_ name: String) async -> RolloutHistory? = { _ in nil }
+    /// The fingerprint of the node's TLS key, if its certificate is from the built-in CA.
+    package var keyPin: @Sendable () async -> String? = { nil }
+    /// Returns seconds since 1970, or nil if the image is not hosted here. The reference is a tag or a digest.
+    package var pushTime: @Sendable (_ repository: String, _ reference: String) -> Int64? = { _, _ in nil }
+    /// The DNS name and port of the hosted registry.
+    package var registryHost: String?
+
+    package init() {}
+}

@@ -1,0 +1,192 @@
+import FleetModel
+import StatusReport
+import Support
+
+/// The status report as one self-contained HTML page, without scripts or external resources.
+struct StatusPage {
+    /// The data that the page shows in addition to the report.
+    struct Extras: Sendable {
+        var history: TrafficHistory?
+        var cached: ContentOverview?
+        /// The current time in seconds since 1970.
+        var now: Int64 = 0
+        /// The URL at which the viewer reaches the node, such as `http://edge:4890`.
+        var address: String?
+        /// The fingerprint with which curl verifies a node that uses the built-in CA.
+        var keyPin: String?
+        var fleet = FleetStatus()
+        var order = Table.Order()
+    }
+
+    let report: NodeStatusReport
+    let extras: Extras
+
+    init(_ report: NodeStatusReport, _ extras: Extras = Extras()) {
+        (self.report, self.extras) = (report, extras)
+    }
+
+    private var fleet: FleetPage {
+        FleetPage(fleet: extras.fleet, order: extras.order, sentToPeers: report.node.bytesSentToPeers)
+    }
+
+    var page: Page {
+        let node = report.node
+        return Page(
+            title: node.name ?? "edgenode", refresh: true,
+            """
+            <h1>\(Markup.escaped(node.name ?? "edgenode")) \
+            <small>edgenode \(Markup.escaped(node.version)), up \(Markup.duration(node.uptimeSeconds))</small></h1>
+            \(state)
+            \(alarms)
+            \(fleet.section)\
+            \(Markup.section("Rollouts", SitePage.table(of: node.site?.rollouts ?? [:], isLinked: false).html(extras.order)))\
+            \(Markup.section("Images in use", node.keep.map { "<p>\($0.summary)</p>" } ?? ""))\
+            \(Markup.section("Services", checks))\
+            \(Markup.section("Nodes", peers))\
+            <div class="cards">\(traffic)\(store)</div>
+            \(Markup.section("Hosted content", hosted))\
+            \(Markup.section("Active downloads", inFlight))\
+            \(Markup.section("Prefetch", warming))\
+            \(Markup.section("Images and modules", contents))\
+            \(Markup.section("Upstreams", upstreams))\
+            \(Markup.section("Connect a client", clients))
+            """)
+    }
+
+    /// A one-sentence summary, followed by a line for each problem.
+    private var state: String {
+        let node = report.node
+        if let reason = node.notReadyBecause {
+            return
+                "<div class=\"banner bad\"><p class=\"state\">Not ready: \(Markup.escaped(reason))</p></div>"
+        }
+        let (asked, unreachable) = (node.upstreams.filter(\.isAsked), node.upstreams.filter { !$0.isHealthy })
+        let texts = node.problems + (node.hosted?.problems.map(\.description) ?? [])
+        let problems = (texts.map(Markup.escaped) + fleet.problems).map { "<p>\($0)</p>" }.joined()
+        let names = unreachable.map(\.configuredName).joined(separator: ", ")
+        let words: String
+        if !unreachable.isEmpty, unreachable.count == asked.count {
+            words = "All upstreams are down; serving cached content. Unreachable: \(names)"
+        } else if !unreachable.isEmpty {
+            // The state of the other upstreams is unknown, since they may not have been contacted recently.
+            words = "Cannot reach \(names); serving cached content"
+        } else if !problems.isEmpty {
+            words = "Serving, with problems"
+        } else {
+            words = asked.isEmpty ? "Ready" : "Ready; upstreams are reachable"
+        }
+        let isWell = unreachable.isEmpty && problems.isEmpty
+        return
+            "<div class=\"banner \(isWell ? "good" : "bad")\"><p class=\"state\">\(Markup.escaped(words)).</p>\(problems)</div>"
+    }
+
+    private var checks: String {
+        (report.node.checks ?? []).map { "<p>\(Markup.escaped("\($0.name): \($0.summary)"))</p>" }.joined()
+    }
+
+    private var alarms: String {
+        guard let last = report.node.alarms.last else { return "" }
+        // Each alarm starts with its timestamp.
+        let lines = report.node.alarms.reversed().map { alarm in
+            let time = alarm.prefix { $0 != " " }
+            guard time.first?.isNumber == true, time.contains("T") else {
+                return "<p class=\"bad\">\(Markup.escaped(alarm))</p>"
+            }
+            let minute = time.prefix(16).replacing("T", with: " ")
+            return "<p class=\"bad\"><span class=\"soft\">\(Markup.escaped(String(minute))) UTC</span><br>"
+                + "\(Markup.escaped(String(alarm.dropFirst(time.count + 1))))</p>"
+        }
+        let until = last.prefix { $0 != " " }
+        return """
+            <section><h2>Alarms</h2>\(lines.joined(separator: "\n"))
+            <form method="post" action="\(AlarmAcknowledgementResponder.path)?until=\(Markup.escaped(String(until)))"><button>Mark as seen</button>
+            <span class="soft">Requires the operator role. Or run: edgenode alarms --seen</span></form></section>
+            """
+    }
+
+    // MARK: statistics
+
+    private var traffic: String {
+        guard let history = extras.history else { return sinceStart }
+        return [(48, 1800, "Last 24 hours"), (60, 43_200, "Last 30 days")].map { count, span, title in
+            let samples = history.spans(count, of: Int64(span), now: extras.now)
+            return Self.card(title, samples, TrafficChart(samples: samples, span: span))
+        }.joined() + sinceStart
+    }
+
+    private static func card(_ title: String, _ samples: [TrafficSample], _ chart: TrafficChart) -> String {
+        let all = samples.reduce(into: TrafficSample()) { $0.add($1) }
+        func size(_ bytes: UInt64) -> String { Markup.bytes(Int64(clamping: bytes)) }
+        guard all.answers > 0 || all.served > 0 else {
+            return "<article><h2>\(title)</h2><p>Nothing served yet.</p></article>"
+        }
+        let hits =
+            all.answers == 0
+            ? "Only to cluster members"
+            : "\(all.answers) responses, \(all.hits * 100 / all.answers) % cache hits"
+        return """
+            <article><h2>\(title)</h2>
+            <p class="big">\(size(all.saved)) <small>of WAN traffic saved</small></p>
+            \(chart.html)
+            <p><span class="key served"></span>\(size(all.served)) served<br><span class="key line"></span>\
+            \(size(all.line)) over the WAN</p>
+            <p class="soft">\(hits)</p></article>
+            """
+    }
+
+    private var sinceStart: String {
+        let traffic = report.traffic
+        let rows = traffic.bySource.filter { $0.answers > 0 }.map {
+            [$0.source.replacing("_", with: " "), String($0.answers), Markup.bytes(Int64($0.bytes))]
+        }
+        let rate =
+            traffic.hitRate.map { "\(Int(($0 * 100).rounded())) % cache hits" } ?? "no requests yet"
+        let line = traffic.lineWords(Markup.bytes).map { "<p>WAN traffic: \($0).</p>" } ?? ""
+        let neighbours = traffic.neighbourBytes.map {
+            "<p>From peers in this zone: \(Markup.bytes(Int64($0))).</p>"
+        }
+        let sent = report.node.bytesSentToPeers.map { "<p>Sent to peers: \(Markup.bytes($0)).</p>" }
+        return """
+            <article><h2>Since startup</h2><p>\(rate)</p>
+            \(Markup.table(["source", "responses", "bytes"], rows))\(line)\(neighbours ?? "")\(sent ?? "")
+            <p class="soft">Connections: \(traffic.connections), requests in flight: \(traffic.requestsInFlight), unverified \
+            responses: \(traffic.unverified)</p></article>
+            """
+    }
+
+    private var store: String {
+        let store = report.node.store
+        let limit = store.capacity == 0 ? "" : " <small>of \(Markup.bytes(store.capacity))</small>"
+        let free = store.diskFreeBytes.map { "<p>\(Markup.bytes($0)) free on its disk</p>" } ?? ""
+        var meter = ""
+        if store.capacity > 0 {
+            meter =
+                "<meter min=\"0\" max=\"\(store.capacity)\" value=\"\(store.bytes)\">\(store.bytes)</meter>"
+        }
+        return """
+            <article><h2>Store</h2><p class="big">\(Markup.bytes(store.bytes))\(limit)</p>\(meter)\(free)
+            <p>\(fullness)</p>
+            <p class="soft">\(store.objects) objects, \(store.references) names; \(store.evictedObjects) objects \
+            evicted (\(Markup.bytes(store.evictedBytes)))</p></article>
+            """
+    }
+
+    private var fullness: String {
+        let store = report.node.store
+        if store.capacity > 0, store.capacity - store.bytes < store.capacity / 10 {
+            return "Full: the least used content is being evicted."
+        }
+        guard let left = extras.history?.secondsLeft(now: extras.now) else { return "Not filling up." }
+        let days = left / 86_400
+        switch days {
+        case 0: return "Full within a day."
+        case ..<1000: return "Full in about \(pluralize(days, "day"))."
+        default: return "Not filling up."
+        }
+    }
+}
+
+extension NodeStatus.Upstream {
+    /// Whether the upstream's current state is known.
+    fileprivate var isAsked: Bool { !isHealthy || detail.isEmpty }
+}
