@@ -30,15 +30,8 @@ package struct Prefetcher: Sendable {
         package var neededBytes: Int64 { missing.reduce(0) { $0 + ($1.isStored ? 0 : $1.size) } }
     }
 
-    package struct Failure: Error, CustomStringConvertible {
-        package let description: String
-        /// Whether a policy refused the content.
-        package let isDenial: Bool
-
-        package init(_ description: String, isDenial: Bool = false) {
-            (self.description, self.isDenial) = (description, isDenial)
-        }
-    }
+    /// The former name of `ContentFailure`, until the rollout code and `[keep]` name their kinds.
+    package typealias Failure = ContentFailure
 
     /// After this many failures, the link is probably down.
     static let failureLimit = 8
@@ -103,8 +96,9 @@ package struct Prefetcher: Sendable {
         return survey
     }
 
-    package static func notStored(_ part: Part, _ store: ChunkStore) -> Failure {
-        Failure(
+    package static func notStored(_ part: Part, _ store: ChunkStore) -> ContentFailure {
+        ContentFailure(
+            .noSpace,
             "\(part.name) was fetched but not stored: \(store.refusal ?? "raise store.capacity or free disk space")"
         )
     }
@@ -127,10 +121,11 @@ package struct Prefetcher: Sendable {
                 }
                 guard seen.count < 100 * ImageGraph.Limits.manifests,
                     let manifest = try await store.parsedManifest(link.digest)
-                else { throw Failure("\(image): a manifest cannot be read") }
+                else { throw ContentFailure(.invalid, "\(image): a manifest cannot be read") }
                 guard platforms.isEmpty || manifest.missing(platforms) != platforms else {
                     let wanted = platforms.map(\.description).joined(separator: " or ")
-                    throw Failure(
+                    throw ContentFailure(
+                        .notFound,
                         "\(image.repository) has no image for \(wanted); build one, or set fleet.platforms")
                 }
                 for blob in graph.add(manifest, for: node) {
@@ -151,7 +146,7 @@ package struct Prefetcher: Sendable {
                     }
                 }
             }
-            guard !graph.isTruncated else { throw Failure("\(image): the index has too many entries") }
+            guard !graph.isTruncated else { throw ContentFailure(.invalid, "\(image): the index has too many entries") }
         }
         for (file, size) in files {
             survey.totalBytes += size
@@ -173,8 +168,8 @@ package struct Prefetcher: Sendable {
         var run = makeRun(received: received)
         run.givesUp = { $0.failures.count >= Self.failureLimit }
         try await run.fetchItems(of: &plan)
-        if let failure = plan.summary.failures.first {
-            throw Failure(failure, isDenial: plan.summary.causes.first == .denied)
+        if let failure = plan.summary.failures.first, let kind = plan.summary.causes.first {
+            throw ContentFailure(kind, failure)
         }
     }
 

@@ -21,7 +21,18 @@ package struct ContentFailure: Error, Equatable, CustomStringConvertible {
     /// Whether the connection to the node broke, so that an immediate retry may succeed.
     package var isInterruption = false
 
-    package init(_ kind: Kind, _ description: String) { (self.kind, self.description) = (kind, description) }
+    package init(_ kind: Kind, _ description: String) {
+        self.kind = kind
+        self.description = description
+    }
+
+    /// For the callers of `Prefetcher.Failure`. New code names the kind.
+    package init(_ description: String, isDenial: Bool = false) {
+        self.init(isDenial ? .denied : .invalid, description)
+    }
+
+    /// Whether a policy, an access rule or the upstream forbids the content.
+    package var isDenial: Bool { kind == .denied }
 
     /// Creates the failure that a client would see as an error response.
     /// - Parameter isTemporary: whether the response has `Retry-After`. An outage can have the status 404.

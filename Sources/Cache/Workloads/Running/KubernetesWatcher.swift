@@ -85,7 +85,7 @@ final class KubernetesWatcher: Sendable {
         do {
             return try await client.stream("GET", target)
         } catch let error as KubernetesClient.StatusError where error.code == 403 {
-            throw Prefetcher.Failure("\(error); allow the service account to list and watch it")
+            throw ContentFailure(.denied, "\(error); allow the service account to list and watch it")
         }
     }
 
@@ -117,7 +117,7 @@ final class KubernetesWatcher: Sendable {
         for try await part in try await get(target, client) {
             rest += part.readableBytesView
             guard rest.count <= Self.eventLimit else {
-                throw Prefetcher.Failure("an event is larger than 8 MiB")
+                throw ContentFailure(.invalid, "an event is larger than 8 MiB")
             }
             guard part.readableBytesView.contains(UInt8(ascii: "\n")),
                 let end = rest.lastIndex(of: UInt8(ascii: "\n"))

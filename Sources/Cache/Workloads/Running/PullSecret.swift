@@ -33,7 +33,7 @@ struct PullSecret: Sendable, Equatable {
 
     /// - Parameter data: the `data` of the Secret.
     /// - Throws: an error that quotes nothing from the Secret.
-    init(data: [String: String]) throws(Prefetcher.Failure) {
+    init(data: [String: String]) throws(ContentFailure) {
         struct Configuration: Decodable { var auths: [String: Entry] }
         func decode<Value: Decodable>(_ type: Value.Type, _ key: String) -> Value? {
             data[key].flatMap { Base64.decode($0) }.flatMap {
@@ -45,7 +45,8 @@ struct PullSecret: Sendable, Equatable {
             ?? decode([String: Entry].self, ".dockercfg")
         logins = (entries ?? [:]).compactMapValues(\.credential)
         guard !logins.isEmpty else {
-            throw Prefetcher.Failure(
+            throw ContentFailure(
+                .invalid,
                 "it contains no registry login; create it with kubectl create secret docker-registry")
         }
     }

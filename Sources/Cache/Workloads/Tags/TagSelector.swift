@@ -142,7 +142,8 @@ package struct TagSelector: Sendable {
         let all = try await content.tags(of: repository, options: FetchOptions(revalidates: true))
         let tags = select(from: all)
         guard (1...Self.matchLimit).contains(tags.count) else {
-            throw Prefetcher.Failure(
+            throw ContentFailure(
+                tags.isEmpty ? .notFound : .invalid,
                 tags.isEmpty
                     ? "none of the repository's \(all.count) tags matches"
                     : "\(tags.count) tags match, more than \(Self.matchLimit); add a term such as newest=3")
