@@ -133,11 +133,12 @@ let cache: [Target] = [
             "PeerExchange", "PullThrough", "OCI", "GoModule", "OCIClient", "RegistryCore", "Logging",
             "NIOCore",
         ], compact),
+    library("Holds", [], compact),
     library(
         "Prefetch",
         [
             "Support", "HTTPFront", "OCI", "GoModule", "ChunkStore", "Routing", "GoProxyCore", "RegistryCore",
-            "Logging",
+            "Holds", "Logging",
         ], compact),
     library(
         "Workloads",

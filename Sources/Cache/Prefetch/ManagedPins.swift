@@ -1,90 +1,105 @@
 import ChunkStore
+import Holds
 import Logging
 import Support
 
-/// The pins that the node creates itself, for rollouts and running images. Each has one or more owners, and is removed
-/// with its last owner. A pin that an operator made is never removed.
+/// The table of holds on a node's store. A pin has one or more owners, and is removed with the last of them.
 package actor ManagedPins {
-    private struct Ledger: Codable, Equatable {
-        var owners: [String: Set<String>] = [:]
-        /// The pins that no operator has made.
-        var created: Set<String> = []
-    }
-
     /// Protects the hosted names that an owner uses from deletion.
-    package typealias Protector = @Sendable (_ names: Set<String>, _ owner: String) async throws -> Void
+    package typealias Protector = @Sendable (_ names: Set<String>, _ owner: HoldOwner) async throws -> Void
 
     package nonisolated let store: ChunkStore
     private let protect: Protector?
-    private let file: MirroredFile<Ledger>
+    private let file: MirroredFile<HoldLedger>
     private let lock = AsyncMutex()
-    private var ledger = Ledger()
+    private var ledger = HoldLedger()
 
     /// Blocks.
     package init(_ store: ChunkStore, file: String, logger: Logger, protect: Protector? = nil) {
-        (self.store, self.file, self.protect) = (store, MirroredFile(file, logger: logger), protect)
-        do { ledger = try self.file.read() ?? Ledger() } catch {
+        self.store = store
+        self.file = MirroredFile(file, logger: logger)
+        self.protect = protect
+        do { ledger = try self.file.read() ?? HoldLedger() } catch {
             logger.error(
                 "failed to read \(file); the pins of earlier rollouts stay until you run edgenode unpin: \(error)"
             )
         }
     }
 
-    /// Makes `patterns` the only pins of an owner, and restores any that are missing.
-    /// - Parameter tags: the reference names of tags that may move, but must not be deleted.
-    package func set(_ patterns: Set<String>, tags: Set<String> = [], for owner: String) async throws {
-        try await lock.locked { @Sendable in
-            try await self.update(patterns, owner)
-            try await self.protect?(patterns.union(tags), owner)
-        }
+    /// The pins that no operator has made.
+    package var created: Set<String> { ledger.created }
+
+    package func holds() async throws -> [Hold] {
+        try await lock.locked { @Sendable in await self.ledger.holds(stored: try await self.store.pins()) }
     }
 
-    private func update(_ patterns: Set<String>, _ owner: String) async throws {
-        if patterns.isEmpty, ledger.owners[owner] == nil { return }
-        let added = patterns.subtracting(try await store.pins())
-        var next = ledger
-        next.owners[owner] = patterns
-        next.created.formUnion(added)
-        // A pin is in the ledger before it exists and until it is gone, so that a crash leaves no orphan.
-        try await save(next)
-        let unused = next.owners.values.reduce(next.created) { $0.subtracting($1) }
-        if !added.isEmpty || !unused.isEmpty { try await store.changePins(adding: added, removing: unused) }
-        next.created.subtract(unused)
-        if patterns.isEmpty { next.owners[owner] = nil }
-        try await save(next)
+    package func operatorPin(matching name: ReferenceName) async throws -> String? {
+        try await operatorPins().first { TextPattern($0).matches(name.text) }
+    }
+
+    /// Makes `patterns` the only pins of an owner, and restores any that are missing.
+    /// - Parameter tags: the reference names of tags that may move, but must not be deleted.
+    package func set(_ patterns: Set<String>, tags: Set<String> = [], for owner: HoldOwner) async throws {
+        try await lock.locked { @Sendable in
+            let ledger = await self.ledger
+            if !patterns.isEmpty || ledger.needsRelease(of: owner) {
+                let missing = patterns.subtracting(try await self.store.pins())
+                try await self.update(adding: missing) { $0.set(patterns, for: owner, missing: missing) }
+            }
+            try await self.protect?(patterns.union(tags), owner)
+        }
     }
 
     /// Adds an operator's pin, which stays even if an owner has made it too.
     package func pin(_ pattern: String) async throws {
         try await lock.locked { @Sendable in
-            try await self.disown(pattern)
+            try await self.save { $0.addOperatorPin(pattern) }
             try await self.store.pin(pattern)
         }
     }
 
-    /// Passes the operator's pins to `review`, and removes those that it returns.
-    package func reviewOperatorPins(_ review: @Sendable ([String]) async throws -> Set<String>) async throws {
+    /// Records that warming has made these of the operator's pins.
+    package func attribute(_ patterns: Set<String>, to owner: HoldOwner) async throws {
+        try await lock.locked { @Sendable in try await self.save { $0.attribute(patterns, to: owner) } }
+    }
+
+    /// Ends the operator's holds that `select` chooses from all of them. Pins that other owners need stay.
+    /// - Returns: whether there were any.
+    @discardableResult
+    package func removeOperatorPins(_ select: @Sendable ([String]) async throws -> Set<String>) async throws
+        -> Bool
+    {
         try await lock.locked { @Sendable in
-            let created = await self.created
-            let removed = try await review(try await self.store.pins().filter { !created.contains($0) })
-            if !removed.isEmpty { try await self.store.changePins(adding: [], removing: removed) }
+            let removed = try await select(try await self.operatorPins())
+            guard !removed.isEmpty else { return false }
+            var next = await self.ledger
+            next.removeOperatorPins(removed)
+            // The store comes first, because removing pins must work on a full disk.
+            try await self.store.changePins(adding: [], removing: next.unused)
+            let isStillHeld = !removed.isSubset(of: next.unused)
+            next.forgetUnused()
+            do { try await self.save { [next] in $0 = next } } catch { if isStillHeld { throw error } }
+            return true
         }
     }
 
-    private func disown(_ pattern: String) async throws {
+    private func operatorPins() async throws -> [String] {
+        try await store.pins().filter { !ledger.created.contains($0) }
+    }
+
+    /// A pin is in the ledger before it exists and until it is gone, so that a crash leaves no orphan.
+    private func update(adding added: Set<String>, _ change: @Sendable (inout HoldLedger) -> Void)
+        async throws
+    {
+        try await save(change)
+        let unused = ledger.unused
+        if !added.isEmpty || !unused.isEmpty { try await store.changePins(adding: added, removing: unused) }
+        try await save { $0.forgetUnused() }
+    }
+
+    private func save(_ change: @Sendable (inout HoldLedger) -> Void) async throws {
         var next = ledger
-        next.created.remove(pattern)
-        try await save(next)
-    }
-
-    /// The pins that no operator has made.
-    package var created: Set<String> { ledger.created }
-
-    package func operatorPin(matching name: ReferenceName) async throws -> String? {
-        try await store.pins().first { !ledger.created.contains($0) && TextPattern($0).matches(name.text) }
-    }
-
-    private func save(_ next: Ledger) async throws {
+        change(&next)
         guard next != ledger else { return }
         try await file.save(next)
         ledger = next

@@ -17,7 +17,6 @@ import struct FoundationEssentials.Date
 package final class DatabaseMirror: Sendable {
     /// The name in the store of the database in use, and the prefix of those that bundles have brought.
     private static let (currentName, importedPrefix) = ("vulndb/go", "vulndb/imported/")
-    private static let pinOwner = "vulnerability database"
     /// The delay after a failure doubles, because each attempt may download the whole database.
     private static let backoff = Backoff(initial: .seconds(4), maximum: .seconds(3600))
     /// In seconds.
@@ -70,7 +69,7 @@ package final class DatabaseMirror: Sendable {
     package func run(
         _ settings: VulnDBSettings, parents: [Upstream], transport: any UpstreamTransport, pins: ManagedPins
     ) async {
-        try? await pins.set(settings.enabled ? [Self.currentName] : [], for: Self.pinOwner)
+        try? await pins.set(settings.enabled ? [Self.currentName] : [], for: .vulnerabilityDatabase)
         guard settings.enabled else { return replace(with: nil) }
         let sources =
             settings.url.map { [$0] }

@@ -45,7 +45,7 @@ struct FleetComponents: Sendable {
         persistent.contentPolicy.connect(Self.prefetcher(serving, persistent))
         pins = ManagedPins(persistent.store, file: folder.managedPins, logger: logger) {
             [content = persistent.hosting.content] names, owner in
-            if let node = content.tables.node { try await content.setUses(names, by: owner, on: node) }
+            if let node = content.tables.node { try await content.setUses(names, by: "\(owner)", on: node) }
         }
         (node, profiles) = (key.id, persistent.profiles)
         enrollmentProblem = serving.configuration.enrollmentFailure?.description
@@ -201,7 +201,7 @@ struct FleetComponents: Sendable {
             let changes = content.hosted.read { $0.protections.pinChanges }
             guard changes != seen || due <= .now else { return }
             (seen, due) = (changes, .now + .seconds(60))
-            do { try await pins.reviewOperatorPins { try await content.adopt(pins: $0) } } catch {
+            do { try await pins.removeOperatorPins { try await content.adopt(pins: $0) } } catch {
                 if !Task.isCancelled {
                     logger.error("failed to share this node's pins with other nodes: \(error)")
                 }

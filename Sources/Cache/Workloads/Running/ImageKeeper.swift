@@ -327,6 +327,6 @@ package actor ImageKeeper {
         let tags = Set(next.values.flatMap { $0.tags ?? [] })
         pins.store.tagsInUse.replace(with: tags)
         namesInUse.update { $0 = tags.union(next.keys) }
-        try await pins.set(Set(next.keys), tags: tags, for: Self.owner)
+        try await pins.set(Set(next.keys), tags: tags, for: .keep)
     }
 }

@@ -427,7 +427,7 @@ actor RolloutPublisher {
         let prefetcher = environment.value.prefetcher
         let patterns = try (record?.history ?? []).flatMap { try $0.content.pins(prefetcher) }
         let tags = try prefetcher.tagNames(of: (record?.history ?? []).flatMap(\.content.imageReferences))
-        try await pins.set(Set(patterns), tags: tags, for: "published rollout \(name)")
+        try await pins.set(Set(patterns), tags: tags, for: .publishedRollout(name))
         var next = records
         next[name] = record
         try await file.save(json: next)

@@ -25,7 +25,6 @@ struct RolloutInstaller: Sendable {
     private var prefetcher: Prefetcher { environment.prefetcher }
     private var store: ChunkStore { prefetcher.store }
     private var record: SiteRecords.Record? { records.records.value[rollout.name] }
-    private var owner: String { "rollout \(rollout.name)" }
 
     /// Whether this machine was set up after the rollout was created, and has no revision of it yet.
     private var isNewMachine: Bool {
@@ -106,7 +105,7 @@ struct RolloutInstaller: Sendable {
 
     func release() async throws {
         try await records.set(nil, for: rollout.name)
-        try await pins.set([], for: owner)
+        try await pins.set([], for: .rollout(rollout.name))
     }
 
     private func waitingForWindow(of revision: Rollout) -> RolloutProgress {
@@ -364,7 +363,7 @@ struct RolloutInstaller: Sendable {
             patterns.formUnion(try content.pins(prefetcher))
         }
         let images = (installed + [pending].compactMap(\.self)).flatMap(\.imageReferences)
-        try await pins.set(patterns, tags: try prefetcher.tagNames(of: images), for: owner)
+        try await pins.set(patterns, tags: try prefetcher.tagNames(of: images), for: .rollout(rollout.name))
     }
 
     /// A pinned tag is never revalidated, so it keeps the digest that is set here.
