@@ -89,8 +89,8 @@ let network: [Target] = [
     library(
         "PeerExchange",
         [
-            "Support", "Bandwidth", "Deflate", "Gossip", "ChunkStore", "CCipher", "CSodium", "Logging",
-            "NIOCore", "NIOPosix",
+            "Support", "Bandwidth", "Gossip", "ChunkStore", "CCipher", "CSodium", "Logging", "NIOCore",
+            "NIOPosix",
         ]),
 ]
 
@@ -98,8 +98,8 @@ let cache: [Target] = [
     library(
         "PullThrough",
         [
-            "Support", "Bandwidth", "Deflate", "HTTPFront", "Upstream", "Gossip", "ChunkStore",
-            "PeerExchange", "DequeModule", "Logging", "NIOCore", "NIOPosix",
+            "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange",
+            "DequeModule", "Logging", "NIOCore", "NIOPosix",
         ]),
     library("Routing", ["Support", "ObjectStorage", "HTTPFront", "Upstream", "OCI", "GoModule", "Access"]),
     library(
@@ -118,13 +118,13 @@ let cache: [Target] = [
         "OCIClient",
         [
             "Support", "ObjectStorage", "HTTPFront", "Upstream", "ChunkStore", "PullThrough", "OCI", "Access",
-            "Routing", "StatusReport", "Logging", "FeatureSettings",
+            "Routing", "Logging", "FeatureSettings",
         ]),
     library(
         "RegistryCore",
         [
             "Support", "HTTPFront", "Upstream", "ChunkStore", "PullThrough", "OCI", "Access", "Routing",
-            "OCIClient", "Logging",
+            "Logging",
         ]),
     library(
         "DeltaTransfer",
@@ -186,10 +186,10 @@ let hosted: [Target] = [
     library(
         "Hosting",
         [
-            "Support", "Bandwidth", "Deflate", "HTTPFront", "Upstream", "ChunkStore", "PeerExchange",
-            "PullThrough", "OCI", "GoModule", "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit",
-            "OCIClient", "RegistryCore", "DeltaTransfer", "HostedLog", "Retention", "Replication",
-            "BucketStore", "DequeModule", "Logging", "NIOCore",
+            "Support", "Deflate", "HTTPFront", "Upstream", "ChunkStore", "PullThrough", "OCI", "GoModule",
+            "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit", "OCIClient", "RegistryCore",
+            "DeltaTransfer", "HostedLog", "Retention", "Replication", "BucketStore", "DequeModule", "Logging",
+            "NIOCore",
         ]),
     library(
         "Bundles",
@@ -225,8 +225,8 @@ let security: [Target] = [
     library(
         "ContentPolicy",
         [
-            "Support", "Prefetch", "Certificates", "PullThrough", "OCI", "GoModule", "Access", "StatusReport",
-            "RegistryCore", "Sigstore", "Vulnerabilities", "Logging", "NIOPosix", "FeatureSettings",
+            "Support", "Prefetch", "PullThrough", "OCI", "GoModule", "Access", "StatusReport", "RegistryCore",
+            "Sigstore", "Vulnerabilities", "Logging", "NIOPosix", "FeatureSettings",
         ], compact),
 ]
 
@@ -262,7 +262,7 @@ let node: [Target] = [
         "StatusReport",
         [
             "FleetModel", "Support", "Bandwidth", "Deflate", "HTTPFront", "Upstream", "Gossip", "ChunkStore",
-            "PullThrough", "OCI", "GoModule", "Access",
+            "PullThrough", "OCI", "GoModule", "Access", "Routing",
         ]),
     library(
         "StatusUI",
@@ -283,14 +283,14 @@ let node: [Target] = [
             "ProxyFront", "NodeConfig", "Selectors", "Logging", "NIOCore", "NIOPosix", "FeatureSettings",
         ], compact),
     library("ContainerdConfig", ["Support", "Upstream", "NodeConfig"], compact),
-    library("NodeLogging", ["Support", "PullThrough", "NodeConfig", "NodeEnvironment", "Logging"]),
+    library("NodeLogging", ["Support", "PullThrough", "NodeConfig", "Logging"]),
     library(
         "NodeCluster",
         [
             "FleetModel", "Workloads", "FeatureSettings", "Support", "Bandwidth", "HTTPFront", "Upstream",
             "Gossip", "ChunkStore", "PeerExchange", "PullThrough", "OCI", "Access", "Routing", "StatusReport",
-            "FleetSite", "BucketStore", "ProxyFront", "StatusUI", "NodeConfig", "NodeEnvironment",
-            "NodeLogging", "Logging", "NIOCore", "NIOPosix",
+            "BucketStore", "ProxyFront", "NodeConfig", "NodeEnvironment", "NodeLogging", "Logging", "NIOCore",
+            "NIOPosix",
         ], compact),
     library(
         "NodeHealth",
@@ -304,8 +304,8 @@ let node: [Target] = [
         "ClientConfig",
         [
             "Support", "Certificates", "HTTPFront", "Upstream", "OCI", "GoModule", "Access", "Routing",
-            "ProxyFront", "StatusUI", "NodeConfig", "NodeEnvironment", "CClientScripts", "Logging",
-            "NIOPosix",
+            "ProxyFront", "NodeConfig", "NodeEnvironment", "CClientScripts", "Logging", "NIOPosix",
+            "FleetModel",
         ], compact),
     library(
         "ContentAdmin",
@@ -335,8 +335,8 @@ let topLevel: [Target] = [
         [
             "ContainerdConfig", "ContentAdmin", "FleetModel", "FleetHeadOffice", "Workloads", "Support",
             "Prefetch", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "NodeEnvironment",
-            "NodeLogging", "NodeCluster", "NodeHealth", "ClientConfig", "PeerExchange", "PullThrough", "OCI",
-            "Warming", "GoModule", "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit", "OCIClient",
+            "NodeLogging", "NodeCluster", "NodeHealth", "ClientConfig", "PullThrough", "OCI", "Warming",
+            "GoModule", "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit", "OCIClient",
             "DeltaTransfer", "HostedLog", "Retention", "Replication", "Hosting", "ProxyFront", "StatusUI",
             "Selectors", "Bundles", "NodeConfig", "Webhooks", "Backup", "FleetSite", "RegistryCore",
             "Certificates", "AutoTLS", "Identity", "Sigstore", "ContentPolicy", "Vulnerabilities",

@@ -102,14 +102,14 @@ final class GitProgram: Sendable {
         }
     }
 
-    /// Runs a command and streams its output, of any length, to `take`. Blocks until the command exits.
+    /// Runs a command and streams its output, of any length, to `consume`. Blocks until the command exits.
     func run(
         _ command: GitCommand, in folder: String, within time: Duration,
-        taking take: (UnsafeRawBufferPointer) -> Bool
+        streamingTo consume: (UnsafeRawBufferPointer) -> Bool
     ) throws(GitFailure) -> ChildProcess.Ending {
         do throws(ChildProcess.Failure) {
             return try ChildProcess.run(
-                invocation(command, in: folder, within: time, silence: nil), taking: take)
+                invocation(command, in: folder, within: time, silence: nil), taking: consume)
         } catch {
             throw failure(error, command)
         }

@@ -49,7 +49,7 @@ struct GitRepository: Sendable {
 
     /// Passes the output of a command that must succeed to `take`, which returns false to stop it.
     func stream(_ command: GitCommand, to take: (UnsafeRawBufferPointer) -> Bool) throws(GitFailure) {
-        let ending = try program.run(command, in: folder, within: Self.archiveTimeout, taking: take)
+        let ending = try program.run(command, in: folder, within: Self.archiveTimeout, streamingTo: take)
         guard ending.status == 0 else { throw GitFailure.ofClone(ending.errors) }
     }
 

@@ -28,7 +28,7 @@ public struct HostedRegistry: Sendable, Equatable {
     /// Whether this is a mirrored registry, to which pushes are forwarded.
     package internal(set) var isExternal = false
     /// Whether clients may push with their own credentials for the upstream registry.
-    package internal(set) var takesLogins = false
+    package internal(set) var passesCredentials = false
 
     public init(host: RegistryHost) { self.host = host }
 
@@ -73,12 +73,12 @@ extension RegistryUpstream {
 extension RegistryUpstream {
     /// The configuration for pushes to this registry, whether hosted or forwarded; nil if it accepts no
     /// pushes.
-    package var taking: HostedRegistry? {
+    package var pushRegistry: HostedRegistry? {
         if let hosted { return hosted }
         guard let push else { return nil }
         var registry = HostedRegistry(host: host)
         (registry.push, registry.delete, registry.isExternal) = (push, [], true)
-        registry.takesLogins = passesCredentials
+        registry.passesCredentials = passesCredentials
         return registry
     }
 
@@ -86,5 +86,5 @@ extension RegistryUpstream {
     package var hasCredentials: Bool { credential != nil || wantsCertificate || !parents.isEmpty }
 
     /// The access list for pushes through this node, or nil if they are not allowed.
-    package var pushList: AccessList? { push == nil ? nil : taking?.accessList }
+    package var pushList: AccessList? { push == nil ? nil : pushRegistry?.accessList }
 }

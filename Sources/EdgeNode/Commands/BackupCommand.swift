@@ -1,5 +1,6 @@
 import ArgumentParser
 import Backup
+import FleetSite
 import FoundationEssentials
 import Glibc
 import NodeCluster
@@ -82,7 +83,8 @@ struct BackupCommand: AsyncParsableCommand {
             return try await run.run(
                 at: Int64(Date.now.timeIntervalSince1970), verifiesAll: verify
             ) {
-                var saved = try files.readAll()
+                var saved = try RolloutBackup(dataDirectory: files.folder.path).read()
+                saved.merge(try files.readAll()) { $1 }
                 saved[SetupFile.backupName] = setup
                 return saved
             }

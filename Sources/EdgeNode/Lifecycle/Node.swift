@@ -75,7 +75,7 @@ package final class Node: Sendable {
         if folder.isReadOnly {
             logger.error(
                 "the data directory is read-only; serving cached content without storing anything new",
-                metadata: ["reason": "\(DataDirectory.reason(EROFS, writing: folder.path))"])
+                metadata: ["reason": "\(FilePermissions.reason(EROFS, writing: folder.path))"])
         }
         try folder.createAuditFolder(configuration.audit)
         var repair = IdentityRepair(configuration, logger: logger)

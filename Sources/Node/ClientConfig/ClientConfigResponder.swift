@@ -1,7 +1,6 @@
 import Access
 import FoundationEssentials
 import HTTPFront
-import StatusUI
 import Support
 
 /// Serves client settings as shell scripts: `/client-config/<client>` for one client, and `/client-config`
@@ -24,7 +23,7 @@ package struct ClientConfigResponder: Responder {
     }
 
     package func respond(to request: Request) -> Answer {
-        if let refusal = StatusResponders.refusal(of: request) { return refusal }
+        if let refusal = request.readOnlyRefusal { return refusal }
         switch request.target.dropFirst(ClientSetupInfo.path.count) {
         case "/ca.crt":
             return .now(

@@ -19,7 +19,7 @@ extension AdmittedRequest {
         switch asked.endpoint {
         case .manifest(.tag(let tag)):
             if let digest = released.tags[tag] {
-                try await rights.obey(.image(repository, tag: tag, digest: digest))
+                try await rights.enforcePolicy(on: .image(repository, tag: tag, digest: digest))
                 let pinned = RegistryRequest(
                     .manifest(.digest(digest)), path: asked.path, namespace: asked.namespace)
                 return AdmittedRequest(

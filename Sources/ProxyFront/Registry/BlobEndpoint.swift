@@ -60,8 +60,8 @@ final class BlobEndpoint: Sendable {
     }
 
     func checkPolicy(_ digest: Digest, _ admitted: AdmittedRequest) async throws(RegistryError) {
-        try await access.obey(.image(admitted.repository, tag: nil, digest: digest))
-        try await access.obey(.blob(admitted.repository, digest), admitted)
+        try await access.enforcePolicy(on: .image(admitted.repository, tag: nil, digest: digest))
+        try await access.enforcePolicy(on: .blob(admitted.repository, digest), admitted)
     }
 
     /// Finds a blob or starts its download. Does not consult the policy.

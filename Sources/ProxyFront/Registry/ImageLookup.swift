@@ -55,7 +55,7 @@ struct ImageLookup: Sendable {
     {
         if let released = admitted.released {
             let (rights, repository) = (manifests.access, admitted.repository)
-            try await rights.obey(.image(repository, tag: nil, digest: nil))
+            try await rights.enforcePolicy(on: .image(repository, tag: nil, digest: nil))
             let (entries, hasMore) = SortedNames(released.tags.keys.map(\.text)).entries(page) {
                 rights.shows($0, of: repository)
             }

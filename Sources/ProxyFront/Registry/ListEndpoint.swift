@@ -62,7 +62,7 @@ final class ListEndpoint: Sendable {
 
     func tags(_ page: Pagination, _ admitted: AdmittedRequest) async throws(RegistryError) -> Found<String> {
         let (source, repository) = (source, admitted.repository)
-        try await access.obey(.image(repository, tag: nil, digest: nil))
+        try await access.enforcePolicy(on: .image(repository, tag: nil, digest: nil))
         let (content, names, stale): (NamedContent, SortedNames, Staleness?)
         do throws(FetchFailure) {
             (content, stale) = try await find(
@@ -121,7 +121,7 @@ final class ListEndpoint: Sendable {
     ) async throws(RegistryError) -> Found<Descriptor> {
         let (source, repository) = (source, admitted.repository)
         let manifestStore = ManifestStore(coordinator: coordinator, logger: logger)
-        try await access.obey(.image(repository, tag: nil, digest: digest))
+        try await access.enforcePolicy(on: .image(repository, tag: nil, digest: digest))
         do throws(FetchFailure) {
             let found = try await find(
                 repository.referrersName(of: digest), type: MediaType.index, admitted,

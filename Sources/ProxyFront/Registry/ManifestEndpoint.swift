@@ -88,8 +88,8 @@ final class ManifestEndpoint: Sendable {
             case .tag(let tag): (try await manifest(tag, admitted), tag)
             case .digest(let digest): ((try await manifest(digest, admitted), nil), nil)
             }
-        try await access.obey(
-            .manifest(admitted.repository, tag: tag, found.content.reference.digest), admitted)
+        try await access.enforcePolicy(
+            on: .manifest(admitted.repository, tag: tag, found.content.reference.digest), admitted)
         return found
     }
 
@@ -105,7 +105,7 @@ final class ManifestEndpoint: Sendable {
         let repository = admitted.repository
         let cached = await manifestStore.manifest(repository.referenceName(of: tag))
         let known = cached?.reference.digest
-        try await access.obey(.image(repository, tag: tag, digest: known))
+        try await access.enforcePolicy(on: .image(repository, tag: tag, digest: known))
         if let cached, await manifestStore.isPinned(cached.reference.name) {
             let probe = manifests.probe(.digest(cached.reference.digest), of: repository)
             try await access.demand(cached.reference, admitted, probe: probe)
@@ -125,7 +125,8 @@ final class ManifestEndpoint: Sendable {
                 content = await requested.previous.substitute(for: content, of: tag) ?? content
             }
             if content.reference.digest != known {
-                try await access.obey(.image(repository, tag: tag, digest: content.reference.digest))
+                try await access.enforcePolicy(
+                    on: .image(repository, tag: tag, digest: content.reference.digest))
             }
             return (content, stale)
         case .failed(let failure, _):
@@ -180,7 +181,7 @@ final class ManifestEndpoint: Sendable {
         -> NamedContent
     {
         let repository = admitted.repository
-        try await access.obey(.image(repository, tag: nil, digest: digest))
+        try await access.enforcePolicy(on: .image(repository, tag: nil, digest: digest))
         if let cached = await manifestStore.manifest(repository.referenceName(of: digest)) {
             let probe = manifests.probe(.digest(digest), of: repository)
             try await access.demand(cached.reference, admitted, probe: probe)

@@ -17,8 +17,10 @@ extension PushEndpoint {
         let stored = try await manifest(reference, admitted)
         var tag: Tag?
         if case .tag(let named) = reference { tag = named }
-        try await rights.obey(.image(admitted.repository, tag: tag, digest: stored.reference.digest))
-        try await rights.obey(.manifest(admitted.repository, tag: tag, stored.reference.digest), admitted)
+        try await rights.enforcePolicy(
+            on: .image(admitted.repository, tag: tag, digest: stored.reference.digest))
+        try await rights.enforcePolicy(
+            on: .manifest(admitted.repository, tag: tag, stored.reference.digest), admitted)
         return stored
     }
 
@@ -97,7 +99,7 @@ extension PushEndpoint {
     func referrers(
         of digest: Digest, types: [String], after last: String?, byteLimit: Int, _ admitted: AdmittedRequest
     ) async throws(RegistryError) -> ListEndpoint.Found<Descriptor> {
-        try await rights.obey(.image(admitted.repository, tag: nil, digest: digest))
+        try await rights.enforcePolicy(on: .image(admitted.repository, tag: nil, digest: digest))
         do { try content.checkIsKnown("\(admitted.repository)") } catch {
             throw unavailable(error, .nameUnknown)
         }
@@ -130,7 +132,7 @@ extension PushEndpoint {
         -> ListEndpoint.Found<String>
     {
         let repository = admitted.repository
-        try await rights.obey(.image(repository, tag: nil, digest: nil))
+        try await rights.enforcePolicy(on: .image(repository, tag: nil, digest: nil))
         let (name, group) = (repository.description, HostedGroup(repository))
         func exists() -> Bool {
             content.hosted.read {

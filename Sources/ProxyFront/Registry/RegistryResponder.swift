@@ -85,7 +85,7 @@ public final class RegistryResponder: Responder {
             directory: directory, store: coordinator.store, hosted: hosting.content.hosted, access: access,
             logger: logger)
         hosted =
-            directory.upstreams.contains { $0.taking != nil }
+            directory.upstreams.contains { $0.pushRegistry != nil }
             ? PushEndpoint(
                 directory: directory, manifestStore: manifestStore, rights: rights,
                 pushers: verifiedCredentials.cache(for: .push),
@@ -293,7 +293,7 @@ public final class RegistryResponder: Responder {
         } catch {
             return .now(withRegistryHeaders(RegistryError(error), namespace: asked.namespace))
         }
-        guard let registry = upstream.taking else {
+        guard let registry = upstream.pushRegistry else {
             if case .status = asked.action {
                 return .now(withRegistryHeaders(.noUpload, namespace: asked.namespace))
             }

@@ -1,5 +1,6 @@
 import EdgeNode
 import Foundation
+import NodeConfig
 import NodeEnvironment
 import Testing
 
@@ -52,7 +53,8 @@ struct DataDirectoryTests {
     }
 
     @Test func explainsDirectoryMadeReadOnlyBySystemd() {
-        #expect(DataDirectory.reason(EROFS, writing: "/srv/x").contains("`[Service] ReadWritePaths=/srv/x`"))
-        #expect(DataDirectory.reason(EACCES, writing: "/srv/x") == "Permission denied")
+        #expect(
+            FilePermissions.reason(EROFS, writing: "/srv/x").contains("`[Service] ReadWritePaths=/srv/x`"))
+        #expect(FilePermissions.reason(EACCES, writing: "/srv/x") == "Permission denied")
     }
 }

@@ -36,7 +36,8 @@ struct PushQueueTests {
         let pool = UpstreamPool(
             transport: UnreachableTransport(), metrics: node.metrics.upstreams, logger: logger)
         let client = try RegistryClient(
-            [try RegistryNode.upstream("far.test")], pool: pool, metrics: node.metrics, logger: logger)
+            [try RegistryNode.upstream("far.test")], pool: pool, metrics: node.metrics.registries,
+            upstreamMetrics: node.metrics.upstreams, logger: logger)
         return PushQueue(
             source: registry, connection: { client.connection(to: $0) }, coordinator: node.coordinator,
             logins: PushCredentialStore(path: nil), backlog: backlog, audit: NoAuditLog(), clock: clock,

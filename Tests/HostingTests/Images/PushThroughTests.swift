@@ -105,7 +105,9 @@ struct PushThroughTests {
             breaker.initialBackoff = .milliseconds(50)
             let pool = UpstreamPool(
                 transport: line, breaker: breaker, metrics: metrics.upstreams, logger: logger)
-            let client = try RegistryClient([upstream], pool: pool, metrics: metrics, logger: logger)
+            let client = try RegistryClient(
+                [upstream], pool: pool, metrics: metrics.registries, upstreamMetrics: metrics.upstreams,
+                logger: logger)
             let settings = try RegistryNode.Settings.with { settings in
                 settings.upstreams = [try RegistryNode.upstream("docker.io"), upstream]
                 settings.access = ScriptedAccess(insiders: ["Bearer \(HostedFront.secret)"])

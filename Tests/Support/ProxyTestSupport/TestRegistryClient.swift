@@ -43,7 +43,7 @@ struct TestRegistryClient: Sendable {
                 [upstream], credentials: credentials,
                 pool: UpstreamPool(
                     transport: transport, breaker: breaker, metrics: metrics.upstreams, logger: logger),
-                metrics: metrics, logger: logger)
+                metrics: metrics.registries, upstreamMetrics: metrics.upstreams, logger: logger)
             let result = try await body(TestRegistryClient(client: client, metrics: metrics))
             try await transport.shutdown()
             return result

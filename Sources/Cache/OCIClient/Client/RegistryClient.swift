@@ -3,7 +3,6 @@ import Logging
 import OCI
 import PullThrough
 import Routing
-import StatusReport
 import Support
 import Synchronization
 import Upstream
@@ -20,7 +19,7 @@ public final class RegistryClient: RegistrySource {
     private let directory: RegistryDirectory?
     private let make: @Sendable (RegistryUpstream) throws(UpstreamClientError) -> RegistryConnection
     private let pool: UpstreamPool
-    private let metrics: Metrics
+    private let upstreamMetrics: UpstreamMetricsFamily
 
     /// Reads the registries' PEM files, which blocks.
     /// - Parameters:
@@ -31,18 +30,20 @@ public final class RegistryClient: RegistrySource {
     /// - Throws: `UpstreamClientError` naming the unusable file.
     public convenience init(
         _ upstreams: [RegistryUpstream], parents: [Upstream] = [], credentials: RegistryCredentials? = nil,
-        directory: RegistryDirectory? = nil, pool: UpstreamPool, metrics: Metrics, logger: Logger
+        directory: RegistryDirectory? = nil, pool: UpstreamPool, metrics: RegistryMetricsFamily,
+        upstreamMetrics: UpstreamMetricsFamily, logger: Logger
     ) throws(UpstreamClientError) {
         try self.init(
             upstreams, parents: parents, credentials: credentials, directory: directory, pool: pool,
-            resolver: SystemHostResolver(), metrics: metrics,
-            logger: logger)
+            resolver: SystemHostResolver(), metrics: metrics, upstreamMetrics: upstreamMetrics, logger: logger
+        )
     }
 
     package init(
         _ upstreams: [RegistryUpstream], parents: [Upstream] = [], credentials: RegistryCredentials? = nil,
         directory: RegistryDirectory? = nil, pool: UpstreamPool,
-        resolver: any HostResolver, metrics: Metrics, logger: Logger
+        resolver: any HostResolver, metrics: RegistryMetricsFamily,
+        upstreamMetrics: UpstreamMetricsFamily, logger: Logger
     ) throws(UpstreamClientError) {
         let tokens = TokenService(pool: pool)
         let hash = KeyedHash()
@@ -54,7 +55,7 @@ public final class RegistryClient: RegistrySource {
             return try RegistryConnection(
                 upstream, credentials: credentials, pool: pool, tokens: tokens, hash: hash,
                 resolver: resolver,
-                metrics: metrics.registries[series], logger: logger)
+                metrics: metrics[series], logger: logger)
         }
         var connections: [RegistryHost: RegistryConnection] = [:]
         for upstream in upstreams { connections[upstream.host] = try make(upstream) }
@@ -67,7 +68,7 @@ public final class RegistryClient: RegistrySource {
                 return nil
             }
         }
-        self.metrics = metrics
+        self.upstreamMetrics = upstreamMetrics
     }
 
     public var localHop: RequestChain.Hop? { pool.localHop }
@@ -202,7 +203,7 @@ public final class RegistryClient: RegistrySource {
         let expected = reference.digest ?? told
         let found = Digest(ofManifest: bytes, expecting: expected)
         if let expected, expected != found {
-            metrics.upstreams[upstream].errors.add(.mismatch)
+            upstreamMetrics[upstream].errors.add(.mismatch)
             throw .unusable(
                 upstream: upstream,
                 reason: "the manifest has the digest \(found), not \(expected)"

@@ -3,7 +3,6 @@ import ChunkStore
 import Logging
 import OCI
 import Routing
-import StatusReport
 import Support
 import Synchronization
 import Upstream

@@ -1,7 +1,6 @@
 import Access
 import ChunkStore
 import OCI
-import OCIClient
 import PullThrough
 import Support
 import Upstream
@@ -34,12 +33,14 @@ package final class RepositoryAccess: Sendable {
     // MARK: policy
 
     /// Throws if the policy denies the subject. Waits for the webhook if the rule has one.
-    package func obey(_ subject: PolicySubject) async throws(RegistryError) {
+    package func enforcePolicy(on subject: PolicySubject) async throws(RegistryError) {
         if case .deny(let reason) = await policy.verdict(on: subject).value { throw .denied(reason) }
     }
 
     /// Throws if the content lacks what the policy requires, such as a signature.
-    package func obey(_ content: PolicyContent, _ admitted: AdmittedRequest) async throws(RegistryError) {
+    package func enforcePolicy(on content: PolicyContent, _ admitted: AdmittedRequest)
+        async throws(RegistryError)
+    {
         if case .deny(let reason) = await verdict(on: content, admitted).value { throw .denied(reason) }
     }
 

@@ -146,7 +146,9 @@ package struct AdmittedChange: Sendable {
     }
 
     /// The client's credentials for the target registry, which this node does not recognize as its own.
-    package var credential: UpstreamCredential? { registry.takesLogins ? admission.foreignCredential : nil }
+    package var credential: UpstreamCredential? {
+        registry.passesCredentials ? admission.foreignCredential : nil
+    }
 
     /// The reason why the request is denied, or nil if it is allowed or the upstream must verify the client's
     /// credentials.

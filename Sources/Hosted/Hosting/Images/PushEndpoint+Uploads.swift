@@ -76,7 +76,7 @@ extension PushEndpoint {
         -> Bool
     {
         if source == admitted.repository { return true }
-        return (try? await rights.obey(.image(source, tag: nil, digest: digest))) != nil
+        return (try? await rights.enforcePolicy(on: .image(source, tag: nil, digest: digest))) != nil
     }
 
     /// - Returns: false when no repository from which the client may pull has the blob.

@@ -26,7 +26,7 @@ final class SessionHandler: ChannelInboundHandler {
     private var calls: [UInt32: PendingCall] = [:]
     /// The size in bytes from which a fragment counts as large, so that other replies may be queued behind
     /// it.
-    private static let weighty = 4096
+    private static let largeFragmentSize = 4096
     /// When the peer last sent a large fragment of a reply to any call.
     private var lastReply = NIODeadline.uptimeNanoseconds(0)
     private var answering = 0
@@ -94,7 +94,7 @@ final class SessionHandler: ChannelInboundHandler {
             inbox.writeBuffer(&bytes)
             readFrames(context)
             // The beginning of a large frame also counts as progress on a reply.
-            if inbox.readableBytes >= Self.weighty { lastReply = .now() }
+            if inbox.readableBytes >= Self.largeFragmentSize { lastReply = .now() }
             silentSince = calls.isEmpty ? nil : .now()
             return
         }
@@ -230,7 +230,7 @@ final class SessionHandler: ChannelInboundHandler {
         if let unproven { met(unproven) }
         touch()
         // Small replies come from memory, so they show no progress on large ones that wait for the disk.
-        if fragment.isReply, fragment.bytes.readableBytes >= Self.weighty { lastReply = .now() }
+        if fragment.isReply, fragment.bytes.readableBytes >= Self.largeFragmentSize { lastReply = .now() }
         do throws(MessageAssembly.TooLarge) {
             guard let whole = try assembly.add(fragment) else { return }
             if fragment.isReply { finishCall(fragment.call, whole) } else { answerCall(fragment.call, whole) }

@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Glibc
 import Gossip
+import NodeConfig
 import NodeEnvironment
 import Support
 
@@ -166,7 +167,7 @@ package enum PrivateFile {
                 "\(path) is owned by another user, who could modify it; use chown to make this user its owner"
             )
         }
-        guard !SecretPermissions.isExposed(status.st_mode) else {
+        guard !FilePermissions.isExposed(status.st_mode) else {
             throw CommandFailure(
                 .noPermission, "\(path) is accessible to other users; run: chmod 600 \(path)")
         }

@@ -1,11 +1,10 @@
-import FleetSite
 import FoundationEssentials
 import Glibc
 import NodeEnvironment
 import Support
 
-/// The files of a data directory that a backup contains: the node's identity, its rollouts, and the credentials of queued
-/// pushes. They are named by their paths relative to the data directory.
+/// The files of a data directory that a backup contains: the node's identity and the credentials of queued pushes.
+/// They are named by their paths relative to the data directory. `RolloutBackup` adds those of a head office.
 package struct NodeFiles {
     package static let key = "node.key"
     package static let membership = "cluster/membership"
@@ -28,7 +27,7 @@ package struct NodeFiles {
 
     /// Returns the files that exist or have a copy.
     package func readAll() throws -> [String: [UInt8]] {
-        var files = try RolloutBackup(dataDirectory: folder.path).read()
+        var files: [String: [UInt8]] = [:]
         for name in Self.identity + [Self.logins] { files[name] = try readOrRecover(name) }
         return files
     }

@@ -4,7 +4,6 @@ import NodeConfig
 import OCI
 import ProxyFront
 import Routing
-import StatusUI
 import Upstream
 
 /// Serves the node's name table at `GET /api/v1/names`. Names that the access rules let the caller use are
@@ -26,7 +25,7 @@ package struct NamesResponder: Responder {
     }
 
     package func respond(to request: Request) -> Answer {
-        if let refusal = StatusResponders.refusal(of: request) { return refusal }
+        if let refusal = request.readOnlyRefusal { return refusal }
         return .later {
             switch await access.scope(of: request) {
             case .failure(let refusal):

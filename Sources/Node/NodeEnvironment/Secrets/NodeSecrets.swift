@@ -259,7 +259,7 @@ package struct NodeSecrets: Sendable {
             }
             throw CommandFailure(.noInput, "\(key): \(unreadable(path, code))")
         }
-        guard !SecretPermissions.isExposed(file.mode) else {
+        guard !FilePermissions.isExposed(file.mode) else {
             throw CommandFailure(
                 .noPermission,
                 "\(key): \(path) is accessible to all users; run: chmod o-rwx \(path) (for the volume of a Kubernetes "

@@ -1,5 +1,6 @@
 import Glibc
 import Logging
+import NodeConfig
 import Support
 
 import class FoundationEssentials.FileManager
@@ -25,15 +26,6 @@ package struct SecretPermissions {
     /// The files that all users could access.
     private var exposed: [String] = []
     private var failed: [String] = []
-
-    /// Whether a file with this mode must not be used for a secret.
-    package static func isExposed(_ mode: mode_t) -> Bool { mode & 0o007 != 0 }
-
-    /// Makes an open file accessible only to its owner.
-    /// - Returns: false if it has a wider mode that cannot be changed.
-    package static func restrict(_ descriptor: Int32, mode: mode_t) -> Bool {
-        mode & 0o077 == 0 || fchmod(descriptor, mode & 0o700) == 0
-    }
 
     /// Restricts the node's files in a data directory, and logs the result. No node may be running.
     /// - Parameter configured: the secret files that the configuration names. Those in the directory are included.
@@ -69,16 +61,20 @@ package struct SecretPermissions {
         let (mode, isFile) = (status.st_mode, status.st_mode & S_IFMT == S_IFREG)
         guard isFile || mode & S_IFMT == S_IFDIR else { return }
         if mode & 0o077 != 0 {
-            if Self.restrict(descriptor, mode: mode) || isFile && mayReplace && Self.replaceWithCopy(path) {
+            if FilePermissions.restrict(descriptor, mode: mode)
+                || isFile && mayReplace && Self.replaceWithCopy(path)
+            {
                 changed += 1
-                if isFile, !isShielded, Self.isExposed(mode) { exposed.append(path) }
+                if isFile, !isShielded, FilePermissions.isExposed(mode) { exposed.append(path) }
             } else {
                 failed.append(path)
             }
         }
         guard !isFile, isRecursive else { return }
         for name in Self.entries(of: path) {
-            visit("\(path)/\(name)", isRecursive: true, isShielded: isShielded || !Self.isExposed(mode))
+            visit(
+                "\(path)/\(name)", isRecursive: true,
+                isShielded: isShielded || !FilePermissions.isExposed(mode))
         }
     }
 

@@ -62,7 +62,7 @@ package struct DataDirectory: Sendable {
         }
         throw CommandFailure(
             .noPermission,
-            "the data directory \(path) is not writable by this user: \(Self.reason(error, writing: path))"
+            "the data directory \(path) is not writable by this user: \(FilePermissions.reason(error, writing: path))"
                 + (error == EACCES ? "; run this with sudo, or check its owner" : ""))
     }
 
@@ -117,7 +117,7 @@ package struct DataDirectory: Sendable {
             if mkdir(made, 0o700) != 0, errno != EEXIST {
                 throw CommandFailure(
                     .cannotCreate,
-                    "cannot create \(name) \(path): \(made): \(reason(errno, writing: path));"
+                    "cannot create \(name) \(path): \(made): \(FilePermissions.reason(errno, writing: path));"
                         + " set \(key) to a directory that this user can write to")
             }
         }
@@ -168,18 +168,6 @@ package struct DataDirectory: Sendable {
         let isKnown = lstat(key, &status) == 0 && (status.st_uid != 0 || stat(key, &status) == 0)
         guard isKnown || stat(path, &status) == 0, status.st_uid != 0 else { return nil }
         return isKnown || getpwuid(status.st_uid) != nil ? (status.st_uid, status.st_gid) : nil
-    }
-
-    /// Describes an error in writing to `folder`.
-    ///
-    /// With `ProtectSystem=strict`, systemd makes everything except the service's own directory read-only.
-    /// The system's error message does not distinguish that from a failed disk.
-    package static func reason(_ error: Int32, writing folder: String) -> String {
-        let reason = String(cString: strerror(error))
-        guard error == EROFS else { return reason }
-        return reason
-            + " (under systemd: create \(folder) for the service's user, then run `systemctl edit edgenode` and add"
-            + " `[Service] ReadWritePaths=\(folder)`)"
     }
 }
 

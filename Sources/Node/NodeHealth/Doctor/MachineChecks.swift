@@ -186,7 +186,7 @@ package struct MachineChecks {
             }
         }
         var status = stat()
-        if stat(tls.keyFile, &status) == 0, SecretPermissions.isExposed(status.st_mode) {
+        if stat(tls.keyFile, &status) == 0, FilePermissions.isExposed(status.st_mode) {
             findings.append(
                 .bad(
                     "TLS key", "\(tls.keyFile) is accessible to all users",

@@ -44,7 +44,7 @@ package enum UpstreamChecks {
         let registries = try RegistryClient(
             configuration.registryUpstreams(secrets.registries),
             pool: UpstreamPool(transport: client, metrics: metrics.upstreams, logger: logger),
-            metrics: metrics,
+            metrics: metrics.registries, upstreamMetrics: metrics.upstreams,
             logger: logger)
         let tried = await registries.triedLogins()
         let failed = registries.ecrFailures.map { registry, reason in

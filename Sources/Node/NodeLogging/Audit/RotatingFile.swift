@@ -1,5 +1,5 @@
 import Glibc
-import NodeEnvironment
+import NodeConfig
 import Support
 
 /// An error in opening or writing an audit file.
@@ -41,15 +41,15 @@ struct RotatingFile: ~Copyable {
             let folder = String(path[..<(path.lastIndex(of: "/") ?? path.endIndex)])
             let code = errno
             throw RotatingFileError(
-                path: path, reason: DataDirectory.reason(code, writing: folder), code: code)
+                path: path, reason: FilePermissions.reason(code, writing: folder), code: code)
         }
         var status = stat()
         guard fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG else {
             close(descriptor)
             throw RotatingFileError(path: path, reason: "not a regular file")
         }
-        if !SecretPermissions.restrict(descriptor, mode: status.st_mode),
-            SecretPermissions.isExposed(status.st_mode)
+        if !FilePermissions.restrict(descriptor, mode: status.st_mode),
+            FilePermissions.isExposed(status.st_mode)
         {
             close(descriptor)
             throw RotatingFileError(

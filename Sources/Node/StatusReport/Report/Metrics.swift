@@ -3,6 +3,7 @@ import ChunkStore
 import Deflate
 import HTTPFront
 import PullThrough
+import Routing
 import Support
 import Upstream
 

@@ -39,13 +39,6 @@ public enum StatusResponders {
         ]
     }
 
-    /// Returns a 405 response for any method other than GET and HEAD.
-    package static func refusal(of request: Request) -> Answer? {
-        if request.method == .get || request.method == .head { return nil }
-        return .now(
-            .text(.methodNotAllowed, "only GET and HEAD are allowed", headers: ["Allow": "GET, HEAD"]))
-    }
-
     /// Returns the report that the status API and the page show to a client.
     package static func report(
         of source: any StatusSource, _ metrics: Metrics, for viewer: StatusViewer
@@ -58,7 +51,7 @@ public enum StatusResponders {
         _ request: Request, _ access: AccessRules,
         _ make: @escaping @Sendable (StatusViewer) async -> Response
     ) -> Answer {
-        if let refusal = refusal(of: request) { return refusal }
+        if let refusal = request.readOnlyRefusal { return refusal }
         return .later {
             do throws(AccessDenial) { return await make(try await StatusViewer(request, access)) } catch {
                 return .text(error.status, error.reason, headers: error.headers)
@@ -82,7 +75,7 @@ struct HealthResponder: Responder {
     }
 
     func respond(to request: Request) -> Answer {
-        StatusResponders.refusal(of: request)
+        request.readOnlyRefusal
             ?? .now(.text(.ok, "alive", headers: headers))
     }
 }
@@ -92,7 +85,7 @@ struct ReadinessResponder: Responder {
     let source: any StatusSource
 
     func respond(to request: Request) -> Answer {
-        if let refusal = StatusResponders.refusal(of: request) { return refusal }
+        if let refusal = request.readOnlyRefusal { return refusal }
         return .later {
             let headers: Headers = ["Cache-Control": "no-store"]
             let status = await source.readiness().publicView

@@ -120,3 +120,15 @@ extension AccessControl {
         String, AccessDenial
     >? { nil }
 }
+
+extension AccessResource: CustomStringConvertible {
+    /// A description for responses and logs.
+    public var description: String {
+        switch self {
+        case .repository(let repository): "repository \(repository)"
+        case .module(let path): "module \(path.text)"
+        case .registry: "this registry"
+        case .node: "this node"
+        }
+    }
+}

@@ -1,4 +1,3 @@
-import Glibc
 import HTTPFront
 import Logging
 import OCI
@@ -13,13 +12,6 @@ import Upstream
 /// Credentials are checked only on connections that may carry secrets; on other connections they are rejected
 /// unchecked.
 public final class AccessRules: AccessControl {
-    private enum Identity {
-        case anybody(foreign: UpstreamCredential? = nil, rejectionReason: AccessDenial? = nil)
-        case known(Principal)
-        /// The node's own commands.
-        case command
-    }
-
     private struct GrantSource {
         let grants: @Sendable (_ site: String) -> SiteGrants
     }
@@ -30,25 +22,16 @@ public final class AccessRules: AccessControl {
 
     private let loginRequired = Mutex(RegistryFilter { _ in false })
     private let settings: AccessSettings
-    private let users: [String: AccessUser]
-    private let tokens: [Digest: AccessToken]
+    private let authenticator: Authenticator
     private let authorizer: Authorizer
     private let siteAuthorizer: Authorizer
-    private let sites = Mutex<(any SiteLogins)?>(nil)
     private let siteGrants = Mutex(GrantSource { _ in SiteGrants(isLimited: true) })
-    /// The names of the users and tokens that were revoked after these rules were created.
-    private let revoked = Mutex<Set<String>>([])
-    private let commandToken: AccessToken?
-    private let logins: SessionTokenIssuer
-    private let checker: PasswordChecker?
-    private let external: (any ExternalIdentities)?
     private let admissions: AdmissionCache?
     private let networks: NamedNetworks
     /// Whether any rule denies public content to some client.
     private let withholds: Bool
     /// Whether it is denied to some network, whose clients a shared HTTP cache would serve all the same.
     private let withholdsFromNetworks: Bool
-    private let logger: Logger
 
     /// Rules without users, which grant public content to every client that can connect.
     public static let open: AccessRules = {
@@ -82,30 +65,26 @@ public final class AccessRules: AccessControl {
         logins: SessionTokenIssuer = SessionTokenIssuer(),
         checker: PasswordChecker?, external: (any ExternalIdentities)? = nil, logger: Logger
     ) throws {
-        (self.external, networks) = (external, NamedNetworks(settings))
+        self.settings = settings
+        authenticator = Authenticator(
+            settings, commandSecret: commandSecret, logins: logins, checker: checker, external: external,
+            logger: logger)
+        networks = NamedNetworks(settings)
         admissions = external.map { _ in AdmissionCache() }
-        (self.settings, self.logins) = (settings, logins)
-        users = Dictionary(settings.users.map { ($0.name, $0) }) { first, _ in first }
-        tokens = Dictionary(settings.tokens.map { ($0.digest, $0) }) { _, last in last }
         authorizer = Authorizer(rules: settings.rules, lists: settings.lists)
         siteAuthorizer = Authorizer(rules: settings.rules, lists: settings.lists.map(\.forSites))
-        commandToken = commandSecret.map {
-            AccessToken(secret: $0, name: "command", role: .admin)
-        }
-        self.checker = checker
         withholds = settings.rules.contains { $0.grant == .nothing }
         let deniesNetwork = settings.rules.contains {
             $0.grant == .nothing && $0.who.contains { $0.text.hasPrefix("network:") }
         }
         withholdsFromNetworks = deniesNetwork || settings.anonymousNetworks != nil
-        self.logger = logger
     }
 
     /// Stops the password-checking thread once the pending checks are done.
-    public func stop() async { await checker?.stop() }
+    public func stop() async { await authenticator.stop() }
 
     /// Starts accepting the tokens of enrolled sites.
-    package func connect(sites logins: any SiteLogins) { sites.withLock { $0 = logins } }
+    package func connect(sites logins: any SiteLogins) { authenticator.connect(sites: logins) }
 
     /// Lets each enrolled site pull the content of its scope. `grants` is called on the event loop.
     package func connect(grants: @escaping @Sendable (_ site: String) -> SiteGrants) {
@@ -135,13 +114,9 @@ public final class AccessRules: AccessControl {
     package func site(of request: Request) -> (site: String, node: String)? {
         guard request.mayCarrySecrets, let header = request.headers["Authorization"] else { return nil }
         switch ClientCredential(parsing: header) {
-        case .bearer(let token), .basic(_, let token): return site(forToken: token)
+        case .bearer(let token), .basic(_, let token): return authenticator.site(forToken: token)
         case .empty, .unusable: return nil
         }
-    }
-
-    private func site(forToken token: String) -> (site: String, node: String)? {
-        token.hasPrefix(AccessToken.sitePrefix) ? sites.withLock { $0 }?.site(forToken: token) : nil
     }
 
     public var isOpen: Bool {
@@ -152,20 +127,7 @@ public final class AccessRules: AccessControl {
     /// restore them; none can add any.
     /// - Returns: the names that are revoked now, or nil if they are the same as before.
     package func revokeAll(except users: [AccessUser], _ tokens: [AccessToken]) -> [String]? {
-        let (users, tokens) = (
-            Dictionary(grouping: users, by: \.name), Dictionary(grouping: tokens, by: \.name)
-        )
-        let removedUsers = settings.users.filter { old in
-            users[old.name]?.contains { $0.password == old.password && $0.role.includes(old.role) } != true
-        }
-        let removedTokens = settings.tokens.filter { old in
-            tokens[old.name]?.contains { $0.digest == old.digest && $0.role.includes(old.role) } != true
-        }
-        let names = Set(removedUsers.map(\.name) + removedTokens.map(\.name))
-        return revoked.withLock { revoked in
-            defer { revoked = names }
-            return revoked == names ? nil : names.sorted()
-        }
+        authenticator.revokeAll(except: users, tokens)
     }
 
     public func admit(_ request: Request, to resource: AccessResource) -> AccessDecision {
@@ -174,18 +136,18 @@ public final class AccessRules: AccessControl {
         }
         if acceptsPlaintext(request, resource),
             case .basic(let name, let password) = ClientCredential(parsing: header),
-            users[name] == nil, !password.hasPrefix(AccessToken.prefix), external?.identify(password) == nil
+            authenticator.isForeign(user: name, password: password)
         {
             return .now(decide(.anybody(foreign: .basic(user: name, password: password)), request, resource))
         }
-        guard let admissions, let epoch = external?.epoch, request.mayCarrySecrets,
+        guard let admissions, let epoch = authenticator.external?.epoch, request.mayCarrySecrets,
             request.clientCertificate == nil
         else {
-            return admit(identify(request, header), request, to: resource)
+            return admit(authenticator.identify(request, header), request, to: resource)
         }
         let key = AdmissionCache.Key(header: header, client: request.client, resource: resource)
         if let known = admissions[key, epoch] { return .now(.success(known)) }
-        let identification = identify(request, header)
+        let identification = authenticator.identify(request, header)
         let decision = admit(identification, request, to: resource)
         if case .known(.known(let principal)) = identification, principal.kind == .external,
             case .now(.success(let admission)) = decision
@@ -218,16 +180,16 @@ public final class AccessRules: AccessControl {
     /// content, invalid credentials are an error here, because a client that sends them wants to learn its
     /// own access.
     package func scope(of request: Request) async -> Result<AccessScope, AccessDenial> {
-        var identity = Identity.anybody()
+        var identity = ClientIdentity.anybody()
         if let header = request.headers["Authorization"] {
-            switch identify(request, header) {
+            switch authenticator.identify(request, header) {
             case .known(let known): identity = known
             case .unseen(let refusal): return .failure(refusal)
             case .checked(let check): identity = await check()
             }
         }
         var principal: Principal?
-        switch certified(identity, request) {
+        switch identity.addingCertificate(of: request) {
         case .command: return .success(.everything)
         case .known(let known): principal = known
         case .anybody(_, let rejectionReason?): return .failure(rejectionReason)
@@ -244,7 +206,7 @@ public final class AccessRules: AccessControl {
         let scope = AccessScope(authorizer.summary, for: located(principal, request))
         guard scope.givesAnything else {
             return .failure(
-                refusal(Admission(user: principal?.description), "the content of this node", request))
+                Admission(user: principal?.description).denial(of: "the content of this node", request))
         }
         return .success(scope)
     }
@@ -276,123 +238,20 @@ public final class AccessRules: AccessControl {
             return rights.mayPull && (rights.includesPrivate || !isPrivate)
         }
         if serves(nil) { return true }
-        let gone = revoked.withLock { $0 }
+        let gone = authenticator.revokedNames
         var clients = settings.labels.map { Principal(kind: .client, name: "", role: nil, labels: [$0]) }
         clients += settings.users.map { Principal(kind: .user, name: $0.name, role: $0.role) }
         clients += settings.tokens.map { Principal(kind: .token, name: $0.name, role: $0.role) }
-        if external != nil {
+        if authenticator.external != nil {
             clients += AccessRole.allCases.map { Principal(external: "", role: $0, labels: []) }
         }
         return clients.contains { !gone.contains($0.name) && serves($0) }
     }
 
-    private enum Identification {
-        case known(Identity)
-        /// The credentials were rejected without being checked.
-        case unseen(AccessDenial)
-        /// A password must be hashed, which never happens on an event loop.
-        case checked(@Sendable () async -> Identity)
-    }
-
-    private static func plaintextDenial(_ request: Request) -> AccessDenial {
-        .forbidden(
-            reason:
-                "credentials are accepted only over TLS or from localhost; the supplied credentials were ignored, "
-                + "but they crossed the network unencrypted\(request.proxyHint)")
-    }
-
     public func token(for request: Request, purpose: SessionTokenIssuer.Purpose?) -> Result<
         String, AccessDenial
     >? {
-        let header = request.headers["Authorization"] ?? ""
-        guard header.isEmpty || request.mayCarrySecrets else {
-            return .failure(Self.plaintextDenial(request))
-        }
-        // Other nodes have the key, and must not learn the secret of this node's own commands.
-        if case .bearer(let token) = ClientCredential(parsing: header),
-            token.hasPrefix(SessionTokenIssuer.prefix) || Digest(of: token.utf8) == commandToken?.digest
-        {
-            return .failure(
-                .unauthorized(
-                    reason:
-                        "a token that a node generated cannot be exchanged for a new one; log in with your credentials"
-                ))
-        }
-        return .success(
-            logins.seal(header, for: purpose, now: Int64(time(nil))))
-    }
-
-    private func identify(_ request: Request, _ header: String) -> Identification {
-        guard request.mayCarrySecrets else { return .unseen(Self.plaintextDenial(request)) }
-        let credential = ClientCredential(parsing: header)
-        if let external, let identification = Self.identify(credential, by: external) {
-            return identification
-        }
-        switch credential {
-        case .empty: return .known(.anybody())
-        case .unusable(let reason): return .known(.anybody(rejectionReason: .unauthorized(reason: reason)))
-        case .bearer(let token) where token.hasPrefix(SessionTokenIssuer.prefix):
-            guard let header = logins.open(token, now: Int64(time(nil))) else {
-                return .known(
-                    .anybody(rejectionReason: .unauthorized(reason: "the session has expired; log in again")))
-            }
-            return identify(request, header)
-        case .bearer(let token): return .known(identity(token: token))
-        case .basic(_, let password) where password.hasPrefix(AccessToken.prefix):
-            return .known(identity(token: password))
-        case .basic(let name, let password):
-            guard let user = users[name], let checker else {
-                return .known(.anybody(foreign: .basic(user: name, password: password)))
-            }
-            if let verdict = checker.known(name, password, user.password) {
-                return .known(identity(user, verdict))
-            }
-            return .checked {
-                let client = request.remoteAddress?.ipAddress
-                let verdict = await checker.check(name, password, user.password, client: client)
-                // Cached verdicts are not logged again.
-                if verdict == .wrong {
-                    self.logger.notice(
-                        "wrong password", metadata: ["user": "\(name)", "client": "\(client ?? "-")"])
-                }
-                return self.identity(user, verdict)
-            }
-        }
-    }
-
-    private static func identify(_ credential: ClientCredential, by external: any ExternalIdentities)
-        -> Identification?
-    {
-        @Sendable func identity(_ result: Result<Principal, AccessDenial>) -> Identity {
-            switch result {
-            case .success(let principal): .known(principal)
-            case .failure(let denial): .anybody(rejectionReason: denial)
-            }
-        }
-        let verdict: ExternalVerdict? =
-            switch credential {
-            case .bearer(let token), .basic(_, let token): external.identify(token)
-            case .empty, .unusable: nil
-            }
-        return switch verdict {
-        case nil: nil
-        case .now(let result): .known(identity(result))
-        case .later(let check): .checked { identity(await check()) }
-        }
-    }
-
-    /// Adds the client's certificate to its identity.
-    private func certified(_ identity: Identity, _ request: Request) -> Identity {
-        guard let names = request.clientCertificate?.names, let first = names.first else { return identity }
-        let labels = names.map { "cert:\($0)" }
-        switch identity {
-        case .anybody(nil, nil):
-            return .known(Principal(kind: .certificate, name: first, role: nil, labels: labels))
-        case .known(var principal):
-            principal.labels += labels
-            return .known(principal)
-        case .anybody, .command: return identity
-        }
+        authenticator.sessionToken(for: request, purpose: purpose)
     }
 
     /// Adds the networks that the client is in.
@@ -407,59 +266,12 @@ public final class AccessRules: AccessControl {
         return principal
     }
 
-    private func identity(token secret: String) -> Identity {
-        // The timing of the lookup leaks nothing useful: the hash of so many random bits cannot be approached
-        // by guessing.
-        let digest = Digest(of: secret.utf8)
-        if digest == commandToken?.digest { return .command }
-        guard secret.hasPrefix(AccessToken.prefix) else { return .anybody(foreign: .bearer(token: secret)) }
-        guard let token = tokens[digest] else {
-            if secret.hasPrefix(AccessToken.sitePrefix) { return identity(siteToken: secret) }
-            return .anybody(
-                rejectionReason: .unauthorized(
-                    reason: "the token is invalid or no longer accepted by this node"))
-        }
-        return identity(Principal(kind: .token, name: token.name, role: token.role))
-    }
-
-    private func identity(siteToken secret: String) -> Identity {
-        guard let name = site(forToken: secret)?.site else {
-            return .anybody(
-                rejectionReason: .unauthorized(
-                    reason: "the node is not in the head office's inventory; if it was removed or replaced, "
-                        + "run edgenode join with a new site token"))
-        }
-        return .known(Principal(kind: .site, name: name, role: nil, labels: ["site:\(name)"]))
-    }
-
-    private func identity(_ principal: Principal) -> Identity {
-        guard revoked.withLock({ $0.contains(principal.name) }) else { return .known(principal) }
-        return .anybody(rejectionReason: .unauthorized(reason: "these credentials were revoked"))
-    }
-
-    private func identity(_ user: AccessUser, _ verdict: PasswordChecker.Verdict) -> Identity {
-        switch verdict {
-        case .right: return identity(Principal(kind: .user, name: user.name, role: user.role))
-        case .wrong:
-            return .anybody(rejectionReason: .unauthorized(reason: "wrong password for user \(user.name)"))
-        case .busy:
-            return .anybody(
-                rejectionReason: .busy(
-                    reason: "too many password checks are in progress; try again later", retryAfter: 1))
-        case .tooManyGuesses(let wait):
-            return .anybody(
-                rejectionReason: .busy(
-                    reason: "too many wrong passwords from this address; try again later",
-                    retryAfter: Int(wait.components.seconds) + 1))
-        }
-    }
-
     private func decide(
-        _ identity: Identity, _ request: Request, _ resource: AccessResource
+        _ identity: ClientIdentity, _ request: Request, _ resource: AccessResource
     ) -> Result<Admission, AccessDenial> {
         var admission = Admission()
         var principal: Principal?
-        switch certified(identity, request) {
+        switch identity.addingCertificate(of: request) {
         case .command: return .success(.command)
         case .known(let known):
             principal = known
@@ -476,7 +288,7 @@ public final class AccessRules: AccessControl {
                 admission.labels = client.labels + client.unknownLabels
             }
             guard principal?.role != nil || settings.showsStatusToAnyone else {
-                return .failure(refusal(admission, "the status of this node", request))
+                return .failure(admission.denial(of: "the status of this node", request))
             }
         case .registry:
             if let rejectionReason = admission.rejectionReason { return .failure(rejectionReason) }
@@ -494,17 +306,19 @@ public final class AccessRules: AccessControl {
                 rights = self.rights(of: principal, on: resource)
             }
             if let label = rights.assumedLabel, admission.rejectionReason == nil {
-                admission.rejectionReason = Self.refusal(assuming: label, admission, resource)
+                admission.rejectionReason = admission.denial(of: resource, assuming: label)
             }
-            guard rights.mayPull else { return .failure(refusal(admission, resource.description, request)) }
+            guard rights.mayPull else { return .failure(admission.denial(of: resource.description, request)) }
             if withholdsFromNetworks {
                 admission.sharesPublic = false
             } else if withholds, principal != nil {
                 admission.sharesPublic = authorizer.rights(of: nil, on: resource).mayPull
             }
-            (admission.includesPrivate, admission.mayPush) = (rights.includesPrivate, rights.mayPush)
+            admission.includesPrivate = rights.includesPrivate
+            admission.mayPush = rights.mayPush
             admission.maySendPlaintext = acceptsPlaintext(request, resource)
-            (admission.mayDelete, admission.mayAdminister) = (rights.mayDelete, rights.mayAdminister)
+            admission.mayDelete = rights.mayDelete
+            admission.mayAdminister = rights.mayAdminister
         }
         return .success(admission)
     }
@@ -550,46 +364,9 @@ public final class AccessRules: AccessControl {
         if rights.mayPush || rights.mayDelete {
             admission.rejectionReason = admission.scope?.denial(of: "changing \(resource)")
         }
-        (rights.includesPrivate, rights.mayPush, rights.mayDelete) = (false, false, false)
+        rights.includesPrivate = false
+        rights.mayPush = false
+        rights.mayDelete = false
         return rights
-    }
-
-    private static func refusal(assuming label: String, _ admission: Admission, _ resource: AccessResource)
-        -> AccessDenial
-    {
-        let cause =
-            label.hasPrefix("network:")
-            ? "a network, and the client's address is unknown; the proxy must send it in X-Forwarded-For"
-            : "a group, and the provider has not reported your groups; run edgenode login, or ask the operator to see Missing groups in docs/reference/identity.md"
-        let reason = "a rule restricts \(resource) for \(cause)"
-        return admission.user == nil ? .unauthorized(reason: reason) : .forbidden(reason: reason)
-    }
-
-    private func refusal(
-        _ admission: Admission, _ subject: String, _ request: Request
-    ) -> AccessDenial {
-        if let rejectionReason = admission.rejectionReason { return rejectionReason }
-        if let user = admission.user {
-            return .forbidden(reason: "the access rules of this node deny \(user) access to \(subject)")
-        }
-        guard request.mayCarrySecrets else {
-            return .forbidden(
-                reason: "access to \(subject) is restricted, and this node accepts credentials only over TLS"
-                    + request.proxyHint)
-        }
-        return .unauthorized(
-            reason: "access to \(subject) is restricted: credentials for this node are required")
-    }
-}
-
-extension AccessResource: CustomStringConvertible {
-    /// A description for responses and logs.
-    public var description: String {
-        switch self {
-        case .repository(let repository): "repository \(repository)"
-        case .module(let path): "module \(path.text)"
-        case .registry: "this registry"
-        case .node: "this node"
-        }
     }
 }

@@ -1,4 +1,3 @@
-import ChunkStore
 import Support
 import Synchronization
 

@@ -42,7 +42,7 @@ public final class RegistryMetrics: Sendable {
         noteRateLimit(limit: reported.limit, remaining: reported.remaining)
     }
 
-    func noteRateLimit(limit: Int?, remaining: Int?) {
+    package func noteRateLimit(limit: Int?, remaining: Int?) {
         if let limit { self.limit.set(limit) }
         if let remaining { self.remaining.set(remaining) }
         sawRateLimit.store(true, ordering: .relaxed)
