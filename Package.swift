@@ -138,7 +138,7 @@ let cache: [Target] = [
         "Prefetch",
         [
             "Support", "HTTPFront", "OCI", "GoModule", "ChunkStore", "Routing", "GoProxyCore", "RegistryCore",
-            "Holds", "Logging",
+            "Holds", "PullThrough", "Logging",
         ], compact),
     library(
         "Workloads",
@@ -423,7 +423,8 @@ let testSuites: [Target] = [
     tests(
         "GoProxyCoreTests",
         [
-            "Support", "Upstream", "ChunkStore", "GoModule", "GoProxyCore", "ModuleTestSupport",
+            "Support", "Upstream", "ChunkStore", "PullThrough", "GoModule", "GoProxyCore",
+            "ModuleTestSupport",
             "ProxyTestSupport", "ServerTesting", "FeatureSettings",
         ]),
     tests(
@@ -437,7 +438,10 @@ let testSuites: [Target] = [
         ]),
     tests(
         "RegistryCoreTests",
-        ["Support", "ChunkStore", "OCI", "RegistryCore", "ProxyTestSupport", "Logging"]),
+        [
+            "Support", "Upstream", "ChunkStore", "PullThrough", "OCI", "RegistryCore", "ProxyTestSupport",
+            "Logging",
+        ]),
     tests(
         "DeltaTransferTests",
         ["Support", "HTTPFront", "PullThrough", "OCI", "GoModule", "DeltaTransfer", "ServerTesting"]),

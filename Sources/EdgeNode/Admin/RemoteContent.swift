@@ -85,7 +85,7 @@ struct RemoteContent: ContentService {
             throw failure
         }
         guard answer.status == 200 else {
-            throw ContentFailure(status: answer.status, isTemporary: false, body: answer.body)
+            throw ContentFailure(receivedStatus: answer.status, body: answer.body)
         }
         return answer
     }

@@ -4,6 +4,7 @@ import GoProxyCore
 import HTTPFront
 import PullThrough
 import StatusReport
+import Support
 import Upstream
 
 /// Access control and policy checks. They run before any lookup, and again once the content's visibility is
@@ -22,12 +23,12 @@ extension GoModuleResponder {
     ) -> Answer {
         switch verdict {
         case .now(.success(let admission)): next(admission)
-        case .now(.failure(let refusal)): .now(refused(refusal, module.text, request))
+        case .now(.failure(let refusal)): .now(refused(refusal, module.text, request).response)
         case .later(let verdict):
             .later {
                 switch await verdict() {
                 case .success(let admission): await next(admission).response()
-                case .failure(let refusal): self.refused(refusal, module.text, request)
+                case .failure(let refusal): self.refused(refusal, module.text, request).response
                 }
             }
         }
@@ -66,12 +67,12 @@ extension GoModuleResponder {
             on: target.resource, admission.applyingScope(to: target.resource))
         switch decision {
         case .now(.allow): return allowed(target, exceptions, request, admission)
-        case .now(.deny(let reason)): return .now(denied(reason, target.resource, request))
+        case .now(.deny(let reason)): return .now(denied(reason, target.resource, request).response)
         case .later(let verdict):
             return .later {
                 switch await verdict() {
                 case .allow: await self.allowed(target, exceptions, request, admission).response()
-                case .deny(let reason): self.denied(reason, target.resource, request)
+                case .deny(let reason): self.denied(reason, target.resource, request).response
                 }
             }
         }
@@ -82,7 +83,7 @@ extension GoModuleResponder {
     ) -> Answer {
         let admission = general.applyingScope(to: target.resource)
         if !admission.includesPrivate, sources.check.isPrivate(target.resource.module) {
-            return .now(refusedPrivate(target.resource, request, admission))
+            return .now(refusedPrivate(target.resource, request, admission).response)
         }
         // The scope applies to each base of a delta on its own.
         if request.query != nil, let answer = delta(of: target.resource, request, general) { return answer }
@@ -93,84 +94,88 @@ extension GoModuleResponder {
         }
     }
 
-    /// Returns the response for a client whose admission does not include private content.
+    /// Returns the error for a client whose admission does not include private content.
     func refusedPrivate(
         _ resource: GoResource, _ request: Request, _ admission: Admission
-    ) -> Response {
+    ) -> GoProxyError {
         refusedPrivate(resource.module, resource.name.text, request, admission)
     }
 
     func refusedPrivate(
         _ module: ModulePath, _ name: String, _ request: Request, _ admission: Admission
-    ) -> Response {
+    ) -> GoProxyError {
         if let scope = admission.scope {
             let denial = scope.denial(of: ContentTarget.text(name))
             // To find a package, the go command tries its path as a module first, and continues only after a 404.
             guard scope.released.isBelowModule else { return refused(denial, name, request) }
-            return GoResponses.problem(404, "not found: \(denial.reason)").given(to: admission, as: .private)
+            return GoProxyError.notFound(denial.reason).given(to: admission, as: .private)
         }
         let subject = "\(AccessResource.module(module))"
         return refused(admission.refusal(ofPrivate: subject, to: request), name, request)
     }
 
-    /// Returns the response to a checksum database lookup of a private module. The database is not queried,
+    /// Returns the error for a checksum database lookup of a private module. The database is not queried,
     /// because that would leak the module's name.
-    func unrecorded(_ module: ModulePath, _ request: Request, _ admission: Admission) -> Response {
+    func unrecorded(_ module: ModulePath, _ request: Request, _ admission: Admission) -> GoProxyError {
         guard admission.includesSomePrivate else {
             return refusedPrivate(module, module.text, request, admission)
         }
-        return GoResponses.problem(
-            404,
-            "not found: \(module.text) is private on this node and is not looked up in any checksum database; "
+        return .notFound(
+            "\(module.text) is private on this node and is not looked up in any checksum database; "
                 + "set GONOSUMDB (edgenode client-config go)")
     }
 
-    func refused(_ refusal: AccessDenial, _ subject: String, _ request: Request) -> Response {
+    func refused(_ refusal: AccessDenial, _ subject: String, _ request: Request) -> GoProxyError {
         audit.record(AuditEvent(.deny, subject, client: request.client, reason: refusal.reason))
         failures.note(ContentTarget.text(subject), status: refusal.status.code, reason: refusal.reason)
-        return GoResponses.refused(refusal)
+        return GoProxyError(refusal)
     }
 
-    /// Records a failed fetch and returns the response for it.
+    /// Records a failed fetch and returns the error for it.
     /// - Parameter isKept: the upstream is unreachable, and the failure is its last recorded response.
     package func failed(
         _ failure: FetchFailure, _ resource: GoResource, _ admission: Admission, isKept: Bool = false
-    ) -> Response {
-        let response = answer(to: failure, resource, admission, isKept: isKept)
+    ) -> GoProxyError {
+        let error = self.error(for: failure, resource, admission, isKept: isKept)
         var reason = "\(failure)"
         if case .upstream(.refused(let refusal)) = failure {
             reason = "\(refusal.upstreamName) responded: \(refusal.words)"
         }
         failures.note(
-            ContentTarget.text(resource.name.text), status: response.status.code, reason: reason)
-        return response
+            ContentTarget.text(resource.name.text), status: error.response.status.code, reason: reason)
+        return error
     }
 
-    private func answer(
-        to failure: FetchFailure, _ resource: GoResource, _ admission: Admission, isKept: Bool
-    ) -> Response {
+    private func error(
+        for failure: FetchFailure, _ resource: GoResource, _ admission: Admission, isKept: Bool
+    ) -> GoProxyError {
         if case .upstream(.refused(let refusal)) = failure {
             // Shared caches must not store a response to the node's credentials or about a private module.
             let isPrivate = refusal.authenticated || sources.check.isPrivate(resource.module)
-            return GoResponses.relayed(refusal, isKept: isKept)
+            return GoProxyError(failure, isKept: isKept)
                 .given(to: admission, as: isPrivate ? .private : .public)
         }
         if sources.upstreams.isHosted(resource.module) {
-            return GoResponses.problem(404, "not found: \(resource.name) has not been published to this node")
+            return .notFound("\(resource.name) has not been published to this node")
         }
         // 404 makes clients fall back to their next source.
         guard !sources.upstreams.isWithheldFromUpstreams(resource.module) else {
-            return GoResponses.problem(
-                404,
-                "not found: \(resource.module.text) is private on this node (go.private), and no upstream is configured for private "
+            return .notFound(
+                "\(resource.module.text) is private on this node (go.private), and no upstream is configured for private "
                     + "modules; set private = true in the [[go.upstream]] that serves them")
         }
-        return GoResponses.response(failure)
+        return GoProxyError(failure)
     }
 
-    package func denied(_ reason: String, _ resource: GoResource, _ request: Request) -> Response {
+    package func denied(_ reason: String, _ resource: GoResource, _ request: Request) -> GoProxyError {
         audit.record(AuditEvent(.deny, resource.name.text, client: request.client, reason: reason))
         failures.note(ContentTarget.text(resource.name.text), status: 403, reason: reason)
-        return GoResponses.denied(reason)
+        return .denied(reason)
+    }
+}
+
+extension GoProxyError {
+    fileprivate func given(to admission: Admission, as visibility: Visibility) -> GoProxyError {
+        GoProxyError(kind, response.given(to: admission, as: visibility))
     }
 }

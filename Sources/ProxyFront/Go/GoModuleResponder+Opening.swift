@@ -14,16 +14,16 @@ extension GoModuleResponder {
         -> OpenedContent
     {
         let context = caller.context(revalidates: revalidates)
-        guard let module = asked.module else { throw GoProxyError(.text(.notFound, "not found")) }
+        guard let module = asked.module else { throw GoProxyError(.notFound, .text(.notFound, "not found")) }
         let admission = try await caller.admission(to: .module(module), by: access)
-            .mapError { GoProxyError(refused($0, module.text, context)) }.get()
+            .mapError { refused($0, module.text, context) }.get()
             .applyingScope(toLookup: asked)
-        if let reason = reservation(of: module) { throw GoProxyError(GoResponses.denied(reason)) }
+        if let reason = reservation(of: module) { throw .denied(reason) }
         if let resource = try? GoResource(asked) { return try await open(resource, context, admission) }
         guard case .sumDB(let name, .lookup(let version)) = asked, let sumDatabases else {
-            throw GoProxyError(.text(.notFound, "not found"))
+            throw GoProxyError(.notFound, .text(.notFound, "not found"))
         }
-        if sources.check.isPrivate(module) { throw GoProxyError(unrecorded(module, context, admission)) }
+        if sources.check.isPrivate(module) { throw unrecorded(module, context, admission) }
         // The node may first learn from a parent's response that the database is private.
         var visibility: Visibility { sumDatabases.isPrivate(name) ? .private : .public }
         if admission.includes(visibility) {
@@ -35,7 +35,7 @@ extension GoModuleResponder {
                 if admission.includes(visibility) { throw error }
             }
         }
-        throw GoProxyError(refusedPrivate(module, module.text, context, admission))
+        throw refusedPrivate(module, module.text, context, admission)
     }
 
     /// - Parameter isAudited: whether a cache hit is recorded in the audit log.
@@ -45,10 +45,10 @@ extension GoModuleResponder {
         let admission = admission.applyingScope(to: resource)
         let (decision, exceptions) = decision(on: resource, admission)
         if case .deny(let reason) = await decision.value {
-            throw GoProxyError(denied(reason, resource, context))
+            throw denied(reason, resource, context)
         }
         guard admission.includesPrivate || !sources.check.isPrivate(resource.module) else {
-            throw GoProxyError(refusedPrivate(resource, context, admission))
+            throw refusedPrivate(resource, context, admission)
         }
         let found =
             await exceptions == .none && admission.listedVersions == nil
@@ -56,7 +56,7 @@ extension GoModuleResponder {
         switch found {
         case .content(let content, let stale):
             guard admission.includes(content.reference.access) else {
-                throw GoProxyError(refusedPrivate(resource, context, admission))
+                throw refusedPrivate(resource, context, admission)
             }
             if isAudited { allowed(resource, context, origin: "store", digest: content.reference.h1) }
             return OpenedContent(content, stale: stale)
@@ -64,7 +64,7 @@ extension GoModuleResponder {
             var opened = OpenedContent(.streaming(head, subscription, joined: joined), as: resource.name)
             opened.includesPrivate = admission.includesPrivate
             return opened
-        case .failure(let response): throw GoProxyError(response)
+        case .failure(let error): throw error
         }
     }
 }

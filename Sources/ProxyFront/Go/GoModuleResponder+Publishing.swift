@@ -107,15 +107,15 @@ extension GoModuleResponder {
     // MARK: reading
 
     /// Fetches the replicas that a request for a hosted module needs and that this node lacks.
-    /// - Returns: an error response if the version exists but its files cannot be fetched.
-    func fetchHosted(_ resource: GoResource, _ admission: Admission) async -> Response? {
+    /// - Returns: the error if the version exists but its files cannot be fetched.
+    func fetchHosted(_ resource: GoResource, _ admission: Admission) async -> GoProxyError? {
         guard let content = publisher?.content, admission.includesPrivate,
             sources.upstreams.isHosted(resource.module)
         else { return nil }
         await content.replicator.waitUntilReady()
         guard let version = resource.version else {
             do { try content.checkIsKnown(resource.module.text) } catch {
-                return GoResponses.problem(503, "\(error)")
+                return .unavailable("\(error)")
             }
             // `@latest` needs the files of the newest version. The list needs none.
             guard resource.kind == .latest,
@@ -134,7 +134,8 @@ extension GoModuleResponder {
         } catch {
             // On a full disk, the file can still be relayed from a peer.
             guard coordinator.store.refusal == nil else { return nil }
-            return GoResponses.problem(error.isLost ? 404 : 503, "\(error)")
+            guard error.isLost else { return .unavailable("\(error)") }
+            return GoProxyError(.notFound, GoResponses.problem(404, "\(error)"))
         }
         return nil
     }

@@ -16,7 +16,7 @@ extension GoModuleResponder {
             if !sources.isFresh(resource, cached.reference), !request.forbidsFetching { zips.renew(resource) }
             return .content(cached, stale: nil)
         }
-        if request.forbidsFetching { return .failure(GoResponses.response(.notCached)) }
+        if request.forbidsFetching { return .failure(GoProxyError(.notCached)) }
         if request.wantsRenewal { zips.misses.forget(resource.name) }
         let range = request.method == .get ? request.headers["Range"].flatMap { RangeRequest($0) } : nil
         // If the client already has a prefix, read from the start to check that the prefix matches.

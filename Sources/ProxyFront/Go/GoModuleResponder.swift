@@ -170,11 +170,11 @@ public final class GoModuleResponder: Responder {
             return admitting(request, to: module) { [parsed] general in
                 let admission = general.applyingScope(toLookup: parsed)
                 if self.sources.check.isPrivate(module) {
-                    return .now(self.unrecorded(module, request, admission))
+                    return .now(self.unrecorded(module, request, admission).response)
                 }
                 let access: Visibility = sumDatabases.isPrivate(name) ? .private : .public
                 guard admission.includes(access) else {
-                    return .now(self.refusedPrivate(module, module.text, request, admission))
+                    return .now(self.refusedPrivate(module, module.text, request, admission).response)
                 }
                 let answer = sumDatabases.respond(to: asked, of: name, request)
                 guard case .later(let make) = answer else { return answer.given(to: admission, as: access) }
@@ -183,7 +183,7 @@ public final class GoModuleResponder: Responder {
                     // The node may first learn from a parent's response that the database is private.
                     let access: Visibility = sumDatabases.isPrivate(name) ? .private : .public
                     guard admission.includes(access) else {
-                        return self.refusedPrivate(module, module.text, request, admission)
+                        return self.refusedPrivate(module, module.text, request, admission).response
                     }
                     return response.given(to: admission, as: access)
                 }
@@ -251,7 +251,7 @@ public final class GoModuleResponder: Responder {
             return later(request) { await self.cold(resource, request, admission) }
         }
         guard admission.includes(reference.access) else {
-            return .now(refusedPrivate(resource, request, admission))
+            return .now(refusedPrivate(resource, request, admission).response)
         }
         if resource.isImmutable, resource.kind != .zip, admission == .anonymous, !request.bringsCredentials {
             openFiles.note(resource.name)
@@ -283,7 +283,7 @@ public final class GoModuleResponder: Responder {
     enum Found {
         case content(NamedContent, stale: Staleness?)
         case download(BodyHead, Download.Subscription, joined: Bool)
-        case failure(Response)
+        case failure(GoProxyError)
     }
 
     func response(
@@ -299,15 +299,15 @@ public final class GoModuleResponder: Responder {
             return served(resource, content, request.unconditional, admission).goingOn(behind: prefix)
         case .download(let head, let subscription, let joined):
             return await streaming(resource, head, subscription, joined: joined, request, admission)
-        case .failure(let response): return response
+        case .failure(let error): return error.response
         }
     }
 
     func find(_ resource: GoResource, _ request: Request, _ admission: Admission) async -> Found {
         var cached: NamedContent?
-        if let response = await fetchHosted(resource, admission) { return .failure(response) }
+        if let error = await fetchHosted(resource, admission) { return .failure(error) }
         do throws(FetchFailure) { cached = try await coordinator.readable(resource.name) } catch {
-            return .failure(GoResponses.response(error))
+            return .failure(GoProxyError(error))
         }
         if let found = cached?.reference, !admission.includes(found.access) {
             guard let shown = await review.shown(resource, found) else {
@@ -397,7 +397,7 @@ public final class GoModuleResponder: Responder {
         stale: Staleness? = nil
     ) -> Response {
         guard admission.includes(content.reference.access) else {
-            return refusedPrivate(resource, request, admission)
+            return refusedPrivate(resource, request, admission).response
         }
         allowed(resource, request, origin: "store", digest: content.reference.h1)
         return GoResponses.response(resource, content, request: request, stale: stale)

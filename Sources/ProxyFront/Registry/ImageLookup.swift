@@ -132,10 +132,10 @@ struct ImageLookup: Sendable {
         var failure: RegistryError?
         for attempt in withPullSecrets(admitted) {
             do { return try await lookup(attempt) } catch {
-                if error.code == .unauthorized || error.code == .denied { continue }
+                if error.kind == .unauthorized || error.kind == .denied { continue }
                 failure = error
                 // Some registries hide a repository from an account without access.
-                if error.status != .notFound { break }
+                if error.code.kind != .notFound { break }
             }
         }
         do { return try await lookup(admitted) } catch { throw failure ?? error }

@@ -148,9 +148,7 @@ package struct LocalContentService: ContentService {
         switch error {
         case let failure as ContentFailure: return failure
         case let error as RegistryError:
-            return ContentFailure(
-                status: error.status.code, isTemporary: error.headers["Retry-After"] != nil,
-                message: error.message)
+            return ContentFailure(error.kind, status: error.status.code, message: error.message)
         case let error as GoProxyError:
             let body: [UInt8] =
                 switch error.response.body {
@@ -159,8 +157,7 @@ package struct LocalContentService: ContentService {
                 case .none, .file, .stream: []
                 }
             return ContentFailure(
-                status: error.response.status.code, isTemporary: error.response.headers["Retry-After"] != nil,
-                body: body)
+                error.kind, status: error.response.status.code, message: ContentFailure.message(in: body))
         case FetchFailure.mismatch: return ContentFailure(.invalid, "\(error)")
         default: return ContentFailure(.unavailable, "\(error)")
         }

@@ -128,7 +128,7 @@ package struct NameGate: Responder {
         return switch await verdict(on: guess(asked)) {
         case .proceed: nil
         case .replaced(let next): next.service
-        case .unknown(let name): throw GoProxyError(refusal(of: name))
+        case .unknown(let name): throw GoProxyError(.unavailable, refusal(of: name))
         }
     }
 

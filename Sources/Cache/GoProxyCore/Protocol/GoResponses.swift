@@ -7,13 +7,6 @@ import PullThrough
 import Support
 import Upstream
 
-/// An error of the module proxy. It holds a whole response because an upstream's errors are relayed verbatim.
-package struct GoProxyError: Error {
-    package let response: Response
-
-    package init(_ response: Response) { self.response = response }
-}
-
 /// Builds the HTTP responses for module files and failures.
 package enum GoResponses {
     package static func headers(

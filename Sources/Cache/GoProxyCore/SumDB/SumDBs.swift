@@ -75,7 +75,7 @@ public final class SumDBs: SumAuthority {
             return .later {
                 switch await database.latest() {
                 case .success(let head): Self.response(head.note, cacheFor: 60)
-                case .failure(let failure): Self.response(failure)
+                case .failure(let failure): Self.error(failure).response
                 }
             }
         case .lookup(let module):
@@ -100,7 +100,7 @@ public final class SumDBs: SumAuthority {
         async throws(GoProxyError) -> [UInt8]
     {
         guard let database = databases.first(where: { $0.configuration.name == name }) else {
-            throw GoProxyError(Self.unknown(name))
+            throw GoProxyError(.notFound, Self.unknown(name))
         }
         if let bytes = hot(module, in: database) { return bytes }
         switch await database.lookup(module) {
@@ -110,8 +110,8 @@ public final class SumDBs: SumAuthority {
             guard withProof else { return lookup.recordBytes + lookup.note }
             let reason =
                 "the data needed to verify the record in the checksum database \(name) is currently unavailable; try again later"
-            throw GoProxyError(GoResponses.problem(503, reason))
-        case .failure(let failure): throw GoProxyError(Self.response(failure))
+            throw .unavailable(reason)
+        case .failure(let failure): throw Self.error(failure)
         }
     }
 
@@ -163,12 +163,16 @@ public final class SumDBs: SumAuthority {
             ], body: .array(bytes), servedFrom: source)
     }
 
-    private static func response(_ failure: SumDBFailure) -> Response {
+    private static func error(_ failure: SumDBFailure) -> GoProxyError {
         switch failure {
-        case .upstream(let failure): GoResponses.response(.upstream(failure))
+        case .upstream(let failure): GoProxyError(.upstream(failure))
         case .invalid(let reason):
-            .text(Status(502), "bad gateway: the checksum database response failed verification: \(reason)")
-        case .store(let reason): GoResponses.response(.store(reason))
+            GoProxyError(
+                .unavailable,
+                .text(
+                    Status(502), "bad gateway: the checksum database response failed verification: \(reason)")
+            )
+        case .store(let reason): GoProxyError(.store(reason))
         }
     }
 }

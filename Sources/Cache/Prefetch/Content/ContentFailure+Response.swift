@@ -1,9 +1,12 @@
+import PullThrough
 import Support
 
 extension ContentFailure {
     /// Creates the failure for another server's error response.
-    package init(status: Int, isTemporary: Bool, body: [UInt8]) {
-        self.init(status: status, isTemporary: isTemporary, message: Self.message(in: body))
+    package init(receivedStatus status: Int, body: [UInt8]) {
+        self.init(
+            FailureKind(receivedStatus: status, isTemporary: false), status: status,
+            message: Self.message(in: body))
     }
 
     /// Returns the messages of a registry error, or the first line of any other error response.

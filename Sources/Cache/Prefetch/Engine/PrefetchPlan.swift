@@ -1,5 +1,6 @@
 import GoModule
 import OCI
+import PullThrough
 import Support
 
 /// The state of a prefetch: the items that remain, which grow as manifests and `go.mod` files arrive, and the results.
@@ -17,7 +18,7 @@ package struct PrefetchPlan: Sendable {
         package var files: [File] = []
         package var failures: [String]
         /// The kind of each failed fetch or lookup, in order.
-        var causes: [ContentFailure.Kind] = []
+        var causes: [FailureKind] = []
 
         package init(failures: [String] = []) { self.failures = failures }
     }

@@ -1,5 +1,6 @@
 import HTTPFront
 import OCI
+import PullThrough
 import Routing
 
 import struct FoundationEssentials.Data
@@ -26,22 +27,37 @@ package struct RegistryError: Error, Sendable, Equatable {
         case paginationNumberInvalid = "PAGINATION_NUMBER_INVALID"
         case unavailable = "UNAVAILABLE"
         case unknown = "UNKNOWN"
+
+        package var kind: FailureKind {
+            switch self {
+            case .blobUnknown, .blobUploadUnknown, .manifestUnknown, .nameUnknown: .notFound
+            case .unauthorized: .unauthorized
+            case .denied: .denied
+            case .tooManyRequests, .unavailable, .unknown: .unavailable
+            case .blobUploadInvalid, .digestInvalid, .manifestBlobUnknown, .manifestInvalid, .nameInvalid,
+                .sizeInvalid, .unsupported, .paginationNumberInvalid:
+                .invalid
+            }
+        }
     }
 
     package let status: Status
     package let code: Code
+    package let kind: FailureKind
     /// One sentence for the client's user.
     package let message: String
     /// The subject of the error: a digest, a tag or a repository.
     package var detail: [String: String] = [:]
     package var headers = Headers()
 
+    /// - Parameter kind: the cause, if the code hides it from clients.
     package init(
         _ status: Status, _ code: Code, _ message: String, detail: [String: String] = [:],
-        headers: Headers = [:]
+        headers: Headers = [:], kind: FailureKind? = nil
     ) {
         self.status = status
         self.code = code
+        self.kind = kind ?? code.kind
         self.message = message
         self.detail = detail
         self.headers = headers
@@ -82,7 +98,7 @@ extension RegistryError {
         // `Retry-After` marks the 404 as not authoritative, so a node that mirrors this one may fetch the
         // image elsewhere.
         case .unknown, .elsewhere, .notHosted:
-            self.init(.notFound, .nameUnknown, "\(error)", headers: ["Retry-After": "60"])
+            self.init(.notFound, .nameUnknown, "\(error)", headers: ["Retry-After": "60"], kind: .unavailable)
         case .noRegistry, .taken, .noDefault: self.init(.notFound, .nameUnknown, "\(error)")
         }
     }

@@ -71,10 +71,8 @@ enum RegistryFailures {
         }
     }
 
-    static func missing(
-        _ wanted: Wanted, _ reason: String, headers: Headers = [:]
-    ) -> RegistryError {
-        RegistryError(.notFound, wanted.unknown, reason, detail: ["name": wanted.name], headers: headers)
+    private static func missing(_ wanted: Wanted, _ reason: String) -> RegistryError {
+        RegistryError(.notFound, wanted.unknown, reason, detail: ["name": wanted.name])
     }
 
     private static func unavailable(_ wanted: Wanted, _ reason: String) -> RegistryError {
@@ -102,8 +100,10 @@ enum RegistryFailures {
         _ wanted: Wanted, _ status: Status, _ code: RegistryError.Code, _ message: String,
         headers: Headers = ["Retry-After": "5"]
     ) -> RegistryError {
-        if wanted.isMirrored || wanted.kind == .blob { return missing(wanted, message, headers: headers) }
-        return RegistryError(status, code, message, detail: ["name": wanted.name], headers: headers)
+        let fallsBack = wanted.isMirrored || wanted.kind == .blob
+        return RegistryError(
+            fallsBack ? .notFound : status, fallsBack ? wanted.unknown : code, message,
+            detail: ["name": wanted.name], headers: headers, kind: .unavailable)
     }
 }
 
