@@ -33,8 +33,8 @@ final class GitClone: Sendable {
     private let logger: Logger
     private let listing = Mutex<Listing?>(nil)
     private let updates = SingleFlight<Int, Result<Listing, GitFailure>>()
-    /// The refs whose files have all been fetched or are being fetched.
-    private let completed = Mutex<GitRefs?>(nil)
+    /// The refs whose files have all been fetched or are being fetched, and after a failure the time to try again.
+    private let completed = Mutex<(refs: GitRefs, retry: ContinuousClock.Instant?)?>(nil)
     /// The number of consecutive interrupted fetches.
     private let breaks = Atomic(0)
     /// The number of requests that are reading the clone.
@@ -201,15 +201,19 @@ final class GitClone: Sendable {
 
     /// Starts prefetching the files of all refs, so that they are available while the server is unreachable.
     func complete(_ refs: GitRefs) {
-        guard completed.withLock({ exchange(&$0, with: refs) }) != refs else { return }
+        let isDue = completed.withLock { last in
+            guard last?.refs != refs || last?.retry.map({ $0 <= .now }) == true else { return false }
+            last = (refs, nil)
+            return true
+        }
+        guard isDue else { return }
         Task { [self] in
             do throws(GitFailure) {
                 try await contents.provide(
                     .all, of: Set(refs.commits.values).sorted(), pace: nil, isUrgent: false,
                     within: Timeouts.fetch)
             } catch {
-                try? await Task.sleep(for: .seconds(300))
-                completed.withLock { $0 = nil }
+                completed.withLock { $0?.retry = .now + .seconds(300) }
             }
         }
     }

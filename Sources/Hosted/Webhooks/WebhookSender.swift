@@ -45,6 +45,9 @@ final class WebhookSender: Sendable {
         }
     }
 
+    /// Nil unless the last attempt failed.
+    private var timeUntilRetry: Duration? { state.withLock { $0.outage.map { $0.nextAttempt - .now } } }
+
     /// Delivers events until the task is cancelled.
     func run(_ endpoint: WebhookEndpoint, secret: WebhookSecret, client: HTTPUpstreamClient) async {
         state.withLock { state in
@@ -53,17 +56,18 @@ final class WebhookSender: Sendable {
             state.settings = (endpoint, secret)
         }
         await queue.refresh()
-        while !Task.isCancelled {
-            if let time = state.withLock({ $0.outage?.nextAttempt }) { try? await Task.sleep(until: time) }
-            guard !Task.isCancelled, let message = try? await queue.first() else { return }
-            if let reason = await attempt(message, endpoint, secret, client) {
-                guard !Task.isCancelled else { return }
-                noteFailure(reason, of: endpoint)
-                await queue.refresh()
-            } else {
+        await PeriodicTask.run(after: timeUntilRetry) {
+            while !Task.isCancelled, let message = try? await queue.first() {
+                if let reason = await attempt(message, endpoint, secret, client) {
+                    guard !Task.isCancelled else { return nil }
+                    noteFailure(reason, of: endpoint)
+                    await queue.refresh()
+                    return timeUntilRetry
+                }
                 await queue.remove(message)
                 noteDelivery()
             }
+            return nil
         }
     }
 

@@ -27,6 +27,7 @@ package struct PrefetchRun: Sendable {
     var attempts = 4
     /// Returns whether to start no further items.
     var givesUp: @Sendable (PrefetchPlan.Summary) -> Bool = { _ in false }
+    var clock: any MonotonicClock = ContinuousClock()
     private let concurrency: Int
     private let received = Watched(Int64(0))
 
@@ -35,7 +36,9 @@ package struct PrefetchRun: Sendable {
         _ content: @autoclosure @escaping @Sendable () -> any ContentService, concurrency: Int = 4,
         report: @escaping @Sendable (Event) -> Void
     ) {
-        (currentContent, self.concurrency, self.report) = (content, concurrency, report)
+        currentContent = content
+        self.concurrency = concurrency
+        self.report = report
     }
 
     /// - Throws: if the run is canceled or a pin cannot be changed. The content fetched so far stays cached.
@@ -76,7 +79,7 @@ package struct PrefetchRun: Sendable {
                 } else {
                     // Large layers take a long time, so a timer updates the progress while no item finishes.
                     group.addTask {
-                        try? await Task.sleep(for: .milliseconds(500))
+                        try? await clock.sleep(for: .milliseconds(500))
                         return nil
                     }
                 }
@@ -84,7 +87,7 @@ package struct PrefetchRun: Sendable {
                     group.addTask { (item, try await fetchPinned(item)) }
                     running += 1
                 }
-                report(.progress(plan.progress(received: received.value, at: .now)))
+                report(.progress(plan.progress(received: received.value, at: clock.now)))
                 if running == 0 { break }
             }
         }
@@ -132,7 +135,7 @@ package struct PrefetchRun: Sendable {
             // ends at the same offset each time.
             attempt = offset.value - furthest > 1 << 20 ? 1 : attempt + 1
             furthest = max(furthest, offset.value)
-            try await Task.sleep(for: .milliseconds(250 * attempt))
+            try await clock.sleep(for: .milliseconds(250 * attempt))
         }
     }
 }

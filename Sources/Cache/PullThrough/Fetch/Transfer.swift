@@ -53,13 +53,12 @@ struct Transfer {
                 download.state.withLock { $0.ingest = nil }
                 await ingest.take()?.abandon()
                 event = .done
-            case .wait(let pause):
-                // The download's own task is never canceled.
-                try? await Task.sleep(for: pause)
-                event = .done
             case .waitForSlot(let pause):
                 relinquish()
                 lease = nil
+                fallthrough
+            case .wait(let pause):
+                // The download's own task is never canceled.
                 try? await Task.sleep(for: pause)
                 event = .done
             case .waitForDemand(let timeout):

@@ -40,9 +40,9 @@ extension Replicator {
         }
         return try await lock.locked {
             defer { tickets.withLock { $0[group] = nil } }
-            let deadline = ContinuousClock.now + Self.lockTimeout
+            let deadline = clock.now + Self.lockTimeout
             var (ticket, includesSilent) = (UInt64.random(in: 0 ... .max), isWriteOnce)
-            while .now < deadline {
+            while clock.now < deadline {
                 tickets.withLock { [ticket] in $0[group] = ticket }
                 let asked = reachablePeers(of: group, includingSilent: includesSilent)
                 let replies = await each(asked) { await self.sync(with: $0, lock: group) }
@@ -56,10 +56,10 @@ extension Replicator {
                     return try await bucket.exclusively(group, needing: blobs, fetch: fetchFromPeers) {
                         try await body(GroupLock(nodes: 1 + replies.count, bucket: $0))
                     }
-                case .askAgain: try await Task.sleep(for: .milliseconds(3))
+                case .askAgain: try await clock.sleep(for: .milliseconds(3))
                 case .withdraw:
                     tickets.withLock { $0[group] = nil }
-                    try await Task.sleep(for: .milliseconds(Int.random(in: 5...40)))
+                    try await clock.sleep(for: .milliseconds(Int.random(in: 5...40)))
                     ticket = .random(in: 0 ... .max)
                 }
             }

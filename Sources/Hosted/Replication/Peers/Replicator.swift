@@ -28,6 +28,8 @@ package final class Replicator: Sendable {
     let bucket: HostedBucket?
     let coordinator: FetchCoordinator
     let logger: Logger
+    /// For the timeout of a write's lock, and the pauses before a peer is asked again.
+    let clock: any MonotonicClock
     let table = Mutex<[PeerName: ReplicaPeer]>([:])
     /// This node's tickets for the groups that it is about to write to.
     let tickets = Mutex<[HostedGroup: UInt64]>([:])
@@ -41,8 +43,15 @@ package final class Replicator: Sendable {
     private let start = ContinuousClock.now
     private let hasStarted = Atomic(false)
 
-    init(_ hosted: LocalReplica, bucket: HostedBucket?, coordinator: FetchCoordinator, logger: Logger) {
-        (self.hosted, self.bucket, self.coordinator, self.logger) = (hosted, bucket, coordinator, logger)
+    init(
+        _ hosted: LocalReplica, bucket: HostedBucket?, coordinator: FetchCoordinator, logger: Logger,
+        clock: any MonotonicClock = ContinuousClock()
+    ) {
+        self.hosted = hosted
+        self.bucket = bucket
+        self.coordinator = coordinator
+        self.logger = logger
+        self.clock = clock
     }
 
     var store: ChunkStore { hosted.store }
@@ -117,7 +126,7 @@ package final class Replicator: Sendable {
     {
         let reply = await client?.callHosting(request.encoded, at: peer, silence: silence ?? Self.silence)
         if case .busy(let pause)? = reply,
-            (try? await Task.sleep(for: .milliseconds(Int(min(pause, 1000)) + 10))) != nil
+            (try? await clock.sleep(for: .milliseconds(Int(min(pause, 1000)) + 10))) != nil
         {
             return await body(
                 of: client?.callHosting(request.encoded, at: peer, silence: Self.silence), from: peer)
