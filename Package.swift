@@ -444,7 +444,10 @@ let testSuites: [Target] = [
         ]),
     tests(
         "DeltaTransferTests",
-        ["Support", "HTTPFront", "PullThrough", "OCI", "GoModule", "DeltaTransfer", "ServerTesting"]),
+        [
+            "Support", "HTTPFront", "Upstream", "PullThrough", "OCI", "GoModule", "DeltaTransfer",
+            "ServerTesting",
+        ]),
     tests("IdentityTests", ["Identity", "Gossip", "Access", "FeatureSettings"]),
     tests("SigstoreTests", ["Sigstore", "Support", "Certificates", "NodeTestSupport"]),
     tests("FleetSiteTests", ["FleetSite", "Gossip", "FleetModel", "NodeTestSupport", "Logging"]),

@@ -7,6 +7,7 @@ import OCI
 import PeerExchange
 import PullThrough
 import Support
+import Upstream
 
 /// A node's layer deltas: it computes, caches, sends, receives and applies them (docs/reference/layer-deltas.md).
 package final class DeltaService: LayerDeltas {
@@ -19,12 +20,12 @@ package final class DeltaService: LayerDeltas {
     /// - Parameter directory: the cache, which is created when it is first needed.
     package init(
         directory: String, settings: DeltaSettings, cores: Int, store: ChunkStore, peers: (any PeerClient)?,
-        metrics: DeltaMetrics, logger: Logger, bandwidth: BandwidthLimiter? = nil
+        metrics: DeltaMetrics, logger: Logger, bandwidth: BandwidthLimiter? = nil,
+        clock: any MonotonicClock = ContinuousClock()
     ) {
         context = DeltaContext(
             directory: directory, settings: settings, cores: cores, store: store, peers: peers,
-            metrics: metrics,
-            logger: logger, bandwidth: bandwidth)
+            metrics: metrics, logger: logger, bandwidth: bandwidth, clock: clock)
         sender = DeltaSender(context)
     }
 
@@ -32,7 +33,7 @@ package final class DeltaService: LayerDeltas {
 
     /// Removes expired deltas until the task is canceled.
     package func maintain() async {
-        await PeriodicTask.run(every: .seconds(600)) { await context.cache.trim() }
+        await PeriodicTask.run(every: .seconds(600), clock: context.clock) { await context.cache.trim() }
     }
 
     /// Removes all deltas that are not in use.
@@ -46,14 +47,17 @@ package final class DeltaService: LayerDeltas {
         guard let digest = request.expected, let repository = RepositoryKey(request.name.text)?.value else {
             return nil
         }
-        return LayerFetch(LayerName(repository, digest), request, context)
+        return LayerFetch(
+            LayerName(repository, digest), size: request.size, isPublic: request.access == .public,
+            from: request.sources.map { Fallback(LayerSource($0.member), onAnyFailure: $0.onAnyFailure) },
+            context)
     }
 
     /// Answers a cluster member.
     package func answer(_ request: [UInt8], from peer: PeerIdentity, content: any LocalContent) async
         -> PeerReply
     {
-        await PeerDeltaServer(sender: sender, finder: context.finder, content: content, peer: peer).answer(
+        await PeerDeltaServer(sender: sender, context: context, content: content, peer: peer).answer(
             request)
     }
 }

@@ -25,7 +25,9 @@ final class ZipFetch: LayerTransfer {
     private let current = Mutex<(digest: Digest, isPrivate: Bool, fetch: LayerFetch)?>(nil)
 
     init(_ zip: ModuleFile, _ request: FetchRequest, _ context: DeltaContext) {
-        (self.zip, self.request, self.context) = (zip, request, context)
+        self.zip = zip
+        self.request = request
+        self.context = context
     }
 
     var sources: [Fallback<any BodySource>] {
@@ -47,7 +49,10 @@ final class ZipFetch: LayerTransfer {
             && (hasParent || context.peers?.members.contains { !$0.isNear } == true)
     }
 
-    func end() async { await current.withLock { $0.take() }?.fetch.end() }
+    func end() async {
+        context.noteEndOfDownload()
+        await current.withLock { $0.take() }?.fetch.end()
+    }
 
     func fill(_ ingest: Ingest, digest: Digest?, size: Int64, isPublic: Bool, from peer: PeerName)
         async throws
@@ -91,7 +96,7 @@ final class ZipFetch: LayerTransfer {
             let response = try await fetch(
                 digest, size: size, isPrivate: isPrivate || source.isPrivate, bases, from: source
             )
-            .open(source, from: offset)
+            .open(.sender(source), from: offset)
             var metadata = response.metadata
             if isRebuilding { metadata.validator = source.entityTag }
             if metadata.offset > 0, let validator { metadata.validator = validator }
@@ -115,12 +120,10 @@ final class ZipFetch: LayerTransfer {
             return running.fetch
         }
         await end()
-        var request = request
-        (request.size, request.sources) = (
-            size, source.map { [Fallback<any BodySource>($0, onAnyFailure: false)] } ?? []
-        )
         let fetch = LayerFetch(
-            LayerName(zip, digest), request, context, bases: bases.filter { $0.isPublic || isPrivate })
+            LayerName(zip, digest), size: size, isPublic: request.access == .public,
+            from: source.map { [Fallback(LayerSource.sender($0))] } ?? [], context,
+            bases: bases.filter { $0.isPublic || isPrivate })
         current.withLock { $0 = (digest, isPrivate, fetch) }
         return fetch
     }
@@ -131,8 +134,10 @@ final class ZipFetch: LayerTransfer {
         var source = parent
         source.query = ZipDeltaRoute.describe.query
         let deadline =
-            ContinuousClock.now + (context.prefersFewerBytes ? Self.meteredFetchTimeout : Self.fetchTimeout)
-        while .now < deadline {
+            context.clock.now + (context.prefersFewerBytes ? Self.meteredFetchTimeout : Self.fetchTimeout)
+        var poll = LongPoll(clock: context.clock)
+        while context.clock.now < deadline {
+            try await poll.waitForTurn()
             let response = try await source.open(from: 0, to: nil, validator: nil)
             guard response.metadata.contentType == ZipDeltaRoute.contentType else { return .zip(response) }
             defer { response.body.cancel() }
@@ -144,7 +149,7 @@ final class ZipFetch: LayerTransfer {
             case .stored(let digest, let size):
                 return .stored(digest, size: size, isPrivate: response.metadata.authenticated)
             case .unavailable, nil: return .unavailable
-            case .fetching: do { try await Task.sleep(for: .milliseconds(20)) } catch { throw .cancelled }
+            case .fetching: continue
             }
         }
         return .unavailable

@@ -15,7 +15,9 @@ final class SenderLink: Sendable {
         var verdict: (isSlow: Bool, until: ContinuousClock.Instant)?
 
         /// The layers of one pull share a verdict. An expired one counts only where a probe cannot decide.
-        mutating func remember(isSlow: Bool) { verdict = (isSlow, .now + .seconds(isSlow ? 10 : 1)) }
+        mutating func remember(isSlow: Bool, now: ContinuousClock.Instant) {
+            verdict = (isSlow, now + .seconds(isSlow ? 10 : 1))
+        }
     }
 
     /// Counts a layer as in transfer until it is released.
@@ -24,7 +26,8 @@ final class SenderLink: Sendable {
         private let size: Int64
 
         init(_ link: SenderLink, size: Int64) {
-            (self.link, self.size) = (link, size)
+            self.link = link
+            self.size = size
             link.count(layers: 1, of: size)
         }
 
@@ -53,14 +56,19 @@ final class SenderLink: Sendable {
     /// Below this many bytes, a probe can be as large as the delta, so it is avoided where possible.
     private static let smallestAlwaysProbed: Int64 = 12 << 20
 
-    private let created = ContinuousClock.now
+    private let created: ContinuousClock.Instant
     private let state = Mutex(State())
     private let probing = AsyncSemaphore(1)
 
+    let clock: any MonotonicClock
     /// Whether the sender is a parent in the cluster.
     let isTunnel: Bool
 
-    init(to sender: String) { isTunnel = sender.hasPrefix(UpstreamOrigin.cluster.authority) }
+    init(to sender: String, clock: any MonotonicClock) {
+        self.clock = clock
+        created = clock.now
+        isTunnel = sender.hasPrefix(UpstreamOrigin.cluster.authority)
+    }
 
     /// Below this rate in bytes per second, a delta is used however long it takes.
     var slowRate: Double { isTunnel ? Pacer.slowTunnelRate : Pacer.slowRate }
@@ -72,10 +80,11 @@ final class SenderLink: Sendable {
     func record(_ count: Int) {
         state.withLock { state in
             guard state.streams > 0,
-                let rate = state.meter.record(count, at: created.secondsAgo, roundTrip: state.roundTrip)
+                let rate = state.meter.record(
+                    count, at: clock.seconds(since: created), roundTrip: state.roundTrip)
             else { return }
-            state.rate = (rate, .now)
-            state.remember(isSlow: rate < slowRate)
+            state.rate = (rate, clock.now)
+            state.remember(isSlow: rate < slowRate, now: clock.now)
         }
     }
 
@@ -97,7 +106,7 @@ final class SenderLink: Sendable {
     ) async throws -> Bool {
         guard state.withLock({ $0.layerBytes >= Self.smallestPaced }) else { return false }
         return try await probing.withPermit {
-            if let known = state.withLock({ $0.verdict }), .now < known.until { return !known.isSlow }
+            if let known = state.withLock({ $0.verdict }), clock.now < known.until { return !known.isSlow }
             let wasSlow = state.withLock { $0.verdict?.isSlow == true }
             if state.withLock({ $0.layerBytes < Self.smallestAlwaysProbed }) {
                 if wasSlow { return false }
@@ -107,7 +116,7 @@ final class SenderLink: Sendable {
             let isSlow = result == .slow || result == .inconclusive && wasSlow
             state.withLock { state in
                 state.roundTrip = roundTrip
-                state.remember(isSlow: isSlow)
+                state.remember(isSlow: isSlow, now: clock.now)
             }
             return !isSlow
         }
@@ -145,6 +154,6 @@ final class MeasuredBody: UpstreamBody {
     }
 }
 
-extension ContinuousClock.Instant {
-    var secondsAgo: Double { (.now - self) / .seconds(1) }
+extension MonotonicClock {
+    func seconds(since start: ContinuousClock.Instant) -> Double { (now - start) / .seconds(1) }
 }

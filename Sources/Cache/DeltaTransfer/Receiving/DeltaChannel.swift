@@ -9,6 +9,8 @@ import Upstream
 /// The way to a node that sends deltas.
 protocol DeltaChannel: Sendable {
     var name: String { get }
+    /// Whether the sender is the upstream of the layer's registry, as opposed to a peer.
+    var isUpstream: Bool { get }
 
     /// Passes the bytes of the reply to `receive` as they arrive.
     /// - Returns: whether the sender reported the layer as private.
@@ -19,15 +21,25 @@ protocol DeltaChannel: Sendable {
 }
 
 extension DeltaChannel {
+    /// Returns whether the layer may arrive sooner without its delta. If the probe fails, the request for the delta
+    /// finds the cause, and tries the other channels.
+    func needsPacing(_ request: DeltaRequest, over link: SenderLink) async -> Bool {
+        let needsPacing = try? await link.needsPacing(
+            isNearby: { try await isNearby(request, clock: link.clock) },
+            probe: { try await probe(request, over: link) })
+        return needsPacing == true
+    }
+
     /// Measures the link with padding, because the sender may not have the layer yet.
-    func probe(_ request: DeltaRequest, over link: SenderLink) async throws
+    private func probe(_ request: DeltaRequest, over link: SenderLink) async throws
         -> (result: LinkProbe.Result, roundTrip: Double)
     {
-        var (probe, start) = (LinkProbe(isWhole: self is PeerDeltaChannel), ContinuousClock.now)
+        let clock = link.clock
+        var (probe, start) = (LinkProbe(isWhole: !isUpstream), clock.now)
         var roundTrip: Double?
         func record(_ bytes: [UInt8]) {
-            roundTrip = roundTrip ?? start.secondsAgo
-            probe.record(bytes.count, at: start.secondsAgo)
+            roundTrip = roundTrip ?? clock.seconds(since: start)
+            probe.record(bytes.count, at: clock.seconds(since: start))
         }
         if link.isTunnel {
             // One tunneled reply would pause for a round trip after its first part, which refills a rate limiter.
@@ -43,29 +55,31 @@ extension DeltaChannel {
         }
         if probe.result(roundTrip: 0, slowRate: link.slowRate) == .fast { return (.fast, roundTrip ?? 0) }
         // The first reply may have waited for a connection.
-        start = .now
+        start = clock.now
         try await send(.padding(0), request) { _ in }
-        let shortest = min(roundTrip ?? .infinity, start.secondsAgo)
+        let shortest = min(roundTrip ?? .infinity, clock.seconds(since: start))
         return (probe.result(roundTrip: shortest, slowRate: link.slowRate), shortest)
     }
 
     /// Returns whether a round trip takes less than a millisecond. Several are timed, because either node may be busy.
-    func isNearby(_ request: DeltaRequest) async throws -> Bool {
-        let deadline = ContinuousClock.now + .milliseconds(25)
-        for _ in 0..<8 where .now < deadline {
-            let start = ContinuousClock.now
+    private func isNearby(_ request: DeltaRequest, clock: any MonotonicClock) async throws -> Bool {
+        let deadline = clock.now + .milliseconds(25)
+        for _ in 0..<8 where clock.now < deadline {
+            let start = clock.now
             try await send(.padding(0), request) { _ in }
-            if .now - start < .milliseconds(1) { return true }
+            if clock.now - start < .milliseconds(1) { return true }
         }
         return false
     }
 
     /// Returns a few bytes of the layer, or nil on any failure, because the transfer of the delta reports a broken link.
-    func keepAlive(_ range: Range<Int64>, _ request: DeltaRequest) async -> [UInt8]? {
+    func keepAlive(_ range: Range<Int64>, _ request: DeltaRequest, clock: any MonotonicClock) async
+        -> [UInt8]?
+    {
         let reply = OneShot<[UInt8]?>()
         let task = Task { reply.fulfil(try? await call(.layerBytes(range), request).bytes) }
         defer { task.cancel() }
-        let bytes = (try? await reply.value(within: .seconds(2))) ?? nil
+        let bytes = (try? await reply.value(until: clock.now + .seconds(2), clock: clock)) ?? nil
         return bytes?.count == range.count ? bytes : nil
     }
 
@@ -81,6 +95,9 @@ extension DeltaChannel {
 
 /// A layer or a module zip at a node that serves deltas over HTTP.
 protocol HTTPDeltaSource: BodySource {
+    /// False until a response has shown that the server is a node.
+    var isNode: Bool { get }
+
     func get(_ action: DeltaAction, _ request: DeltaRequest, from offset: Int64, limit: Int64)
         async throws(UpstreamFailure) -> UpstreamResponse
 }
@@ -100,6 +117,7 @@ struct RegistryDeltaChannel: DeltaChannel {
     let source: any HTTPDeltaSource
 
     var name: String { source.name }
+    var isUpstream: Bool { true }
 
     @discardableResult
     func send(_ action: DeltaAction, _ request: DeltaRequest, receive: ([UInt8]) async throws -> Void)
@@ -138,8 +156,10 @@ struct PeerDeltaChannel: DeltaChannel {
 
     let peers: any PeerClient
     let peer: PeerName
+    let clock: any MonotonicClock
 
     var name: String { peer.description }
+    var isUpstream: Bool { false }
 
     @discardableResult
     func send(_ action: DeltaAction, _ request: DeltaRequest, receive: ([UInt8]) async throws -> Void)
@@ -156,7 +176,7 @@ struct PeerDeltaChannel: DeltaChannel {
         var starts = stride(from: range.lowerBound, to: range.upperBound, by: Int(Self.partSize))
             .makeIterator()
         var (parts, window) = ([(count: Int, reply: Task<[UInt8], any Error>)](), 2)
-        let begin = ContinuousClock.now
+        let begin = clock.now
         var received = 0
         defer { for part in parts { part.reply.cancel() } }
         while true {
@@ -165,7 +185,7 @@ struct PeerDeltaChannel: DeltaChannel {
                 parts.append((part.count, Task { try await reply(to: read(part), request) }))
             }
             guard let (count, reply) = parts.first else { return false }
-            let start = ContinuousClock.now
+            let start = clock.now
             let bytes = try await reply.value
             guard bytes.count == count else {
                 throw UpstreamFailure.unusable(upstream: name, reason: "it sent a wrong range")
@@ -173,9 +193,9 @@ struct PeerDeltaChannel: DeltaChannel {
             parts.removeFirst()
             received += 1
             // On a very slow link, more requests would only delay other traffic.
-            let perSecond = Double(received) / begin.secondsAgo
+            let perSecond = Double(received) / clock.seconds(since: begin)
             let limit = max(8, Int(min(Double(Self.partsInFlight), perSecond / 2)))
-            window = .now - start < .seconds(1) ? min(limit, window + 1) : 2
+            window = clock.now - start < .seconds(1) ? min(limit, window + 1) : 2
             try Task.checkCancellation()
             try await receive(bytes)
         }
@@ -195,17 +215,6 @@ struct PeerDeltaChannel: DeltaChannel {
         case .ok(let bytes): return bytes
         case .unsupported, .denied: throw .unusable(upstream: name, reason: "\(reply)")
         case .notCached, .busy, .failed: throw .unable(upstream: name, reason: "\(reply)")
-        }
-    }
-}
-
-extension UpstreamFailure {
-    /// Whether the same request for a delta may succeed later.
-    var isInterruption: Bool {
-        switch self {
-        case .unreachable, .timeout, .backingOff, .cutShort, .unable, .cancelled: true
-        case .refused(let refusal): refusal.status >= 500 || refusal.status == 429
-        case .tooLong, .unusable: false
         }
     }
 }

@@ -17,7 +17,6 @@ final class DeltaDownload: Sendable {
         var wanted: Int64 = 0
         var rebuilt: Int64 = 0
         var received: Int64 = 0
-        var hasBases = false
         /// A base whose expansion began before the delta did.
         var prepared: BaseLayer?
         /// The number of the layer's bytes that were fetched plain meanwhile.
@@ -33,42 +32,45 @@ final class DeltaDownload: Sendable {
     /// How long the sender may make no progress.
     private static let stallLimit = Duration.seconds(3600)
 
-    let channel: any DeltaChannel
-    private let target: TargetLayer
-    private let bases: [BaseCandidate]
+    let delta: DeltaCandidate.Accepted
+    private let report: @Sendable (DeltaPlan.Event) -> Void
     private let context: DeltaContext
     private let state = Watched(State())
     private let task = Mutex<Task<Void, Never>?>(nil)
 
-    /// - Parameter status: the sender's first reply to `request`.
+    /// - Parameter report: receives the events `basesChosen` and `completed`.
     init(
-        _ request: DeltaRequest, status: DeltaStatus, of target: TargetLayer, bases: [BaseCandidate],
-        over channel: any DeltaChannel, _ context: DeltaContext
+        _ delta: DeltaCandidate.Accepted, _ context: DeltaContext,
+        report: @escaping @Sendable (DeltaPlan.Event) -> Void
     ) {
-        (self.channel, self.target, self.bases, self.context) = (channel, target, bases, context)
+        self.delta = delta
+        self.context = context
+        self.report = report
         let running = Task {
-            do { try await run(request, status) } catch { state.update { $0.failure = error } }
+            do { try await run() } catch { state.update { $0.failure = error } }
             // The base's temporary files take space that the rest of the layer may need.
             state.update { $0.prepared = nil }
         }
         task.withLock { $0 = running }
     }
 
+    private var channel: any DeltaChannel { delta.channel }
+    private var target: TargetLayer { delta.target }
+    private var bases: [BaseCandidate] { delta.bases }
+    private var clock: any MonotonicClock { context.clock }
+
     /// Stops the work. An incomplete delta stays on disk.
-    func end() async {
-        let running = task.withLock { $0.take() }
+    func stop() {
         // After its last bytes, the download only records its result.
-        if state.value.wanted < target.size { running?.cancel() }
-        await running?.value
+        if state.value.wanted < target.size { task.withLock { $0 }?.cancel() }
     }
+
+    func waitUntilStopped() async { await task.withLock { $0 }?.value }
 
     /// The number of bytes that the delta has yielded.
     var rebuilt: Int64 { state.value.rebuilt }
     /// The number of bytes of the delta that have crossed the link.
     var received: Int64 { state.value.received }
-
-    /// Whether the sender has chosen the bases.
-    var hasBases: Bool { state.value.hasBases }
 
     func resume() { state.update { $0.interruption = nil } }
 
@@ -76,10 +78,11 @@ final class DeltaDownload: Sendable {
     /// - Throws: `UpstreamFailure` if the transfer is interrupted until `resume`. Any other error is final.
     func bytes(from offset: Int64, plainBytes: Int64 = 0, within timeout: Duration) async throws -> [UInt8]? {
         state.update { state in
-            (state.wanted, state.plainBytes) = (offset, plainBytes)
+            state.wanted = offset
+            state.plainBytes = plainBytes
             if let (start, bytes) = state.ready, start + Int64(bytes.count) <= offset { state.ready = nil }
         }
-        let now = try await state.wait(within: timeout) {
+        let now = try await state.wait(within: timeout, clock: clock) {
             $0.ready != nil || $0.failure != nil || $0.interruption != nil
         }
         if let (start, bytes) = now.ready {
@@ -94,20 +97,23 @@ final class DeltaDownload: Sendable {
         return nil
     }
 
-    private func run(_ offered: DeltaRequest, _ first: DeltaStatus) async throws {
+    private func run() async throws {
         context.store.postponeIndexing()
-        var (request, status) = (offered, first)
-        let preparing = Task { if first == .fetching { await prepareLikelyBase(offered.format) } }
+        var (request, status) = (delta.request, delta.status)
+        let preparing = Task {
+            if delta.status == .fetching { await prepareLikelyBase(delta.request.format) }
+        }
         defer { preparing.cancel() }
-        let deadline = ContinuousClock.now + Self.stallLimit
+        let deadline = clock.now + Self.stallLimit
+        var poll = LongPoll(clock: clock)
         while status == .fetching {
-            guard .now < deadline else { throw WholeLayerReason.busy }
-            try await Task.sleep(for: .milliseconds(20))
+            guard clock.now < deadline else { throw WholeLayerReason.busy }
+            try await poll.waitForTurn()
             status = try await retrying { [request] in try await self.status(of: request, after: 0) }
         }
         guard case .available(_, _, let used) = status else { throw WholeLayerReason.failed }
         try request.accept(used, among: bases)
-        state.update { $0.hasBases = true }
+        report(.basesChosen)
         let lease = context.store.lease(bases: used)
         defer { withExtendedLifetime(lease) {} }
         let (key, cache) = (request.key, context.cache)
@@ -129,7 +135,8 @@ final class DeltaDownload: Sendable {
         do {
             try await rebuild(from: file)
             // Only the end frame can be missing, without which the delta cannot be passed on.
-            let isComplete = try await file.state.wait(within: .seconds(3)) { $0.isComplete }.isComplete
+            let isComplete = try await file.state.wait(within: .seconds(3), clock: clock) { $0.isComplete }
+                .isComplete
             receiving.cancel()
             await receiving.value
             await cache.end(file, key, .receiving, isComplete ? .complete : .useless)
@@ -153,10 +160,14 @@ final class DeltaDownload: Sendable {
     private func retrying<Value>(_ body: () async throws -> Value) async throws -> Value {
         var refusals = 0
         while true {
-            do { return try await body() } catch let failure as UpstreamFailure where failure.isInterruption {
+            do { return try await body() } catch let failure as UpstreamFailure {
+                switch SenderFailure(failure) {
+                case .unsupported: throw failure
+                case .unable, .overloaded: refusals += 1
+                case .unreachable: break
+                }
                 try Task.checkCancellation()
                 // The sender is there, but keeps failing.
-                if case .unable = failure { refusals += 1 } else if failure.status != nil { refusals += 1 }
                 guard refusals <= 2 else { throw failure }
                 state.update { $0.interruption = failure }
                 try await state.wait { $0.interruption == nil }
@@ -165,16 +176,17 @@ final class DeltaDownload: Sendable {
     }
 
     private func receive(_ request: DeltaRequest, _ first: DeltaStatus, into file: DeltaFile) async throws {
-        var (known, progress) = (DeltaStatus?.some(first), ContinuousClock.now)
+        var (known, progress) = (DeltaStatus?.some(first), clock.now)
+        var poll = LongPoll(clock: clock)
         var isComplete = false
         while !isComplete {
-            guard .now - progress < Self.stallLimit else { throw WholeLayerReason.busy }
+            guard clock.now - progress < Self.stallLimit else { throw WholeLayerReason.busy }
             isComplete = try await retrying {
                 var status = known.take()
                 if status == nil { status = try await self.status(of: request, after: file.size) }
                 guard case .available(let size, let isComplete, _)? = status, size > file.size || isComplete
                 else {
-                    try await Task.sleep(for: .milliseconds(20))
+                    try await poll.waitForTurn()
                     return false
                 }
                 guard size <= target.size + target.size / 8 + 1 << 20 else { throw DeltaError.tooLarge }
@@ -182,7 +194,7 @@ final class DeltaDownload: Sendable {
                     throw DeltaError.failed("the sender now has a different delta")
                 }
                 if size > file.size { try await append(upTo: size, request, to: file) }
-                progress = .now
+                progress = clock.now
                 return isComplete
             }
         }
@@ -237,6 +249,7 @@ final class DeltaDownload: Sendable {
                     try Task.checkCancellation()
                     state.update { $0.rebuilt = end }
                     if end == target.size {
+                        report(.completed)
                         context.count(
                             delta: file.size, plainBytes: state.value.plainBytes, of: target,
                             isOpaque: header.isOpaque)

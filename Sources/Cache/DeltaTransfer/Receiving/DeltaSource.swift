@@ -4,18 +4,45 @@ import Support
 import Synchronization
 import Upstream
 
+/// A source of a layer, which may also send deltas.
+enum LayerSource: Sendable {
+    case plainOnly(any BodySource)
+    case sender(any HTTPDeltaSource)
+
+    init(_ source: any BodySource) {
+        self = (source as? any HTTPDeltaSource).map { .sender($0) } ?? .plainOnly(source)
+    }
+
+    var plain: any BodySource {
+        switch self {
+        case .plainOnly(let source): source
+        case .sender(let source): source
+        }
+    }
+
+    /// Empty unless the source is known to be a node.
+    var channels: [any DeltaChannel] {
+        if case .sender(let source) = self, source.isNode {
+            [RegistryDeltaChannel(source: source)]
+        } else {
+            []
+        }
+    }
+}
+
 /// A source of a layer that uses a delta where it can.
 struct DeltaSource: BodySource {
     let fetch: LayerFetch
-    let plain: any BodySource
+    let source: LayerSource
 
+    private var plain: any BodySource { source.plain }
     var name: String { plain.name }
 
     func open(from offset: Int64, to end: Int64?, validator: String?) async throws(UpstreamFailure)
         -> UpstreamResponse
     {
         guard end == nil else { return try await plain.open(from: offset, to: end, validator: validator) }
-        return try await fetch.open(plain, from: offset)
+        return try await fetch.open(source, from: offset)
     }
 
     func sentBadData() { plain.sentBadData() }
@@ -32,7 +59,9 @@ final class RebuiltBody: UpstreamBody {
         _ fetch: LayerFetch, _ plain: any BodySource, _ range: Range<Int64>, isPrivate: Bool,
         paced: PacedReader? = nil
     ) {
-        (self.fetch, self.plain, self.isPrivate) = (fetch, plain, isPrivate)
+        self.fetch = fetch
+        self.plain = plain
+        self.isPrivate = isPrivate
         state = Mutex((range, paced, nil))
     }
 

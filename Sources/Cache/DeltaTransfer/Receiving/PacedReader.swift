@@ -24,7 +24,10 @@ actor PacedReader {
         _ fetch: LayerFetch, range: Range<Int64>, over link: SenderLink, since start: ContinuousClock.Instant,
         body: (any UpstreamBody)? = nil, source: @escaping PlainStream.Source
     ) {
-        (self.fetch, self.link, self.start, self.source) = (fetch, link, start, source)
+        self.fetch = fetch
+        self.link = link
+        self.start = start
+        self.source = source
         pacer = Pacer(range: range, roundTrip: link.roundTrip, slowRate: link.slowRate)
         stream = body.map { body in
             PlainStream(from: range.lowerBound, over: link) { try await body.drain(into: $1) }
@@ -35,24 +38,27 @@ actor PacedReader {
     func bytes(from offset: Int64) async throws -> ByteBuffer? {
         while !isPlain, let (rebuilt, deltaBytes) = await fetch.progress {
             let progress = Pacer.Progress(
-                time: start.secondsAgo, offset: offset, rebuilt: rebuilt, deltaBytes: deltaBytes,
-                linkRate: link.rate(since: start), layers: link.layers, isDoubtful: await fetch.isDoubtful)
+                time: link.clock.seconds(since: start), offset: offset, rebuilt: rebuilt,
+                deltaBytes: deltaBytes,
+                linkRate: link.rate(since: start), layers: link.layers, isDoubtful: fetch.isDoubtful)
             let previous = pacer.step
             let step = pacer.next(progress)
-            if step != previous { await fetch.log(step, progress) }
+            if step != previous { log(step, progress) }
             if step == .plain { break }
-            if step != .measure { await fetch.requestDelta() }
+            if step != .measure { await fetch.handle(.wantDelta) }
             if step == .delta { stream = nil }
-            let bytes = try await fetch.poll(from: offset, within: step == .delta ? Self.tick : .zero)
-            if let bytes { return ByteBuffer(bytes: bytes) }
+            if let bytes = try await fetch.bytes(from: offset, within: step == .delta ? Self.tick : .zero) {
+                return bytes
+            }
             if step != .delta,
                 let bytes = try await plainStream(at: offset).bytes(from: offset, within: Self.tick)
             {
-                await fetch.received(plain: offset..<offset + Int64(bytes.readableBytes))
+                await fetch.handle(
+                    .receivedPlain(offset..<offset + Int64(bytes.readableBytes), at: link.clock.now))
                 return bytes
             }
         }
-        if !isPlain { await fetch.abandonDelta(.fastLink) }
+        if !isPlain { await fetch.handle(.abandon(.fastLink)) }
         isPlain = true
         return nil
     }
@@ -62,6 +68,15 @@ actor PacedReader {
         while true {
             if let bytes = try await plainStream(at: offset).bytes(from: offset, within: nil) { return bytes }
         }
+    }
+
+    private func log(_ step: Pacer.Step, _ now: Pacer.Progress) {
+        fetch.context.logger.debug(
+            "pacing \(fetch.name.digest): \(step) after \(Int(now.time * 1000)) ms",
+            metadata: [
+                "offset": "\(now.offset)", "rebuilt": "\(now.rebuilt)", "delta_bytes": "\(now.deltaBytes)",
+                "link_rate": "\((now.linkRate ?? 0).rounded())",
+            ])
     }
 
     private func plainStream(at offset: Int64) -> PlainStream {

@@ -20,11 +20,13 @@ final class PlainStream: Sendable {
     private static let bufferLimit = 2 << 20
 
     private let state: Watched<State>
+    private let clock: any MonotonicClock
     private let task: Task<Void, Never>
 
     init(from offset: Int64, over link: SenderLink, _ source: @escaping Source) {
         let state = Watched(State(start: offset, end: offset))
         self.state = state
+        clock = link.clock
         task = Task {
             let meter = SenderLink.Stream(link)
             do {
@@ -49,7 +51,9 @@ final class PlainStream: Sendable {
 
     /// Returns the next bytes from `offset`, or nil if none have arrived in time.
     func bytes(from offset: Int64, within timeout: Duration?) async throws -> ByteBuffer? {
-        let now = try await state.wait(within: timeout) { !$0.parts.isEmpty || $0.result != nil }
+        let now = try await state.wait(within: timeout, clock: clock) {
+            !$0.parts.isEmpty || $0.result != nil
+        }
         if now.parts.isEmpty, let result = now.result {
             try result.get()
             throw WireError.truncated

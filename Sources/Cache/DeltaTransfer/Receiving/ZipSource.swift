@@ -10,6 +10,7 @@ struct ZipSource: HTTPDeltaSource {
     let isPrivate: Bool
 
     var name: String { parent.name }
+    var isNode: Bool { true }
     var entityTag: String { "\"\(digest.hex)\"" }
 
     /// A range is conditional on the digest, so that it never continues the bytes of another zip of the same version.

@@ -12,8 +12,6 @@ final class DeltaJobs: Sendable {
         var lastRequest: ContinuousClock.Instant?
         /// Whether this node needs the delta itself.
         var isLocal = false
-
-        func wasRequested(within time: Duration) -> Bool { lastRequest.map { .now - $0 < time } ?? false }
     }
 
     /// Without a request for this long, a running job continues at a low priority, and a queued one is dropped.
@@ -42,11 +40,11 @@ final class DeltaJobs: Sendable {
     /// - Throws: `WholeLayerReason`.
     func file(of request: DeltaRequest, for requester: DeltaRequester?) async throws -> DeltaFile {
         let key = request.key
-        if let reason = failures.withLock({ $0.value(for: key, now: .now) }) { throw reason }
+        if let reason = failures.withLock({ $0.value(for: key, now: context.clock.now) }) { throw reason }
         let admitted: (Job, Bool)? = jobs.withLock { jobs in
             guard queue.update({ $0.admit(key, for: requester ?? .authenticated) }) else { return nil }
             var job = jobs[key] ?? Job()
-            if requester == nil { job.isLocal = true } else { job.lastRequest = .now }
+            if requester == nil { job.isLocal = true } else { job.lastRequest = context.clock.now }
             return (job, jobs.updateValue(job, forKey: key) == nil)
         }
         guard let (job, isNew) = admitted else {
@@ -55,7 +53,7 @@ final class DeltaJobs: Sendable {
         }
         if isNew { Task.detached { await self.run(job, request) } }
         guard let file = try await job.file.value() else {
-            throw failures.withLock { $0.value(for: key, now: .now) } ?? .failed
+            throw failures.withLock { $0.value(for: key, now: context.clock.now) } ?? .failed
         }
         return file
     }
@@ -85,7 +83,7 @@ final class DeltaJobs: Sendable {
                 if !(error is CancellationError) {
                     context.logger.warning("failed to compute a delta for \(request.target.digest): \(error)")
                     failures.withLock {
-                        $0.set(WholeLayerReason(error), for: key, until: .now + .seconds(60))
+                        $0.set(WholeLayerReason(error), for: key, until: context.clock.now + .seconds(60))
                     }
                 }
                 file?.state.update { $0.failure = error }
@@ -103,7 +101,8 @@ final class DeltaJobs: Sendable {
     {
         let (key, digest) = (request.key, request.target.digest)
         let isRequested = { @Sendable [self] in
-            jobs.withLock { $0[key]?.wasRequested(within: Self.requestTimeout) == true }
+            jobs.withLock { $0[key]?.lastRequest }.map { context.clock.now - $0 < Self.requestTimeout }
+                ?? false
         }
         guard isRequested() || jobs.withLock({ $0[key]?.isLocal == true }) else { throw CancellationError() }
         guard let object = try await context.store.peekObject(digest),

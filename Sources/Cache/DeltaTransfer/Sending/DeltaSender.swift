@@ -104,7 +104,7 @@ package final class DeltaSender: Sendable {
     package func status(of delta: ReadableDelta, after size: Int64) async -> DeltaStatus {
         do {
             let file = try await file(of: delta)
-            let state = try await file.state.wait(within: Self.longPoll) {
+            let state = try await file.state.wait(within: Self.longPoll, clock: context.clock) {
                 $0.size > size || $0.isComplete || $0.failure != nil
             }
             if let failure = state.failure { throw failure }

@@ -4,8 +4,11 @@ import Support
 
 /// Answers the requests of cluster members about deltas, from the content that they may fetch anyway.
 struct PeerDeltaServer: Sendable {
+    /// How long a status request waits for a download to end.
+    private static let downloadTimeout = Duration.milliseconds(500)
+
     let sender: DeltaSender
-    let finder: BaseFinder
+    let context: DeltaContext
     let content: any LocalContent
     let peer: PeerIdentity
 
@@ -16,9 +19,10 @@ struct PeerDeltaServer: Sendable {
         switch message {
         case .images(let repository):
             return .ok(
-                await finder.images(of: repository).filter { $0.isPublic || peer.mayHavePrivate }.encoded)
+                await context.finder.images(of: repository).filter { $0.isPublic || peer.mayHavePrivate }
+                    .encoded)
         case .otherImages(let repository):
-            let images = await finder.images(besides: repository)
+            let images = await context.finder.images(besides: repository)
             return .ok(images.filter { $0.isPublic || peer.mayHavePrivate }.encoded(withRepositories: true))
         case .delta(_, .padding(let count)): return .ok(Array(repeating: 0, count: count))
         case .delta(let request, .layerBytes(let range)):
@@ -29,10 +33,15 @@ struct PeerDeltaServer: Sendable {
             else { return .notCached }
             return (try? await body.read(range)).map(PeerReply.ok) ?? .notCached
         case .delta(let request, .status(let after)):
+            let ended = context.endedDownloads.value
             switch await resolve(request) {
             case .ready(let delta): return .ok(await sender.status(of: delta, after: after).encoded)
             case .pending(let status):
-                if status == .fetching { try? await Task.sleep(for: .milliseconds(500)) }
+                if status == .fetching {
+                    _ = try? await context.endedDownloads.wait(
+                        within: Self.downloadTimeout, clock: context.clock
+                    ) { $0 != ended }
+                }
                 return .ok(status.encoded)
             }
         case .delta(let request, .bytes(let range)):

@@ -6,7 +6,7 @@ import Synchronization
 final class PreparedBases: Sendable {
     private struct Entry {
         let base: BaseLayer
-        var lastRequest = ContinuousClock.now
+        var expiry: ContinuousClock.Instant
         let expansion: Task<Void, Never>
     }
 
@@ -25,7 +25,7 @@ final class PreparedBases: Sendable {
     func prepare(for request: DeltaRequest) async {
         let target = request.target.digest
         let hasRoom = entries.withLock { entries in
-            entries[target]?.lastRequest = .now
+            entries[target]?.expiry = context.clock.now + Self.lifetime
             return entries[target] == nil && entries.count < Self.limit
         }
         guard hasRoom, let name = request.bases.first, let base = try? await context.open(name.digest),
@@ -34,7 +34,8 @@ final class PreparedBases: Sendable {
         entries.withLock { entries in
             guard entries[target] == nil, entries.count < Self.limit else { return }
             entries[target] = Entry(
-                base: base, expansion: Task.detached { await base.prepare(request.format, resources) })
+                base: base, expiry: context.clock.now + Self.lifetime,
+                expansion: Task.detached { await base.prepare(request.format, resources) })
             Task.detached { await self.expire(target) }
         }
     }
@@ -57,8 +58,10 @@ final class PreparedBases: Sendable {
     }
 
     private func expire(_ target: Digest) async {
-        while let last = entries.withLock({ $0[target]?.lastRequest }), .now < last + Self.lifetime {
-            try? await Task.sleep(until: last + Self.lifetime)
+        await PeriodicTask.run(after: Self.lifetime, clock: context.clock) {
+            let now = context.clock.now
+            guard let expiry = entries.withLock({ $0[target]?.expiry }), now < expiry else { return nil }
+            return expiry - now
         }
         entries.withLock { $0.removeValue(forKey: target) }?.expansion.cancel()
     }

@@ -62,14 +62,14 @@ final class BaseChooser: Sendable {
         let key = Key(
             target: request.target.digest, candidates: candidates, effort: request.effort,
             limit: request.format.baseLimit)
-        if let known = choices.withLock({ $0.value(for: key, now: .now) }) { return known }
+        if let known = choices.withLock({ $0.value(for: key, now: context.clock.now) }) { return known }
         guard choosing.count < queueLimit else { return likely }
         let result = try? await choosing.run(key, within: timeout) { [self] in
             // Only a receiver waits with a timeout.
             let found = await compare(key, isUrgent: timeout != nil)
             // A diff also uses matches that are too short for a sketch.
             let bases = found.isEmpty ? Array(likely.prefix(1)) : found
-            choices.withLock { $0.set(bases, for: key, until: .now + .seconds(3600)) }
+            choices.withLock { $0.set(bases, for: key, until: context.clock.now + .seconds(3600)) }
             return bases
         }
         return result?.0

@@ -29,12 +29,15 @@ final class DeltaContext: Sendable {
     let finder: BaseFinder
     let metrics: DeltaMetrics
     let logger: Logger
+    let clock: any MonotonicClock
     let settings: Mutex<DeltaSettings>
     /// Bounds the memory of all deltas that are being applied.
     let decoders = AsyncSemaphore(DeltaContext.decoderCount)
     /// The layers for which a delta failed. They are fetched whole for a while.
     let failures = Mutex(ExpiringCache<Digest, Void>(limit: 1024))
     let wholeLayers = WholeLayerLog()
+    /// The number of downloads of layers and module zips that have ended.
+    let endedDownloads = Watched(0)
     private let links = Mutex(ExpiringCache<String, SenderLink>(limit: 256))
     private let bandwidth: BandwidthLimiter?
     private let threads: Int
@@ -43,13 +46,16 @@ final class DeltaContext: Sendable {
 
     init(
         directory: String, settings: DeltaSettings, cores: Int, store: ChunkStore, peers: (any PeerClient)?,
-        metrics: DeltaMetrics, logger: Logger, bandwidth: BandwidthLimiter? = nil
+        metrics: DeltaMetrics, logger: Logger, bandwidth: BandwidthLimiter?, clock: any MonotonicClock
     ) {
         self.bandwidth = bandwidth
-        (self.store, self.peers, self.metrics, self.logger) = (store, peers, metrics, logger)
-        (cache, finder) = (
-            DeltaCache(directory: directory, store: store), BaseFinder(store: store, peers: peers)
-        )
+        self.store = store
+        self.peers = peers
+        self.metrics = metrics
+        self.logger = logger
+        self.clock = clock
+        cache = DeltaCache(directory: directory, store: store)
+        finder = BaseFinder(store: store, peers: peers)
         self.settings = Mutex(settings)
         threads = max(1, min(cores, DeltaResources.threadLimit))
     }
@@ -62,10 +68,12 @@ final class DeltaContext: Sendable {
         !isClientWaiting || settings.withLock { $0.isMetered } || bandwidth?.rate ?? 0 > 0
     }
 
+    func noteEndOfDownload() { endedDownloads.update { $0 += 1 } }
+
     func link(to sender: String) -> SenderLink {
         links.withLock { links in
-            let link = links.value(for: sender, now: .now) ?? SenderLink(to: sender)
-            links.set(link, for: sender, until: .now + .seconds(30 * 86400))
+            let link = links.value(for: sender, now: clock.now) ?? SenderLink(to: sender, clock: clock)
+            links.set(link, for: sender, until: clock.now + .seconds(30 * 86400))
             return link
         }
     }

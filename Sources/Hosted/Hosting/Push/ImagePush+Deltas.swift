@@ -31,9 +31,10 @@ extension ImagePush {
         if try await !has(delta.object.digest, size: delta.object.size) { try await upload(delta.object) }
         let (resource, query) = ("\(DeltaRoute.segment)/\(digest)", "upload=\(delta.object.digest)")
         do throws(UpstreamFailure) {
-            while try await writer.send(resource, UpstreamWriteRequest(.post), query: query).status == 202 {
-                do { try await Task.sleep(for: .milliseconds(100)) } catch { throw .cancelled }
-            }
+            var poll = LongPoll(clock: clock, spacing: .milliseconds(100))
+            repeat {
+                try await poll.waitForTurn()
+            } while try await writer.send(resource, UpstreamWriteRequest(.post), query: query).status == 202
         } catch {
             throw writer.classify(error)
         }

@@ -25,6 +25,7 @@ struct ImagePush: Sendable {
     let uploads: UploadStates
     let deltas: DeltaService?
     let identity: UpstreamIdentity
+    let clock: any MonotonicClock
 
     private var repository: Repository { push.repository }
     var writer: RepositoryWriter {

@@ -255,7 +255,7 @@ package final class PushQueue: QueuedPushes {
             }
             let push = ImagePush(
                 push: slot.push, connection: connection, source: source, coordinator: coordinator,
-                uploads: backlog.uploads, deltas: deltas, identity: identity)
+                uploads: backlog.uploads, deltas: deltas, identity: identity, clock: clock)
             do throws(ImagePush.Failure) {
                 try await push.run()
                 await handleDelivery(slot)

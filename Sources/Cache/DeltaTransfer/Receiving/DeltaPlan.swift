@@ -1,0 +1,136 @@
+import PullThrough
+
+/// Decides whether one blob arrives as a delta, and counts the reason once if it does not. `LayerFetch` reports the
+/// events and performs the effects. An event that arrives too late for its phase is ignored.
+struct DeltaPlan: Sendable {
+    enum Phase: Equatable {
+        case undecided
+        /// Plain bytes measure the link before a delta is requested.
+        case measuring
+        /// Plain bytes may arrive while the sender is asked for a delta.
+        case requesting
+        case delta(isPrivate: Bool)
+        /// The reason is counted once the first bytes arrive; nil after that, and for a blob that is not a layer.
+        case whole(WholeLayerReason?)
+    }
+
+    enum Event: Sendable {
+        /// The plain layer may be faster than its delta. Unlikely bases are from other repositories, and seldom help.
+        case pace(size: Int64, hasOnlyUnlikelyBases: Bool)
+        case wantDelta
+        /// The sender has agreed to send a delta.
+        case accepted(isPrivate: Bool)
+        /// There is no delta. The reason is nil for a blob that is not a layer.
+        case declined(WholeLayerReason?)
+        case basesChosen
+        /// The client has waited as long as it can for the choice among unlikely bases.
+        case waitedForBases
+        /// The transfer was interrupted, perhaps because the sender does not have the plain bytes yet.
+        case interrupted
+        /// The layer's readers were admitted with the visibility of a plain response.
+        case openedPlain(isPrivate: Bool)
+        case receivedPlain(Range<Int64>, at: ContinuousClock.Instant)
+        case receivedRebuilt(at: ContinuousClock.Instant)
+        /// The delta has yielded the layer's last byte, and has been counted.
+        case completed
+        case deltaFailed(WholeLayerReason)
+        /// The rest is fetched whole. The reason applies unless there is an earlier one.
+        case abandon(WholeLayerReason)
+        /// The delta has supplied all that it will, and peers send any rest.
+        case filled
+        case ended
+    }
+
+    enum Effect: Equatable {
+        case request, cancelRequest, startDownload, stopDownload
+        /// Fetch this layer whole for a while.
+        case rememberFailure
+        case count(WholeLayerReason)
+    }
+
+    /// While no rebuilt bytes are ready, a few bytes of the layer itself are fetched at this interval. They keep clients
+    /// and waiting peers from timing out.
+    static let keepAliveInterval = Duration.seconds(4)
+    private static let keepAliveSize: Int64 = 256
+
+    private(set) var phase = Phase.undecided
+    /// The size of the layer, if a `Pacer` chooses between the delta and plain bytes.
+    private(set) var pacedSize: Int64?
+    /// Whether the layer's readers were admitted before the sender replied, and as to a public layer.
+    private(set) var isServedAsPublic = false
+    private(set) var plainBytes: Int64 = 0
+    private var hasOnlyUnlikelyBases = false
+    private var isComplete = false
+    private var lastDelivery: ContinuousClock.Instant
+
+    init(now: ContinuousClock.Instant) { lastDelivery = now }
+
+    /// Whether a delta supplies the bytes, or is about to.
+    var isRebuilding: Bool {
+        switch phase {
+        case .undecided, .whole: false
+        case .measuring, .requesting, .delta: true
+        }
+    }
+
+    /// Whether the sender will probably find no base, and has not said so yet.
+    var isDoubtful: Bool { hasOnlyUnlikelyBases && isRebuilding }
+
+    @discardableResult
+    mutating func handle(_ event: Event) -> [Effect] {
+        switch (phase, event) {
+        case (.undecided, .pace(let size, let areUnlikely)):
+            phase = .measuring
+            pacedSize = size
+            hasOnlyUnlikelyBases = areUnlikely
+        case (.measuring, .wantDelta):
+            phase = .requesting
+            return [.request]
+        case (.undecided, .accepted(let isPrivate)), (.requesting, .accepted(let isPrivate)):
+            // Bytes of a private base must not reach the readers of a public layer.
+            if isPrivate, isServedAsPublic { return finish(counting: .failed) }
+            phase = .delta(isPrivate: isPrivate)
+            return [.startDownload]
+        case (.undecided, .declined(let reason)), (.requesting, .declined(let reason)): phase = .whole(reason)
+        case (.delta, .basesChosen): hasOnlyUnlikelyBases = false
+        case (_, .waitedForBases) where !isDoubtful: pacedSize = nil
+        case (_, .interrupted): pacedSize = nil
+        case (_, .openedPlain(let isPrivate)):
+            isServedAsPublic = !isPrivate
+            if isServedAsPublic, phase == .delta(isPrivate: true) { return finish(counting: .failed) }
+        case (_, .receivedPlain(let range, let now)):
+            plainBytes += Int64(range.count)
+            lastDelivery = now
+            if range.upperBound == pacedSize { return handle(.abandon(.fastLink)) }
+        case (_, .receivedRebuilt(let now)): lastDelivery = now
+        case (.delta, .completed): isComplete = true
+        case (.delta, .deltaFailed(let reason)):
+            return (reason == .failed ? [.rememberFailure] : []) + finish(counting: reason)
+        case (.whole(let reason), .abandon), (.whole(let reason), .filled): return finish(counting: reason)
+        case (_, .abandon(let reason)):
+            return finish(counting: isComplete ? nil : reason == .fastLink && isDoubtful ? .noBase : reason)
+        case (_, .ended): return finish(counting: nil)
+        default: break
+        }
+        return []
+    }
+
+    /// Returns the plain bytes to fetch if the reader has had none for too long. They never include the last byte.
+    mutating func keepAlive(from offset: Int64, size: Int64, now: ContinuousClock.Instant) -> Range<Int64>? {
+        guard now - lastDelivery >= Self.keepAliveInterval else { return nil }
+        lastDelivery = now
+        return offset + Self.keepAliveSize < size ? offset..<offset + Self.keepAliveSize : nil
+    }
+
+    private mutating func finish(counting reason: WholeLayerReason?) -> [Effect] {
+        var effects: [Effect] =
+            switch phase {
+            case .requesting: [.cancelRequest]
+            case .delta: [.stopDownload]
+            case .undecided, .measuring, .whole: []
+            }
+        if let reason { effects.append(.count(reason)) }
+        phase = .whole(nil)
+        return effects
+    }
+}
