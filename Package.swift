@@ -144,7 +144,7 @@ let cache: [Target] = [
         "Workloads",
         [
             "Support", "Upstream", "FeatureSettings", "AsyncHTTPClient", "NIOCore", "NIOHTTP1", "NIOSSL",
-            "ChunkStore", "Prefetch", "OCI", "Logging", "CLibYAML",
+            "ChunkStore", "Prefetch", "OCI", "StatusReport", "Logging", "CLibYAML",
         ], compact),
     library(
         "Vulnerabilities",
@@ -461,7 +461,9 @@ let testSuites: [Target] = [
     tests("ContentPolicyTests", ["ContentPolicy", "Support", "NodeTestSupport", "Logging"]),
     tests("FleetModelTests", ["Support", "Gossip", "FleetModel"]),
     tests("InputLimitsTests", ["Support", "FleetModel", "FleetHeadOffice", "NodeConfig", "NodeTestSupport"]),
-    tests("WorkloadsTests", ["Support", "Workloads"]),
+    tests("WorkloadsTests", ["Support", "FeatureSettings", "StatusReport", "Workloads", "ServerTesting"]),
+    tests(
+        "WarmingTests", ["Bandwidth", "Prefetch", "NodeConfig", "StatusReport", "Warming", "ServerTesting"]),
     tests("HostedLogTests", ["Support", "HostedLog", "ServerTesting"], optimized),
     tests(
         "HostingTests",

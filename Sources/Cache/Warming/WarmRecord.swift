@@ -3,28 +3,23 @@ import FoundationEssentials
 import NodeConfig
 
 /// The persisted record of a list's runs.
-package struct WarmRecord: Codable, Sendable, Equatable {
+struct WarmRecord: Codable, Sendable, Equatable {
     /// When this node first saw the list. Earlier scheduled times are not made up for.
-    package var known: Date
+    var known: Date
     /// When the last finished run began. A run is finished once everything was tried or its time window
     /// ended.
-    package var began: Date?
-    package var ended: Date?
-    package var files = 0
-    package var bytes: Int64 = 0
-    package var failed = 0
+    var began: Date?
+    var ended: Date?
+    var files = 0
+    var bytes: Int64 = 0
+    var failed = 0
     /// The first failure and its reason.
-    package var failure: String?
-
-    package init(known: Date) { self.known = known }
+    var failure: String?
 
     /// Returns whether a scheduled start has passed since the last run, either just now or while the node was
     /// down.
     /// - Parameter clock: converts an instant to wall-clock time.
-    package mutating func isDue(
-        _ times: WarmSchedule, now: Date,
-        clock: (Date) -> WeekTime = { WeekTime(unix: Int64($0.timeIntervalSince1970)) }
-    ) -> Bool {
+    mutating func isDue(_ times: WarmSchedule, now: Date, clock: (Date) -> WeekTime) -> Bool {
         // Clamp future timestamps to now, so that a clock that was once ahead cannot block warming.
         (known, began) = (min(known, now), began.map { min($0, now) })
         guard let minutes = times.minutesSinceStart(at: clock(now)) else { return false }

@@ -163,7 +163,7 @@ final class ConfigurationReloader: Sendable {
     private func replace(_ fronts: Servers) throws {
         fronts.server.replace(responder())
         fronts.control.replace(try controlResponder())
-        fronts.warming.apply(parts.warmPlan)
+        fronts.warming.apply(parts.warmingEnvironment)
     }
 
     private func showCertificate(of configuration: NodeConfiguration, _ server: HTTPServer)

@@ -51,7 +51,7 @@ struct FleetComponents: Sendable {
         enrollmentProblem = serving.configuration.enrollmentFailure?.description
         let containerd = ContainerdReport.current
         let pauseImage =
-            containerd?.sandboxImage.map(ImageKeeper.PauseImage.named)
+            containerd?.sandboxImage.map(KeepPlan.PauseImage.named)
             ?? (containerd?.problems.isEmpty == true ? .runtimeDefault : .unknown)
         keeper = ImageKeeper(pins: pins, file: folder.keptImages, pauseImage: pauseImage, logger: logger)
         service = FleetService(
@@ -179,14 +179,13 @@ struct FleetComponents: Sendable {
         prefetcher.content = serving.content(for: keeper, secrets: secrets)
         // The files are read at every interval.
         let logged = Mutex(Set<String>())
-        await keeper.run(
-            ImageKeeper.Plan(settings, prefetcher: prefetcher, pullSecrets: secrets) {
-                try settings.images(names) { warning in
-                    if logged.withLock({ $0.insert(warning).inserted }) {
-                        logger.warning("keep.images: \(warning)")
-                    }
+        await keeper.run(settings, prefetcher: prefetcher, pullSecrets: secrets) {
+            try settings.images(names) { warning in
+                if logged.withLock({ $0.insert(warning).inserted }) {
+                    logger.warning("keep.images: \(warning)")
                 }
-            })
+            }
+        }
         await database
         await sharing
     }
@@ -223,11 +222,7 @@ struct FleetComponents: Sendable {
             status.site = NodeStatus.Site(
                 name: service.siteName, rollouts: rollouts, problems: problems + lostDeltas)
         }
-        status.keep = keeper.status.value.map {
-            NodeStatus.Keep(
-                inUse: $0.isKnown ? $0.inUse : nil, stored: $0.stored, problems: $0.problems,
-                imported: $0.imported)
-        }
+        status.keep = keeper.status.value
     }
 
     /// Returns what the head office learns about this node.

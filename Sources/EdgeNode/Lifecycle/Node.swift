@@ -174,8 +174,7 @@ package final class Node: Sendable {
             version: Version.text, process: getpid(), control: url(of: control, secure: false).first ?? "",
             front: url(of: server, secure: configuration.refusesHTTP), token: token)
         let warming = ScheduledWarming(
-            parts.warmPlan, file: folder.warmings,
-            logger: output.logger("warm"))
+            parts.warmingEnvironment, file: folder.warmings, logger: output.logger("warm"))
         parts.status.follows(warming)
         parts.status.follows(server.plainClients)
         if !configuration.https.allowsHTTP, configuration.servedTLS == nil {

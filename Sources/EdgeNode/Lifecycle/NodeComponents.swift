@@ -253,11 +253,9 @@ final class NodeComponents: Sendable {
     /// The routes that every HTTP server serves.
     var routes: [Router.Route] { serving.withLock { $0 }.routes(status, fleet) }
 
-    var warmPlan: WarmPlan {
+    var warmingEnvironment: ScheduledWarming.Environment {
         let current = serving.withLock { $0 }
-        return WarmPlan(
-            current.configuration, parser: current.parser, content: current.content,
-            store: current.pinStore(fleet))
+        return (current.configuration, current.parser, current.content, current.pinStore(fleet))
     }
 
     /// Returns the routes that only the node's own commands may use.

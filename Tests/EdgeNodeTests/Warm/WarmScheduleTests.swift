@@ -8,9 +8,9 @@ import Prefetch
 import Support
 import Synchronization
 import Testing
-import Warming
 
 @testable import NodeTestSupport
+@testable import Warming
 
 @Suite("Lists that are warmed on a schedule")
 struct WarmScheduleTests {

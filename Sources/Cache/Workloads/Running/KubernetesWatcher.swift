@@ -44,7 +44,7 @@ final class KubernetesWatcher: Sendable {
         var isComplete: Bool { failures.isEmpty && objects.count == KubernetesWatcher.resources.count }
     }
 
-    private static let resources = [
+    static let resources = [
         "api/v1/pods", "api/v1/nodes", "apis/apps/v1/deployments", "apis/apps/v1/statefulsets",
         "apis/apps/v1/daemonsets",
         "apis/batch/v1/cronjobs",

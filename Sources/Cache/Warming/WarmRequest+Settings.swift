@@ -1,7 +1,16 @@
 import FeatureSettings
+import NodeConfig
 import Selectors
 import Support
-import Workloads
+
+extension WarmSettings {
+    /// Reads the sources of this list, which may have changed since the last run. Blocks.
+    package func request(_ parser: PinPattern) throws(CommandFailure) -> WarmRequest {
+        var request = WarmRequest(platforms: platforms, isStrict: false)
+        for subject in subjects { try request.add(subject, parser) }
+        return request
+    }
+}
 
 extension KeepSettings {
     /// Reads the sources and returns the images that they name. Blocks.
