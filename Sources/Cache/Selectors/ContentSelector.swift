@@ -22,7 +22,7 @@ package enum ContentSelector: Sendable, Equatable {
             let isDigest = text.contains("@sha256:") || text.contains("@sha512:")
             self = isDigest ? .image(text) : .module(text)
         } else if text.contains(":") || !Self.startsWithDomain(text)
-            || Self.registry(of: text).map(registries.contains) == true
+            || (try? RegistryHost(Self.head(text))).map(registries.contains) == true
         {
             self = .image(text)
         } else {
@@ -38,8 +38,6 @@ package enum ContentSelector: Sendable, Equatable {
         // A lone `*` must match all content, so it is not treated as an image name.
         return head.contains(".") || head.contains("*") && !text.contains(":")
     }
-
-    private static func registry(of text: String) -> RegistryHost? { try? RegistryHost(head(text)) }
 }
 
 extension String {

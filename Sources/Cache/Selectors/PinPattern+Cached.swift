@@ -55,10 +55,7 @@ extension PinPattern {
 
     private static func cachedModule(_ text: String) throws(CommandFailure) -> ContentTarget {
         let parts = text.split(separator: "@", maxSplits: 1, omittingEmptySubsequences: false)
-        let path: ModulePath
-        do throws(ModulePathError) { path = try ModulePath(String(parts[0])) } catch {
-            throw CommandFailure(.usage, "\(error)")
-        }
+        let path = try CommandFailure.wrapping(.usage) { try ModulePath(String(parts[0])) }
         guard parts.count == 2, !["", "*"].contains(parts[1]) else { return .module(path) }
         do throws(ModuleVersionError) {
             return .version(ModuleIdentity(path: path, version: try ModuleVersion(parts[1])))

@@ -41,11 +41,7 @@ package struct PinPattern: Sendable {
         return ContentSelector(name, registries: registries)
     }
 
-    package func parse(_ subjects: [String]) throws(CommandFailure) -> [String] {
-        var patterns: [String] = []
-        for subject in subjects { patterns.append(try parse(subject)) }
-        return patterns
-    }
+    package func parse(_ subjects: [String]) throws(CommandFailure) -> [String] { try subjects.map(parse) }
 
     /// Like `parse`, with additional validation for new pins.
     /// - Throws: `CommandFailure.usage`, also for a name under which no module can be stored.
@@ -67,9 +63,7 @@ package struct PinPattern: Sendable {
                 .usage,
                 "\(parts[1]) is not a version; to resolve and pin it, run: edgenode warm --pin \(argument)")
         }
-        do { _ = try ModulePath(String(parts.first ?? "")) } catch {
-            throw CommandFailure(.usage, "\(error)")
-        }
+        _ = try CommandFailure.wrapping(.usage) { try ModulePath(String(parts.first ?? "")) }
         return pattern
     }
 
@@ -163,10 +157,6 @@ package struct PinPattern: Sendable {
             throw CommandFailure(
                 .usage, "\(text): a pattern must begin with a registry, such as docker.io/library/*")
         }
-        do throws(RegistryDirectoryError) {
-            return "oci/\(try directory.removingHost(from: text) ?? text)"
-        } catch {
-            throw CommandFailure(.usage, "\(error)")
-        }
+        return try CommandFailure.wrapping(.usage) { "oci/\(try directory.removingHost(from: text) ?? text)" }
     }
 }

@@ -8,16 +8,14 @@ extension SelectorFile {
 
     /// Returns the images of a Kubernetes manifest, a compose file or a Dockerfile.
     static func images(in text: String, _ kind: WorkloadFile.Kind, path: String, warnings: inout [String])
-        throws(CommandFailure)
-        -> [Line]
+        throws(CommandFailure) -> [Line]
     {
         let name = path == "-" ? "standard input" : path
-        let environmentFile = (path.lastIndex(of: "/").map { String(path[...$0]) } ?? "") + ".env"
+        let environmentFile = Self.path(".env", beside: path)
         var variables = ProcessInfo.processInfo.environment
         if kind == .yaml, text.contains("$"), access(environmentFile, R_OK) == 0 {
-            variables.merge(Variables.parse(environmentFile: try Self.text(of: environmentFile))) { own, _ in
-                own
-            }
+            let defaults = Variables.parse(environmentFile: try Self.text(of: environmentFile))
+            variables.merge(defaults) { own, _ in own }
         }
         let file = try WorkloadFile(text, kind: kind, named: name, variables: variables)
         warnings += file.warnings

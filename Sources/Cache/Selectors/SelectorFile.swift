@@ -55,8 +55,7 @@ package enum SelectorFile {
         let kind = text.flatMap { text in
             // A list of names may be saved as .yaml.
             let named = WorkloadFile.kind(named: argument)
-            return named == .yaml && !text.contains(": ")
-                ? WorkloadFile.kind(of: text) : named ?? WorkloadFile.kind(of: text)
+            return (named == .yaml && !text.contains(": ") ? nil : named) ?? WorkloadFile.kind(of: text)
         }
         guard let text, kind == nil else {
             let lines =
@@ -65,14 +64,12 @@ package enum SelectorFile {
                 } else {
                     try Self.images(below: argument, warnings: &warnings)
                 }
-            guard !lines.isEmpty else {
-                throw CommandFailure(
-                    text == nil ? .noInput : .badData,
-                    warnings.map { $0 + "\n" }.joined()
-                        + (text == nil
-                            ? "\(name) has no go.mod, and no Kubernetes manifest, compose file or Dockerfile that names an image"
-                            : "\(name) names no image of a container or a compose service"))
-            }
+            let problem =
+                text == nil
+                ? "has no go.mod, and no Kubernetes manifest, compose file or Dockerfile that names an image"
+                : "names no image of a container or a compose service"
+            let message = (warnings + ["\(name) \(problem)"]).joined(separator: "\n")
+            guard !lines.isEmpty else { throw CommandFailure(text == nil ? .noInput : .badData, message) }
             self = .list(lines)
             return
         }
@@ -89,11 +86,9 @@ package enum SelectorFile {
                 throw CommandFailure(
                     .badData, "\(name) has no module or use directive; the file may be truncated")
             }
-            let top = argument.lastIndex(of: "/").map { String(argument[...$0]) } ?? ""
-            var modules: [GoModFile] = []
-            for folder in file.folders {
-                let path = (folder.hasPrefix("/") ? folder : top + folder) + "/go.mod"
-                modules.append(try Self.module(try Self.text(of: path), path, workspace: file))
+            let modules = try file.folders.map { folder throws(CommandFailure) in
+                let path = Self.path(folder + "/go.mod", beside: argument)
+                return try Self.module(try Self.text(of: path), path, workspace: file)
             }
             self = .workspace(file, modules)
         }
@@ -102,10 +97,7 @@ package enum SelectorFile {
     /// Returns the go.work or go.mod of a directory, or nil if `argument` is not the path of a directory that has
     /// one.
     private static func program(in argument: String) -> String? {
-        let isPath =
-            [".", ".."].contains(argument) || ["/", "./", "../"].contains(where: argument.hasPrefix)
-            || argument.hasSuffix("/")
-        guard isPath else { return nil }
+        guard isPath(argument) || argument.hasSuffix("/") else { return nil }
         let folder = argument.hasSuffix("/") ? argument : argument + "/"
         return ["go.work", "go.mod"].map { folder + $0 }.first { access($0, F_OK) == 0 }
     }
@@ -114,15 +106,21 @@ package enum SelectorFile {
     package static func sums(beside argument: String) throws(CommandFailure) -> [GoSum] {
         guard argument != "-" else { return [] }
         let file = program(in: argument) ?? argument
-        let top = file.lastIndex(of: "/").map { String(file[...$0]) } ?? ""
-        var paths = [top + "go.sum"]
+        var paths = [path("go.sum", beside: file)]
         if file.hasSuffix(".work") {
             let folders = try module(try text(of: file), file).folders
-            paths = [file + ".sum"] + folders.map { ($0.hasPrefix("/") ? $0 : top + $0) + "/go.sum" }
+            paths = [file + ".sum"] + folders.map { path($0 + "/go.sum", beside: file) }
         }
-        var found: [GoSum] = []
-        for path in paths where access(path, F_OK) == 0 { found.append(try sums(in: path)) }
-        return found
+        return try paths.filter { access($0, F_OK) == 0 }.map(sums(in:))
+    }
+
+    /// Resolves a path relative to the directory of a file.
+    static func path(_ path: String, beside file: String) -> String {
+        path.hasPrefix("/") ? path : (file.lastIndex(of: "/").map { file[...$0] } ?? "") + path
+    }
+
+    private static func isPath(_ argument: String) -> Bool {
+        [".", ".."].contains(argument) || ["/", "./", "../"].contains(where: argument.hasPrefix)
     }
 
     /// Parses a file as a go.sum, regardless of its name.
@@ -139,18 +137,14 @@ package enum SelectorFile {
     }
 
     private static func sums(_ text: String, _ name: String) throws(CommandFailure) -> GoSum {
-        do throws(GoFileError) { return try GoSum(parsing: text, file: name) } catch {
-            throw CommandFailure(.badData, "\(error)")
-        }
+        try CommandFailure.wrapping(.badData) { try GoSum(parsing: text, file: name) }
     }
 
-    private static func module(
-        _ text: String, _ name: String, workspace: GoModFile? = nil
-    ) throws(CommandFailure) -> GoModFile {
-        do throws(GoFileError) {
-            return try GoModFile(parsing: text, file: name, workspace: workspace)
-        } catch {
-            throw CommandFailure(.badData, "\(error)")
+    private static func module(_ text: String, _ name: String, workspace: GoModFile? = nil)
+        throws(CommandFailure) -> GoModFile
+    {
+        try CommandFailure.wrapping(.badData) {
+            try GoModFile(parsing: text, file: name, workspace: workspace)
         }
     }
 
@@ -162,9 +156,7 @@ package enum SelectorFile {
     /// Returns whether an argument is a file: a path, a name that ends like one of the go command's files, or
     /// an existing file. A single word without a dot is always an image.
     private static func isFile(_ argument: String) -> Bool {
-        if ["-", ".", ".."].contains(argument) || ["/", "./", "../"].contains(where: argument.hasPrefix) {
-            return true
-        }
+        if argument == "-" || isPath(argument) { return true }
         guard !argument.contains("@") else { return false }
         let name = argument.lowercased()
         if [".sum", ".mod", ".work"].contains(where: name.hasSuffix) { return true }

@@ -60,7 +60,7 @@ struct ImageLikeKeys {
             // An image volume's options, or a compose service whose name contains the word.
             let isKnown =
                 ["reference", "subpath"].contains { child[$0] != nil } && parent == "volumes"
-                || child.mergedEntries.contains { $0.key == "image" }
+                || child[merged: "image"] != nil
             if !isKnown, values.contains(where: hasText) { warn(key, line: child.line) }
             if child.scalar == nil { visit(child, under: key, takesImages: takesImages) }
         }
@@ -73,8 +73,7 @@ struct ImageLikeKeys {
     /// Returns a scalar, or joins the parts of `{registry, repository, tag, digest}`.
     private func name(in node: YAMLNode) -> String? {
         guard node.mapping != nil else { return text(of: node) }
-        let entries = node.mergedEntries
-        func part(_ key: String) -> String? { text(of: entries.first { $0.key == key }?.value) }
+        func part(_ key: String) -> String? { text(of: node[merged: key]) }
         // Charts that also have `name` disagree about how to join it.
         guard var name = part("repository"), part("name") == nil else { return nil }
         if let registry = part("registry") { name = "\(registry)/\(name)" }

@@ -26,18 +26,14 @@ package struct WorkloadFile: Sendable, Equatable {
     package init(_ text: String, kind: Kind, named name: String, variables: [String: String] = [:])
         throws(CommandFailure)
     {
-        var (problems, skipped) = ([Problem](), [Problem]())
-        images =
-            kind == .yaml
-            ? YAMLImages.read(text, variables: variables, problems: &problems, warnings: &skipped)
-            : DockerfileImages.read(text, problems: &problems)
-        warnings = Set(skipped).sorted { ($0.line, $0.reason) < ($1.line, $1.reason) }.map {
-            "\(name):\($0.line): \($0.reason)"
-        }
+        func describe(_ problem: Problem) -> String { "\(name):\(problem.line): \(problem.reason)" }
+        let yaml = kind == .yaml ? YAMLImages(text, variables: variables) : nil
+        var problems = yaml?.problems ?? []
+        images = yaml?.images ?? DockerfileImages.read(text, problems: &problems)
+        warnings = Set(yaml?.warnings ?? []).sorted { ($0.line, $0.reason) < ($1.line, $1.reason) }.map(
+            describe)
         guard problems.isEmpty else {
-            throw CommandFailure(
-                .badData,
-                problems.prefix(20).map { "\(name):\($0.line): \($0.reason)" }.joined(separator: "\n"))
+            throw CommandFailure(.badData, problems.prefix(20).map(describe).joined(separator: "\n"))
         }
     }
 

@@ -4,27 +4,18 @@ struct YAMLImages {
     private static let composeAdvice = "render the file first: docker compose config | edgenode ... -"
     private static let containerLists: Set = ["containers", "initContainers", "ephemeralContainers"]
 
-    private var images: [WorkloadFile.Image] = []
-    private var problems: [WorkloadFile.Problem] = []
-    private var warnings: [WorkloadFile.Problem] = []
+    private(set) var images: [WorkloadFile.Image] = []
+    private(set) var problems: [WorkloadFile.Problem] = []
+    private(set) var warnings: [WorkloadFile.Problem] = []
     private var handled: Set<WorkloadFile.Image> = []
 
-    static func read(
-        _ text: String, variables: [String: String], problems: inout [WorkloadFile.Problem],
-        warnings: inout [WorkloadFile.Problem]
-    )
-        -> [WorkloadFile.Image]
-    {
-        var (reader, parser) = (YAMLImages(), YAMLParser())
+    init(_ text: String, variables: [String: String]) {
+        var parser = YAMLParser()
         for document in YAMLDocument.all(in: text) {
-            do {
-                for root in try parser.roots(of: document) { reader.add(root: root, variables) }
-            } catch {
-                reader.problems.append(problem(error, in: text))
+            do { for root in try parser.roots(of: document) { add(root: root, variables) } } catch {
+                problems.append(Self.problem(error, in: text))
             }
         }
-        (problems, warnings) = (reader.problems, reader.warnings)
-        return reader.images
     }
 
     private static func problem(_ failure: YAMLParser.Failure, in text: String) -> WorkloadFile.Problem {
@@ -47,10 +38,6 @@ struct YAMLImages {
     private mutating func warn(_ node: YAMLNode, _ reason: String) {
         handled.insert(WorkloadFile.Image(name: node.scalar ?? "", line: node.line))
         warnings.append(WorkloadFile.Problem(line: node.line, reason: reason))
-    }
-
-    private func value(_ key: String, of node: YAMLNode) -> YAMLNode? {
-        node.mergedEntries.first { $0.key == key }?.value
     }
 
     private mutating func add(root: YAMLNode, _ variables: [String: String]) {
@@ -77,7 +64,7 @@ struct YAMLImages {
         if kind != nil, let image = root["spec"]?["image"], let name = image.scalar,
             name.contains("/"), name.contains(":"), !name.contains("://")
         {
-            add(image) { $0 }
+            add(image)
         }
         visit(root)
         search(root, takesImages: true)
@@ -90,20 +77,20 @@ struct YAMLImages {
     }
 
     private mutating func add(service: YAMLNode, _ variables: [String: String]) {
-        for volume in value("volumes", of: service)?.sequence ?? []
-        where value("type", of: volume)?.scalar == "image" {
-            guard let source = value("source", of: volume) else { continue }
-            add(source) { name throws(Variables.Unset) in try Variables.expand(name[...], variables) }
+        for volume in service[merged: "volumes"]?.sequence ?? []
+        where volume[merged: "type"]?.scalar == "image" {
+            guard let source = volume[merged: "source"] else { continue }
+            add(source, expanding: variables)
         }
-        guard let image = value("image", of: service) else {
-            guard let file = value("extends", of: service)?["file"] else { return }
+        guard let image = service[merged: "image"] else {
+            guard let file = service[merged: "extends"]?["file"] else { return }
             return report(file, "extends is not followed; \(Self.composeAdvice)")
         }
         // Compose builds such an image under this name, which no registry has.
-        if value("build", of: service) != nil, image.scalar?.contains("/") == false {
+        if service[merged: "build"] != nil, image.scalar?.contains("/") == false {
             return warn(image, "skipped the image of a service that compose builds")
         }
-        add(image) { name throws(Variables.Unset) in try Variables.expand(name[...], variables) }
+        add(image, expanding: variables)
     }
 
     private mutating func visit(_ node: YAMLNode, isPolicy: Bool = false) {
@@ -111,7 +98,7 @@ struct YAMLImages {
         for item in node.sequence ?? [] { visit(item, isPolicy: isPolicy) }
         for (name, child) in node.mapping ?? [] {
             for item in Self.containerLists.contains(name) || name == "volumes" ? child.sequence ?? [] : [] {
-                guard let image = value("image", of: item),
+                guard let image = item[merged: "image"],
                     let found = name == "volumes" ? image["reference"] : image
                 else { continue }
                 // Outside a policy, a pattern in the tag is a tag selector.
@@ -119,24 +106,22 @@ struct YAMLImages {
                 let isPattern =
                     isPolicy
                     ? text.contains { "*?!|{$".contains($0) } : text.prefix { $0 != ":" }.contains("*")
-                if isPattern { warn(found, "skipped a pattern of images") } else { add(found) { $0 } }
+                if isPattern { warn(found, "skipped a pattern of images") } else { add(found) }
             }
             visit(child, isPolicy: isPolicy)
         }
     }
 
-    private mutating func add(_ node: YAMLNode, expand: (String) throws(Variables.Unset) -> String) {
-        let line = node.line
+    private mutating func add(_ node: YAMLNode, expanding variables: [String: String]? = nil) {
         guard let text = node.scalar, !text.contains("{{") else {
             return report(node, "the image is a template; render it first, as with helm template")
         }
-        handled.insert(WorkloadFile.Image(name: text, line: line))
+        handled.insert(WorkloadFile.Image(name: text, line: node.line))
         // Istio replaces `auto` when it admits the pod.
         guard !["", "null", "~", "auto"].contains(text) else { return }
-        do { images.append(WorkloadFile.Image(name: try expand(text), line: line)) } catch {
-            problems.append(
-                WorkloadFile.Problem(
-                    line: line, reason: "\(text) needs \(error.name); set it in the environment or in .env"))
-        }
+        do throws(Variables.Unset) {
+            let name = if let variables { try Variables.expand(text[...], variables) } else { text }
+            images.append(WorkloadFile.Image(name: name, line: node.line))
+        } catch { report(node, "\(text) needs \(error.name); set it in the environment or in .env") }
     }
 }

@@ -32,4 +32,5 @@ struct YAMLNode {
 
     /// Does not follow merge keys.
     subscript(key: String) -> YAMLNode? { mapping?.last { $0.key == key }?.value }
+    subscript(merged key: String) -> YAMLNode? { mergedEntries.first { $0.key == key }?.value }
 }
