@@ -460,6 +460,14 @@ let testSuites: [Target] = [
     tests("WebhooksTests", ["Webhooks", "NodeTestSupport"]),
     tests("ContentPolicyTests", ["ContentPolicy", "Support", "NodeTestSupport", "Logging"]),
     tests("FleetModelTests", ["Support", "Gossip", "FleetModel"]),
+    tests("FleetHeadOfficeTests", ["Support", "Gossip", "FleetModel", "FleetHeadOffice"]),
+    tests(
+        "FleetSiteJoinTests",
+        [
+            "Support", "Gossip", "FleetModel", "FleetSiteJoin", "NodeConfig", "NodeEnvironment",
+            "NodeTestSupport",
+            "ServerTesting", "Logging",
+        ]),
     tests("InputLimitsTests", ["Support", "FleetModel", "FleetHeadOffice", "NodeConfig", "NodeTestSupport"]),
     tests("WorkloadsTests", ["Support", "FeatureSettings", "StatusReport", "Workloads", "ServerTesting"]),
     tests(
@@ -490,7 +498,7 @@ let testSuites: [Target] = [
     tests("BundlesTests", ["Support", "ChunkStore", "Bundles", "NodeTestSupport"]),
     tests(
         "NodeConfigTests",
-        ["Support", "HTTPFront", "Upstream", "Routing", "NodeConfig", "NodeTestSupport"]),
+        ["Support", "HTTPFront", "Upstream", "Routing", "FleetModel", "NodeConfig", "NodeTestSupport"]),
     tests(
         "NodeEnvironmentTests",
         ["NodeConfig", "NodeEnvironment", "NodeTestSupport", "OCI", "Support", "Upstream"]),

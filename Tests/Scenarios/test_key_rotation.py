@@ -7,7 +7,7 @@ import threading
 from cluster import alive_peers, status, wait_for_states
 from harness import ROOT, wait_until
 from layer_updates import APP, UpdateScenario
-from ports import free_network
+from ports import free_network, free_port
 from upstreams import Image
 
 RELEASED = ROOT / "Tests/Data/releases/key-rotation"
@@ -145,6 +145,18 @@ class Rotation(UpdateScenario):
         shop.command("join", "-", stdin=office.command("cluster", "invite").stdout)
         shop.start()
         self.shares(office, shop)
+
+    def test_a_member_list_has_no_root_key(self):
+        node = self.node()
+        node.configure("")
+        key = node.command("key").stdout.strip()
+        secret = node.write("cluster.secret", "A" * 43)
+        node.configure(f'[cluster]\nlisten = "127.0.0.1:{free_port()}"\nsecret_file = "{secret}"\n[[cluster.member]]\nkey = "{key}"\n')
+        node.start()
+        for words, status, remedy in [(["rotate"], 64, "cluster.secret_file"), (["invite"], 66, "[[cluster.member]]"), (["revoke", key], 66, "[[cluster.member]]")]:
+            result = node.command("cluster", *words, check=False)
+            self.assertEqual(result.returncode, status, result.stderr)
+            self.assertIn(remedy, result.stderr)
 
     def test_the_released_formats_open(self):
         node = self.node()

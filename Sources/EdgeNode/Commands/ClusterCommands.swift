@@ -1,4 +1,5 @@
 import ArgumentParser
+import Glibc
 import Gossip
 import NodeCluster
 import NodeConfig
@@ -27,7 +28,7 @@ struct ClusterCommandContext {
         configuration = try options.load().configuration
         try configuration.checkEnrollment()
         let data = DataDirectory(configuration.node.dataDirectory)
-        guard !configuration.isInSiteCluster else {
+        if case .site = configuration.mode.cluster {
             throw CommandFailure(
                 .configuration,
                 "the head office manages this node's cluster with `edgenode site`; to leave the site, stop the node "
@@ -36,6 +37,15 @@ struct ClusterCommandContext {
         try data.enter()
         folder = ClusterDirectory(data)
         admission = ClusterEnrollment(folder: folder, key: try data.loadOrCreateKey())
+    }
+
+    /// Fails if the cluster has no root key because the configuration lists its members.
+    func checkUsesInvitations() throws(CommandFailure) {
+        guard case .memberList = configuration.mode.cluster, access(folder.rootKey, F_OK) != 0 else { return }
+        throw CommandFailure(
+            .noInput,
+            "this cluster has no root key; add or remove a [[cluster.member]] table on every member, and reload them"
+        )
     }
 
     static func roles(_ names: [String]) throws(CommandFailure) -> Roles {
@@ -137,6 +147,7 @@ struct ClusterInviteCommand: AsyncParsableCommand {
         guard count >= 1, count <= 1000 else {
             throw CommandFailure(.usage, "--count must be between 1 and 1000")
         }
+        try location.checkUsesInvitations()
         let settings = location.configuration.cluster
         guard let own = try Self.seed(address) ?? ClusterAddresses(settings).own().first?.description else {
             throw CommandFailure(.usage, "cannot determine this machine's address; specify --address")
@@ -207,6 +218,7 @@ struct ClusterRevokeCommand: AsyncParsableCommand {
             throw CommandFailure(
                 .usage, "specify either a node or invitation to revoke, or --renew, but not both")
         }
+        try location.checkUsesInvitations()
         let running = try RunFile.read(from: DataDirectory(location.configuration.node.dataDirectory).runFile)
             .map { NodeClient($0) }
         var (serial, node): (InvitationSerial?, NodeID?)

@@ -16,12 +16,13 @@ struct ClusterLeaveCommand: ParsableCommand {
 
     func run() throws {
         let context = try ClusterCommandContext(options)
-        let (settings, files) = (context.configuration.cluster, context.folder)
+        let mode = context.configuration.mode.cluster
+        let files = context.folder
         let data = DataDirectory(context.configuration.node.dataDirectory)
-        guard settings.members.isEmpty, settings.joinTokenFile == nil else {
+        guard mode.list == nil, mode.tokenFile == nil else {
             throw CommandFailure(
                 .configuration,
-                "the configuration makes this node a member; first remove \(settings.members.isEmpty ? "cluster.join_token_file" : "the [[cluster.member]] tables")"
+                "the configuration makes this node a member; first remove \(mode.list == nil ? "cluster.join_token_file" : "the [[cluster.member]] tables")"
             )
         }
         guard files.isJoined || access(files.rootKey, F_OK) == 0 else {

@@ -81,7 +81,7 @@ struct RoleChange {
     /// - Returns: the lines to show.
     func perform(_ change: (_ before: Roles, _ named: Roles) -> Roles) async throws -> [String] {
         let location = try ClusterCommandContext(options)
-        guard location.configuration.cluster.members.isEmpty else {
+        guard location.configuration.mode.cluster.list == nil else {
             throw CommandFailure(
                 .usage,
                 "this cluster's members are listed in the configuration: change `roles` there on every member, then restart them"

@@ -39,11 +39,10 @@ struct ConfigCommand: ParsableCommand {
             }
             look { () throws(CommandFailure) in try Self.checkCertificates(configuration) }
             look { () throws(CommandFailure) in
-                try Self.check("cluster.secret_file") {
-                    if let file = configuration.cluster.secretFile {
-                        _ = try ClusterDirectory.readSecret(file)
-                    }
-                }
+                let mode = configuration.mode.cluster
+                guard let list = mode.list else { return }
+                let subject = if case .site = mode { "the site's cluster" } else { "cluster.secret_file" }
+                try Self.check(subject) { _ = try mode.readSecret(of: list) }
             }
             mistakes += Self.checkSources(configuration)
             if let first = mistakes.first {

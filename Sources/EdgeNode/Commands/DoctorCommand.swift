@@ -2,6 +2,7 @@ import ArgumentParser
 import FoundationEssentials
 import Glibc
 import HTTPFront
+import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import NodeHealth
@@ -101,7 +102,7 @@ struct DoctorCommand: AsyncParsableCommand {
         ]
         findings += HostingChecks.findings(cluster.configuration)
         findings += await machine.addresses()
-        if cluster.isInCluster { findings += await cluster.seeds(except: []) }
+        if cluster.configuration.isClusterMember { findings += await cluster.seeds(except: []) }
         return findings
     }
 
@@ -147,17 +148,15 @@ struct DoctorCommand: AsyncParsableCommand {
             if damage.isEmpty { findings.append(.good("index", "the store's index is intact")) }
         }
         guard let members = try await client.cluster() else {
-            if status.aloneBecause == nil, cluster.isInCluster {
+            if status.aloneBecause == nil, cluster.configuration.isClusterMember {
                 findings.append(
                     .bad("cluster", "the node was started before it joined the cluster", "restart the node"))
             }
             return findings
         }
-        let isSite = cluster.configuration.isInSiteCluster
-        let remedy =
-            isSite ? "join again with a new token" : "remove node.key and cluster/, then invite it again"
-        findings += members.sharedKeys.map { .bad("key", $0, "on the cloned machine, \(remedy)") }
-        if isSite, cluster.configuration.cluster.members.count == 1 { return findings }
+        let mode = cluster.configuration.mode.cluster
+        findings += members.sharedKeys.map { .bad("key", $0, "on the cloned machine, \(mode.cloneRemedy)") }
+        if case .site(let list, _, _) = mode, list.members.count == 1 { return findings }
         if cluster.isOnlyPod, members.peers.isEmpty { return findings }
         let connectivityProbes = try await client.connectivityProbes()
         let refusals = cluster.refusals(members)

@@ -106,17 +106,15 @@ struct JoinCommand: AsyncParsableCommand {
     /// Waits until the node has the head office's names, without which the client script would be incomplete.
     /// - Parameter previous: the run file from before the node's restart.
     private func waitUntilServing(_ data: DataDirectory, replacing previous: RunFile?) async throws {
-        let deadline = ContinuousClock.now + .seconds(60)
         var state = "the node has not restarted; restart it"
-        while .now < deadline {
-            if let running = try RunFile.read(from: data.runFile), running != previous,
+        let isServing = try await PeriodicTask.poll(every: .milliseconds(200), within: .seconds(60)) {
+            guard let running = try RunFile.read(from: data.runFile), running != previous,
                 let answer = try? await NodeClient(running).get(NameTable.path)
-            {
-                if (try? NameTable(parsing: answer.body))?.isComplete == true { return }
-                state = "the node has not reached its parent; run: sudo edgenode doctor"
-            }
-            try await Task.sleep(for: .milliseconds(200))
+            else { return false }
+            state = "the node has not reached its parent; run: sudo edgenode doctor"
+            return (try? NameTable(parsing: answer.body))?.isComplete == true
         }
+        if isServing { return }
         throw CommandFailure(
             .incomplete, "\(state)\nafter that, `sudo edgenode tls show` prints the command for the clients")
     }

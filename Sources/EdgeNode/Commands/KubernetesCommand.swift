@@ -154,7 +154,7 @@ struct KubernetesCommand: ParsableCommand {
             if idle {
                 // Process 1 ignores signals for which it has no handler.
                 signal(SIGTERM) { _ in _exit(0) }
-                while true { try await Task.sleep(for: .seconds(3600)) }
+                return await PeriodicTask.run(every: .seconds(3600)) {}
             }
             let api = KeepSettings.Kubernetes(environment: ProcessInfo.processInfo.environment)
             guard !api.server.isEmpty else { throw CommandFailure(.usage, "this command runs only in a pod") }

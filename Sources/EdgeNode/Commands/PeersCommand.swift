@@ -38,14 +38,11 @@ struct PeersCommand: AsyncParsableCommand {
             if let reason = try await client.status().report.node.aloneBecause {
                 throw CommandFailure(.unavailable, "the node is running standalone: \(reason)")
             }
-            let isMember =
-                ClusterDirectory(DataDirectory(configuration.node.dataDirectory)).isJoined
-                || !configuration.cluster.members.isEmpty
             throw CommandFailure(
                 .unavailable,
-                isMember
+                configuration.isClusterMember
                     ? "the node was started before it joined the cluster; restart it"
-                    : "this node is not in a cluster; create one with `edgenode cluster init`, or join one with `edgenode join`"
+                    : "this node is not in a cluster; " + configuration.mode.standaloneRemedy
             )
         }
         return report

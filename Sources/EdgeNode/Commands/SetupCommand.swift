@@ -2,9 +2,9 @@ import Access
 import ArgumentParser
 import Certificates
 import FleetModel
+import NodeCluster
 import NodeConfig
 import NodeEnvironment
-import NodeHealth
 import Support
 
 extension SiteScope.Mode: ExpressibleByArgument {}

@@ -6,6 +6,7 @@ import ContentAdmin
 import Gossip
 import Hosting
 import Logging
+import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import NodeLogging

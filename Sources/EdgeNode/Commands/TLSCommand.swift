@@ -142,7 +142,7 @@ struct AuthorityOptions: ParsableArguments {
                 "this node has its own certificate; remove tls.certificate_file to use the built-in CA")
         }
         try configuration.checkEnrollment()
-        guard configuration.enrollment == nil else { return try await extendSiteAuthority(configuration) }
+        if configuration.mode.isEnrolled { return try await extendSiteAuthority(configuration) }
         let (data, directory) = (DataDirectory(configuration.node.dataDirectory), configuration.tlsDirectory)
         try data.enter()
         try Self.checkIssuer(configuration)
@@ -162,14 +162,15 @@ struct AuthorityOptions: ParsableArguments {
                 "warning: the CA permits more names now; run the commands above again on all clients and sites, except for sites that joined with a token"
             )
         }
-        guard ClusterDirectory(data).isJoined || !configuration.cluster.members.isEmpty else { return }
+        guard configuration.isClusterMember else { return }
         let node = "\(try data.loadOrCreateKey().id)"
         do {
             _ = try await RoleChange(node, ["issuer"], options).perform { $0.union($1) }
         } catch {
             throw CommandFailure(
                 .incomplete,
-                "the other members get no certificates yet: \(error)\nthis node needs the role issuer: edgenode cluster grant \(node) issuer"
+                "the other members get no certificates yet: \(error)\nthis node needs the role issuer; "
+                    + configuration.mode.cluster.remedy(granting: "issuer", to: node)
             )
         }
         try await Self.showRequests(of: members.filter { $0.state == "alive" }.map(\.node), in: directory)
@@ -193,9 +194,8 @@ struct AuthorityOptions: ParsableArguments {
     private static func showRequests(of nodes: [String], in directory: TLSDirectory) async throws {
         Terminal.show(
             "\nMembers get certificates only for the names that you grant. `edgenode tls grants` lists them:")
-        let deadline = ContinuousClock.now + .seconds(10)
-        while .now < deadline, try !Set(nodes).isSubset(of: directory.readGrants().members.keys) {
-            try await Task.sleep(for: .milliseconds(250))
+        try await PeriodicTask.poll(every: .milliseconds(250), within: .seconds(10)) {
+            try Set(nodes).isSubset(of: directory.readGrants().members.keys)
         }
         TLSGrantsCommand.lines(try directory.readGrants()).forEach(Terminal.show)
     }

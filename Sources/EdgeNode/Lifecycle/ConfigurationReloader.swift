@@ -89,8 +89,8 @@ final class ConfigurationReloader: Sendable {
                 var report = known
                 let key = self.key.id
                 if report.taken.contains("cluster.member"),
-                    next.cluster.members.first(where: { $0.key == key })
-                        != last.cluster.members.first(where: { $0.key == key })
+                    next.mode.cluster.list?.members.first(where: { $0.key == key })
+                        != last.mode.cluster.list?.members.first(where: { $0.key == key })
                 {
                     report.needRestart.append("cluster.member of this node")
                 }

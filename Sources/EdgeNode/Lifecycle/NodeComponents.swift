@@ -304,8 +304,8 @@ final class NodeComponents: Sendable {
         persistent.webhooks.configure(configuration.webhooks)
         await removeShadowedModules(last, next)
         serve(by: next)
-        if configuration.cluster.members != last.configuration.cluster.members {
-            persistent.cluster?.setStaticMembers(of: configuration.cluster)
+        if configuration.mode.cluster.list != last.configuration.mode.cluster.list {
+            persistent.cluster?.setStaticMembers(of: configuration)
         }
         persistent.bandwidth.setSchedule(configuration.effectiveRates)
         persistent.deltas.configure(configuration.deltaSettings)

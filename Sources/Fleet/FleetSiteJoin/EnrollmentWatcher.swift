@@ -11,28 +11,35 @@ package struct EnrollmentWatcher: Sendable {
     package let problem = Watched<String?>(nil)
     private let started: NodeConfiguration
     private let logger: Logger
+    private let clock: any MonotonicClock
 
     /// - Parameter started: the configuration with which the node started.
-    package init(_ started: NodeConfiguration, logger: Logger) {
-        (self.started, self.logger) = (started, logger)
+    package init(_ started: NodeConfiguration, logger: Logger, clock: any MonotonicClock = ContinuousClock())
+    {
+        self.started = started
+        self.logger = logger
+        self.clock = clock
     }
 
     /// Waits for a new enrollment, and returns the configuration to restart with, or nil if the task is cancelled.
     package func next(reading: @escaping @Sendable () throws -> NodeConfiguration) async -> NodeConfiguration?
     {
-        async let _: Void = joinWithTokenFile(reading)
-        var next: NodeConfiguration?
-        await PeriodicTask.run(after: .seconds(1)) {
+        let hasJoined = Watched(false)
+        async let _: Void = joinWithTokenFile(reading, hasJoined)
+        // `edgenode join` is another process, so its enrollment is found only by polling.
+        var delay = Duration.seconds(1)
+        while (try? await hasJoined.wait(within: delay, clock: clock, until: { $0 })) != nil {
+            hasJoined.update { $0 = false }
             do {
-                next = try await StateFile.onThread { isEnrolledAnew ? try reading() : nil }
-                if next?.enrollmentFailure != nil { next = nil }
+                let next = try await StateFile.onThread { isEnrolledAnew ? try reading() : nil }
+                if let next, next.enrollmentFailure == nil { return next }
+                delay = .seconds(2)
             } catch {
                 logger.error("the node has joined a site, but its configuration is invalid: \(error)")
-                return .seconds(30)
+                delay = .seconds(30)
             }
-            return next == nil ? .seconds(2) : nil
         }
-        return next
+        return nil
     }
 
     /// Blocks.
@@ -45,10 +52,12 @@ package struct EnrollmentWatcher: Sendable {
     }
 
     /// Retries until the node has joined with the site token in `cluster.join_token_file`.
-    private func joinWithTokenFile(_ reading: @escaping @Sendable () throws -> NodeConfiguration) async {
+    private func joinWithTokenFile(
+        _ reading: @escaping @Sendable () throws -> NodeConfiguration, _ hasJoined: Watched<Bool>
+    ) async {
         guard let file = started.cluster.joinTokenFile, started.enrollment == nil else { return }
         var backoff = Backoff(initial: .seconds(1), maximum: .seconds(60))
-        await PeriodicTask.run {
+        await PeriodicTask.run(clock: clock) {
             // `ClusterRuntime` reports a missing or unreadable file, and handles cluster tokens.
             let text = try? await StateFile.onThread {
                 try NodeSecrets.token(in: file, key: "cluster.join_token_file")
@@ -62,6 +71,7 @@ package struct EnrollmentWatcher: Sendable {
                     try SiteEnroller(try SiteToken(parsing: text), site: nil, configuration: try reading())
                 }
                 _ = try await enroller.enroll()
+                hasJoined.update { $0 = true }
                 return nil
             } catch {
                 let failure = "failed to join the site; retrying: \(error)"

@@ -59,7 +59,7 @@ extension NodeConfiguration {
             let client = try await StateFile.onThread { try HeadOfficeClient(self) }
             let extended = try await client.refreshing(current, extending: true)
             try await StateFile.onThread { _ = try extended.save(in: DataDirectory(node.dataDirectory)) }
-            next.enrollment = extended
+            next.resolveMode(site: .enrolled(extended))
         }
         try await StateFile.onThread { [next] in try next.installSiteFiles(extendingAuthority: true) }
     }

@@ -13,7 +13,8 @@ package struct IdentityRepair: Sendable {
 
     /// Also restricts the permissions of the node's files. Blocks.
     package init(_ configuration: NodeConfiguration, logger: Logger) {
-        (folder, self.logger) = (DataDirectory(configuration.node.dataDirectory), logger)
+        folder = DataDirectory(configuration.node.dataDirectory)
+        self.logger = logger
         guard !folder.isInUse else { return }
         let configured = configuration.secretFiles + configuration.ownSecretFiles
         SecretPermissions.restrict(folder, configured: configured, logger: logger)
@@ -35,10 +36,11 @@ package struct IdentityRepair: Sendable {
 
     /// Runs until the task is cancelled.
     package func run(
+        clock: any MonotonicClock = ContinuousClock(),
         configuration: @escaping @Sendable () -> NodeConfiguration, reload: @Sendable () async throws -> Void
     ) async {
         if isIncomplete {
-            await PeriodicTask.run(after: .seconds(5)) {
+            await PeriodicTask.run(after: .seconds(5), clock: clock) {
                 do {
                     try await StateFile.onThread { try configuration().installSiteFiles() }
                     try await reload()
@@ -46,9 +48,8 @@ package struct IdentityRepair: Sendable {
                 return nil
             }
         }
-        await PeriodicTask.run(after: .seconds(3600)) {
+        await PeriodicTask.run(every: .seconds(3600), starting: .afterInterval, clock: clock) {
             _ = try? await StateFile.onThread { IdentityFiles(folder, logger: logger).repair() }
-            return .seconds(3600)
         }
     }
 }
@@ -56,6 +57,7 @@ package struct IdentityRepair: Sendable {
 extension NodeConfiguration {
     /// The secret files that `secretFiles` lacks, because the node does not watch them.
     fileprivate var ownSecretFiles: [String] {
-        [cluster.secretFile, cluster.joinTokenFile, servedTLS?.keyFile, aws.secretKeyFile].compactMap(\.self)
+        [mode.cluster.list?.secretFile, cluster.joinTokenFile, servedTLS?.keyFile, aws.secretKeyFile]
+            .compactMap(\.self)
     }
 }

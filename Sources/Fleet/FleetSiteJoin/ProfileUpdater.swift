@@ -21,15 +21,16 @@ package struct ProfileUpdater: Sendable {
     ///   - configuration: returns the active configuration.
     ///   - reload: reloads it, and with it the saved profile.
     package func run(
-        logger: Logger, configuration: @escaping @Sendable () -> NodeConfiguration,
+        logger: Logger, clock: any MonotonicClock = ContinuousClock(),
+        configuration: @escaping @Sendable () -> NodeConfiguration,
         reload: @Sendable () async throws -> Void
     ) async {
-        guard configuration().enrollment != nil else { return }
+        guard case .enrolled = configuration().mode.site else { return }
         // The hashes can differ for good, for example if the head office runs a later release.
         var backoff = Backoff(initial: .milliseconds(250), maximum: .seconds(300))
-        await PeriodicTask.run {
+        await PeriodicTask.run(clock: clock) {
             let timeout = max(.seconds(2), configuration().fleet.interval * 4)
-            do { try await offered.wait(within: timeout) { $0 != nil } } catch { return nil }
+            do { try await offered.wait(within: timeout, clock: clock) { $0 != nil } } catch { return nil }
             let hash = offered.update { $0.take() }
             var failure: String?
             do {

@@ -31,7 +31,10 @@ package struct SiteEnroller: Sendable {
             throw CommandFailure(
                 .configuration, "the host name is not a valid node name; change it, or set node.name")
         }
-        (self.configuration, self.token, self.name, self.site) = (configuration, token, name, site ?? name)
+        self.configuration = configuration
+        self.token = token
+        self.name = name
+        self.site = site ?? name
         base = try UpstreamURL(parsing: token.url)
         let machine = (try? TextFile("/etc/machine-id").text) ?? ""
         let parts = [token.secret, self.site, name, machine, configuration.node.dataDirectory]
@@ -77,17 +80,9 @@ package struct SiteEnroller: Sendable {
         do { return try await client.refreshing(current) } catch is HeadOfficeClient.Refusal { return nil }
     }
 
-    /// A node that was set up by hand keeps the key by which others know it. Any other key may be a copy from a disk
-    /// image, or may have been revoked.
-    private var keepsKey: Bool {
-        !configuration.cluster.members.isEmpty && !configuration.isInSiteCluster
-            || configuration.enrollment == nil && configuration.enrollmentFailure == nil
-                && (!configuration.parents.isEmpty || !configuration.hostedTables.isEmpty)
-    }
-
     private func loadKey() throws -> NodeKey {
         mkdir(files.directory, 0o700)
-        if keepsKey { return try data.loadOrCreateKey() }
+        if configuration.keepsKeyWhenJoining { return try data.loadOrCreateKey() }
         if let key = try? NodeKeyFile.load(from: pendingKey) { return key }
         // A damaged key would block every further attempt with this token.
         _ = DamagedFile.setAside(pendingKey)
@@ -98,9 +93,8 @@ package struct SiteEnroller: Sendable {
         let login = AccessToken.sitePrefix + Base64URL.encode(Blake2b.random(32))
         var request = JoinRequest(
             token: token.secret, key: "\(key.id)", name: name, credentialHash: SiteToken.hash(of: login))
-        (request.site, request.address) = (
-            site, ClusterAddresses(configuration.cluster).own().first?.description
-        )
+        request.site = site
+        request.address = ClusterAddresses(configuration.cluster).own().first?.description
         request.acceptsCertificate = true
         request.signature = Base64URL.encode(key.sign(request.signedBytes))
         let profile: SiteProfile
@@ -113,5 +107,14 @@ package struct SiteEnroller: Sendable {
         var enrollment = SiteEnrollment(id: id, key: request.key, login: login, profile: profile)
         if !profile.parents.contains(token.url) { enrollment.url = token.url }
         return try await client.certifying(enrollment, at: token.url, extending: true)
+    }
+}
+
+extension NodeConfiguration {
+    /// A node that was set up by hand keeps the key by which others know it. Any other key may be a copy from a disk
+    /// image, or may have been revoked.
+    var keepsKeyWhenJoining: Bool {
+        if case .memberList = mode.cluster { return true }
+        return !mode.isEnrolled && (!mode.parents.isEmpty || !hostedTables.isEmpty)
     }
 }

@@ -21,10 +21,11 @@ package struct ClusterSettings: Sendable, Equatable {
     package var revocationMaxAge = Duration.zero
     /// A file with the token that the node joins with at startup if it is not yet in a cluster.
     package var joinTokenFile: String?
-    /// A file with the cluster secret, for clusters with a static member list.
-    package var secretFile: String?
-    package var members: [StaticMember] = []
-    /// The Secret in the pod's namespace through which the pods form a cluster.
+    /// A file with the cluster secret, for clusters with a static member list. Other targets read this and
+    /// `members` from `NodeMode`.
+    var secretFile: String?
+    var members: [StaticMember] = []
+    /// The Secret in the pod's namespace through which the pods find each other, and form a cluster unless they have a member list.
     package var kubernetesSecret: String?
     /// The API that has `kubernetesSecret`.
     package var kubernetes = KeepSettings.Kubernetes()

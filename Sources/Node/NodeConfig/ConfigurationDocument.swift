@@ -1,12 +1,13 @@
 import Support
 
-/// The configuration file merged with its drop-in files.
+/// The configuration file merged with its drop-in files, and with the layer of an enrolled node's site.
 struct ConfigurationDocument {
     /// The lines of each drop-in file are numbered from a multiple of this, so that a line also identifies its file.
     private static let linesPerFile = 1 << 32
 
     private(set) var root: TOMLNode
     private let dropIns: [String]
+    private var site: SiteLayer?
 
     /// A later file replaces the values of an earlier one, and adds to its tables and arrays of tables.
     init(_ text: String, file: String?, dropIns: [(file: String, text: String)]) throws(ConfigurationError) {
@@ -21,6 +22,17 @@ struct ConfigurationDocument {
             }
         }
     }
+
+    /// Merges the layer like one more drop-in file.
+    mutating func add(_ layer: SiteLayer) {
+        site = layer
+        guard let table = layer.root else { return }
+        root = Self.merge(
+            root, Self.shift(TOMLNode(value: table), by: (dropIns.count + 1) * Self.linesPerFile))
+    }
+
+    /// Returns the site's layer if the line belongs to it.
+    private func layer(at line: Int) -> SiteLayer? { line / Self.linesPerFile > dropIns.count ? site : nil }
 
     private static func shift(_ node: TOMLNode, by offset: Int) -> TOMLNode {
         var shifted = TOMLNode(value: node.value, line: (node.line ?? 1) + offset)
@@ -39,23 +51,23 @@ struct ConfigurationDocument {
         return TOMLNode(value: .list(old + new), line: earlier.line)
     }
 
-    /// Moves an issue to the drop-in file that it is about.
+    /// Moves an issue to the drop-in file or layer that it is about.
     func locate(_ issue: ConfigurationIssue) -> ConfigurationIssue {
         guard case .line(let line) = issue.source, line >= Self.linesPerFile else { return issue }
         var issue = issue
-        (issue.source, issue.dropIn) = (
-            .line(line % Self.linesPerFile), dropIns[line / Self.linesPerFile - 1]
-        )
+        issue.source = layer(at: line) == nil ? .line(line % Self.linesPerFile) : .document
+        issue.dropIn = layer(at: line)?.source ?? dropIns[line / Self.linesPerFile - 1]
         return issue
     }
 
     // MARK: showing
 
-    /// Returns the settings as TOML, each with its file and line.
+    /// Returns the settings as TOML, each with its origin.
     /// - Parameter overrides: the environment variables that are settings.
     func lines(file: String, overrides: [String: String]) -> [String] {
         func origin(_ node: TOMLNode) -> String {
             let line = node.line ?? 1
+            if let layer = layer(at: line) { return layer.source }
             return
                 "\(line < Self.linesPerFile ? file : dropIns[line / Self.linesPerFile - 1]):\(line % Self.linesPerFile)"
         }
@@ -75,7 +87,9 @@ struct ConfigurationDocument {
                 } else {
                     let variable = ConfigurationReader.prefix + full.joined(separator: "_").uppercased()
                     let value = key == "password_hash" ? "\"(hidden)\"" : Self.text(of: child.value)
-                    let note = overrides[variable] == nil ? "" : ", overridden by \(variable)"
+                    let isOverridden =
+                        overrides[variable] != nil && site?.replacedVariables.contains(variable) != true
+                    let note = isOverridden ? ", overridden by \(variable)" : ""
                     values.append(
                         "\(Self.text(ofKey: key)) = \(value)  # \(TerminalText.line(origin(child)))\(note)")
                 }

@@ -13,7 +13,7 @@ package struct ConfigurationIssue: Error, Equatable, Sendable, CustomStringConve
     }
 
     package var source: Source
-    /// The drop-in file that the line is in; nil for the main file.
+    /// The drop-in file or the site's layer that has the setting; nil for the main file.
     package var dropIn: String?
     /// The full key as the user wrote it, such as `store.capacity`; empty for a syntax error.
     package var key: String

@@ -20,7 +20,7 @@ package struct NodeConfiguration: Sendable, Equatable {
     package var store = StoreSettings()
     package var bucket = BucketSettings()
     package var aws = AWSSettings()
-    package var upstream = UpstreamSettings()
+    package var upstream = UpstreamSettings() { didSet { resolveMode(site: mode.site) } }
     package var bandwidth = BandwidthSettings()
     package var warm: [WarmSettings] = []
     package var keep = KeepSettings()
@@ -28,7 +28,7 @@ package struct NodeConfiguration: Sendable, Equatable {
     package var go = GoSettings()
     package var sumdbs = [SumDBSettings.public]
     package var registry = RegistrySettings()
-    package var cluster = ClusterSettings()
+    package private(set) var cluster = ClusterSettings()
     package var access = AccessSection()
     package var policy: [PolicyEntry] = []
     package var vulndb = VulnDBSettings()
@@ -40,13 +40,17 @@ package struct NodeConfiguration: Sendable, Equatable {
     /// The registry and module names learned from parents and peers at run time.
     package var inherited = NameTable()
     package var distributed = DistributedSettings()
-    /// Nil unless the node has joined a site with a site token. It contains secrets.
-    package var enrollment: SiteEnrollment?
-    /// Set if the node has joined a site, but its enrollment is corrupt. `enrollment` is then nil.
-    package var enrollmentFailure: ConfigurationError?
+    package private(set) var mode = NodeMode()
     /// Describes the explicit settings that replace those of the site, or that have no effect there.
     package var siteConflicts: [String] = []
 
+    /// Nil unless the node has a valid enrollment. It contains secrets.
+    package var enrollment: SiteEnrollment? {
+        if case .enrolled(let found) = mode.site { found } else { nil }
+    }
+    package var enrollmentFailure: ConfigurationError? {
+        if case .corrupt(let error) = mode.site { error } else { nil }
+    }
     package var siteProfile: SiteProfile? { enrollment?.profile }
 
     /// Throws if the enrollment is corrupt, for operations that would otherwise treat the node as one without a site.
@@ -54,10 +58,7 @@ package struct NodeConfiguration: Sendable, Equatable {
         if let enrollmentFailure { throw enrollmentFailure }
     }
 
-    /// Whether the members of the node's cluster come from its site's profile.
-    package var isInSiteCluster: Bool {
-        cluster.secretFile == SiteEnrollment.Files(dataDirectory: node.dataDirectory).clusterSecret
-    }
+    package mutating func resolveMode(site: NodeMode.Site) { mode = NodeMode(self, site: site) }
 }
 
 extension NodeConfiguration {
@@ -84,7 +85,7 @@ extension NodeConfiguration {
     /// - Parameters:
     ///   - file: The path of the document, used only in messages.
     ///   - dropIns: More documents, which take precedence in their order.
-    ///   - enrollment: Returns the enrollment in a data directory, which provides more defaults.
+    ///   - enrollment: Returns the enrollment in a data directory, which provides the site's layer.
     /// - Throws: `ConfigurationError` with every error and its line.
     package static func parse(
         _ text: String, environment: [String: String], file: String? = nil,
@@ -96,30 +97,25 @@ extension NodeConfiguration {
         var configuration = NodeConfiguration(reader, environment: environment)
         let data = configuration.node.dataDirectory
         let hasListen = document.root.node(at: ["node", "listen"]) != nil
-        var (defaults, failure) = (SiteDefaults?.none, ConfigurationError?.none)
+        var site = NodeMode.Site.absent
         do throws(ConfigurationError) {
-            defaults = try enrollment(data).map {
-                SiteDefaults($0, under: configuration, hasListen: hasListen)
-            }
+            if let found = try enrollment(data) { site = .enrolled(found) }
         } catch {
             guard error == SiteEnrollment.corruption(in: data) else { throw error }
-            failure = error
+            site = .corrupt(error)
         }
-        if defaults != nil || failure != nil {
-            let settings = defaults?.text ?? SiteDefaults.fallback(under: configuration, hasListen: hasListen)
-            // The defaults replace some values, but must not hide the errors in them.
-            let hidden = reader.issues.filter { SiteDefaults.replacedKeys.contains($0.key) }
-            document = try ConfigurationDocument(
-                text, file: file,
-                dropIns: dropIns + [(SiteEnrollment.Files(dataDirectory: data).enrollment, settings)])
-            reader = ConfigurationReader(document.root, environment: environment)
+        if let layer = SiteLayer(site, over: configuration, hasListen: hasListen) {
+            let kept = reader.issues.filter(layer.keeps)
+            let overrides = environment.filter { !layer.replacedVariables.contains($0.key) }
+            document.add(layer)
+            reader = ConfigurationReader(document.root, environment: overrides)
             configuration = NodeConfiguration(reader, environment: environment)
-            for issue in hidden where !reader.issues.contains(issue) {
+            for issue in kept where !reader.issues.contains(issue) {
                 reader.report(issue.source, issue.key, issue.message)
             }
-            defaults?.complete(&configuration)
-            configuration.enrollmentFailure = failure
+            configuration.siteConflicts = layer.conflicts
         }
+        configuration.resolveMode(site: site)
         reader.reportUnknown()
         guard reader.issues.isEmpty else {
             throw ConfigurationError(
@@ -206,7 +202,10 @@ extension NodeConfiguration {
         report.taken = tlsReport.taken + report.taken
         report.needRestart += tlsReport.needRestart
         next.inherited = inherited
-        (next.enrollment, next.siteConflicts) = (enrollment, siteConflicts)
+        next.siteConflicts = siteConflicts
+        // Only a restart or a valid enrollment ends the precautions for a corrupt one.
+        next.resolveMode(
+            site: running.enrollmentFailure != nil && enrollment == nil ? running.mode.site : mode.site)
         return (next, report)
     }
 }

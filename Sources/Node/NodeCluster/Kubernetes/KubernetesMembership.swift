@@ -37,9 +37,10 @@ package struct KubernetesMembership: Sendable {
 
     private var files: ClusterDirectory { ClusterDirectory(DataDirectory(configuration.node.dataDirectory)) }
     private var enrollment: ClusterEnrollment { ClusterEnrollment(folder: files, key: key) }
-    private var settings: ClusterSettings { configuration.cluster }
+    private var mode: NodeMode.Cluster { configuration.mode.cluster }
+    private var api: KeepSettings.Kubernetes { configuration.cluster.kubernetes }
     /// A member list, such as that of a site, takes precedence over the Secret.
-    private var usesSecret: Bool { settings.members.isEmpty && configuration.enrollmentFailure == nil }
+    private var usesSecret: Bool { if case .kubernetes = mode { true } else { false } }
 
     /// Returns nil unless `cluster.kubernetes_secret` is set.
     package init?(_ configuration: NodeConfiguration, key: NodeKey, logger: Logger) {
@@ -53,7 +54,7 @@ package struct KubernetesMembership: Sendable {
         if change == nil, usesSecret, !files.isJoined { change = await poll(nil, timeout: .seconds(3)) }
         do {
             try await StateFile.onThread { [change] in
-                if !settings.members.isEmpty {
+                if mode.list != nil {
                     try files.removeIfGenerated()
                 } else if let change {
                     try apply(change)
@@ -82,7 +83,7 @@ package struct KubernetesMembership: Sendable {
     private func poll(_ runtime: ClusterRuntime?, timeout: Duration) async -> Change? {
         do {
             let local = try await StateFile.onThread { try readLocal() }
-            let change = try await KubernetesClient.with(settings.kubernetes, timeout: timeout) { client in
+            let change = try await KubernetesClient.with(api, timeout: timeout) { client in
                 let secret = try await ClusterSecretObject(name, client: client)
                 try await runtime?.setPods(try await secret.podAddresses())
                 guard usesSecret else { return Change?.none }
@@ -102,7 +103,7 @@ package struct KubernetesMembership: Sendable {
                 "cannot use the Secret \(name): \(error); create it without data, and allow the service account to "
                     + "get and patch it and to list pods")
         } catch {
-            let text = "cannot read the Secret \(name) from \(settings.kubernetes.server): \(error); retrying"
+            let text = "cannot read the Secret \(name) from \(api.server): \(error); retrying"
             // A member does not need the API.
             if runtime == nil { report(text) } else { logger.debug("\(text)") }
         }
@@ -131,7 +132,7 @@ package struct KubernetesMembership: Sendable {
                 "cannot read \(files.membership); restore it, or move \(files.path) away to join the other pods"
             )
         }
-        if let file = settings.joinTokenFile, access(file, F_OK) == 0 {
+        if let file = mode.tokenFile, access(file, F_OK) == 0 {
             do throws(CommandFailure) {
                 let text = try NodeSecrets.token(in: file, key: "cluster.join_token_file")
                 if !text.hasPrefix(SiteToken.prefix) { local.token = try ClusterToken(parsing: text) }

@@ -14,14 +14,16 @@ extension BucketIdentity {
     {
         guard configuration.bucket.location != nil else { return nil }
         let key = try folder.loadOrCreateKey().id
-        let (node, settings) = ("node-" + Base64URL.encode(key.bytes), configuration.cluster)
+        let node = "node-" + Base64URL.encode(key.bytes)
         var cluster: ClusterID?
-        if settings.members.isEmpty {
+        switch configuration.mode.cluster {
+        case .invitation, .kubernetes:
             cluster = (try? ClusterMembership.read(ClusterDirectory(folder).membership)).flatMap {
                 $0.certificate.node == key ? $0.certificate.cluster : nil
             }
-        } else if settings.members.contains(where: { $0.key == key }) {
-            cluster = (try? ClusterDirectory.readSecret(settings.secretFile ?? "")).map {
+        case .memberList(let list), .site(let list, _, _):
+            guard list.members.contains(where: { $0.key == key }) else { break }
+            cluster = (try? ClusterDirectory.readSecret(list.secretFile)).map {
                 ClusterID(staticListWith: $0)
             }
         }

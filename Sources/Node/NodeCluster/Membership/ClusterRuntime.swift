@@ -31,8 +31,8 @@ package final class ClusterRuntime: Sendable {
     private let identity: SessionIdentity
     private let limits: SessionLimits
     private let revocations: RevocationAge
+    let mode: NodeMode.Cluster
     private let settings: ClusterSettings
-    private let host: String
     private let addresses: ClusterAddresses
     private let logger: Logger
     private let credentials: ClusterCredentials
@@ -62,16 +62,23 @@ package final class ClusterRuntime: Sendable {
     private init(
         gossip: GossipService, network: PeerNetwork, connections: PeerConnections, pieceLists: PieceListStore,
         identity: SessionIdentity, limits: SessionLimits, revocations: RevocationAge,
-        settings: ClusterSettings, host: String, addresses: ClusterAddresses,
+        configuration: NodeConfiguration, addresses: ClusterAddresses,
         credentials: ClusterCredentials, files: ClusterDirectory, logger: Logger
     ) {
         self.files = files
-        (self.gossip, self.network, self.connections, self.pieceLists) = (
-            gossip, network, connections, pieceLists
-        )
-        (self.identity, self.limits, self.settings, self.host) = (identity, limits, settings, host)
-        (self.credentials, self.revocations, self.logger) = (credentials, revocations, logger)
-        (self.addresses, hasSeeds) = (addresses, !addresses.known.isEmpty)
+        self.gossip = gossip
+        self.network = network
+        self.connections = connections
+        self.pieceLists = pieceLists
+        self.identity = identity
+        self.limits = limits
+        self.credentials = credentials
+        self.revocations = revocations
+        self.logger = logger
+        self.addresses = addresses
+        mode = configuration.mode.cluster
+        settings = configuration.cluster
+        hasSeeds = !addresses.known.isEmpty
         pods = Watched(
             settings.kubernetesSecret.flatMap { _ in PodAddresses.read(from: files) } ?? PodAddresses())
         running = Running()
@@ -91,22 +98,18 @@ package final class ClusterRuntime: Sendable {
         output: LogOutput, version: String
     ) async throws -> ClusterRuntime? {
         let settings = configuration.cluster
+        let mode = configuration.mode.cluster
         let files = ClusterDirectory(folder)
-        if let token = settings.joinTokenFile, !files.isJoined, settings.members.isEmpty {
+        if let token = mode.tokenFile, !files.isJoined {
             try join(token, files, key: key, logger: output.logger("cluster"))
         }
-        guard files.isJoined || !settings.members.isEmpty else { return nil }
-        if configuration.isInSiteCluster, configuration.enrollment?.key != "\(key.id)" {
+        guard files.isJoined || mode.list != nil else { return nil }
+        if case .site(_, _, let nodeKey) = mode, nodeKey != "\(key.id)" {
             throw ClusterStartupError(
                 "\(folder.key) is not the key that joined the site; run edgenode join again")
         }
-        if configuration.isInSiteCluster {
-            // The file is recreated at startup, unless the disk is full or read-only.
-            do { _ = try ClusterDirectory.readSecret(settings.secretFile ?? "") } catch {
-                throw ClusterStartupError("\(error.message); restart the node once its disk is writable")
-            }
-        }
-        let (credentials, seeds) = try credentials(settings, files, key: key)
+        let (credentials, invitedBy) = try credentials(mode, files, key: key)
+        let seeds = invitedBy + Self.seeds(configuration, own: key.id)
         let revocations: RevocationList?
         do { revocations = try files.readRevocations() } catch { throw ClusterStartupError(error.message) }
         let logger = output.logger("cluster")
@@ -116,7 +119,6 @@ package final class ClusterRuntime: Sendable {
                 "failed to create the cluster directory; cluster membership (gossip) state is not saved",
                 metadata: ["reason": "\(error)"])
         }
-        let host = settings.host
         let addresses = ClusterAddresses(settings, seeds: seeds)
         var own = addresses.own()
         if own.isEmpty { own = addresses.none }
@@ -133,7 +135,8 @@ package final class ClusterRuntime: Sendable {
             gossip = try await GossipService.bind(
                 gossipSettings, credentials: credentials,
                 trust: credentials.trust(strictExpiry: settings.strictExpiry),
-                host: host, port: settings.listen.port, stateFile: files.state, group: group, logger: logger)
+                host: settings.host, port: settings.listen.port, stateFile: files.state, group: group,
+                logger: logger)
         } catch {
             throw CommandFailure(
                 .unavailable,
@@ -183,7 +186,7 @@ package final class ClusterRuntime: Sendable {
         return ClusterRuntime(
             gossip: gossip, network: network, connections: connections, pieceLists: pieceLists,
             identity: identity,
-            limits: limits, revocations: age, settings: settings, host: host, addresses: addresses,
+            limits: limits, revocations: age, configuration: configuration, addresses: addresses,
             credentials: credentials, files: files, logger: logger)
     }
 
@@ -237,7 +240,7 @@ package final class ClusterRuntime: Sendable {
         let server: PeerServer
         do {
             server = try await PeerServer.start(
-                host: host, port: settings.listen.port, identity: identity, limits: limits,
+                host: settings.host, port: settings.listen.port, identity: identity, limits: limits,
                 counters: network.counters, group: MultiThreadedEventLoopGroup.singleton, logger: logger
             ) { request, peer in
                 switch request {
@@ -282,9 +285,10 @@ package final class ClusterRuntime: Sendable {
     }
 
     /// Applies a changed static member list, and contacts the new addresses.
-    package func setStaticMembers(of settings: ClusterSettings) {
-        gossip.setStaticMembers(settings.members)
-        addresses.replaceSeeds(Self.seeds(settings, own: credentials.key.id))
+    package func setStaticMembers(of configuration: NodeConfiguration) {
+        guard let list = configuration.mode.cluster.list else { return }
+        gossip.setStaticMembers(list.members)
+        addresses.replaceSeeds(Self.seeds(configuration, own: credentials.key.id))
     }
 
     /// Records the IP addresses of the installation's pods, and uses them as seeds.
@@ -301,7 +305,7 @@ package final class ClusterRuntime: Sendable {
     }
 
     private func usePodsAsSeeds() {
-        guard settings.members.isEmpty else { return }
+        guard mode.list == nil else { return }
         let others = pods.value.current.subtracting([gossip.endpoint.description]).sorted()
         addresses.replaceSeeds(addresses.initial + others.prefix(ClusterToken.seedLimit).map { ($0, nil) })
     }
@@ -318,13 +322,15 @@ package final class ClusterRuntime: Sendable {
     }
 
     /// Returns the addresses of the other static members, and `cluster.seeds`.
-    private static func seeds(_ settings: ClusterSettings, own: NodeID) -> [(address: String, node: NodeID?)]
-    {
-        let listed = settings.members.compactMap { member -> (address: String, node: NodeID?)? in
+    private static func seeds(_ configuration: NodeConfiguration, own: NodeID) -> [(
+        address: String, node: NodeID?
+    )] {
+        let members = configuration.mode.cluster.list?.members ?? []
+        let listed = members.compactMap { member -> (address: String, node: NodeID?)? in
             guard member.key != own, let address = member.address else { return nil }
             return (address, member.key)
         }
-        return listed + settings.seeds.map { ("\($0)", nil) }
+        return listed + configuration.cluster.seeds.map { ("\($0)", nil) }
     }
 
     /// Leaves the cluster gracefully and releases all resources.
@@ -334,23 +340,22 @@ package final class ClusterRuntime: Sendable {
         await connections.stop()
     }
 
+    /// Returns the node's credentials, and the seeds of its invitation.
     /// - Throws: `ClusterStartupError` if this node's own files are unusable, or `CommandFailure` for a
     ///   configuration error.
     private static func credentials(
-        _ settings: ClusterSettings, _ files: ClusterDirectory, key: NodeKey
+        _ mode: NodeMode.Cluster, _ files: ClusterDirectory, key: NodeKey
     ) throws -> (ClusterCredentials, [(address: String, node: NodeID?)]) {
-        guard settings.members.isEmpty else {
+        if let list = mode.list {
             let secret: ClusterSecret
-            do throws(CommandFailure) {
-                secret = try ClusterDirectory.readSecret(settings.secretFile ?? "")
-            } catch {
+            do throws(CommandFailure) { secret = try mode.readSecret(of: list) } catch {
+                if case .site = mode { throw ClusterStartupError(error.message) }
                 // A missing file is a configuration error; a corrupt file is not.
                 if error.status == .badData { throw ClusterStartupError(error.message) }
                 throw error
             }
             do {
-                let credentials = try ClusterCredentials(key: key, secret: secret, members: settings.members)
-                return (credentials, seeds(settings, own: key.id))
+                return (try ClusterCredentials(key: key, secret: secret, members: list.members), [])
             } catch {
                 throw CommandFailure(
                     .configuration, "this node cannot take part in its cluster: \(error)")
@@ -368,9 +373,7 @@ package final class ClusterRuntime: Sendable {
         do {
             let credentials = try ClusterCredentials(
                 key: key, keyring: keyring, root: membership.root, certificate: membership.certificate)
-            return (
-                credentials, membership.seeds.map { ($0.address, $0.node) } + seeds(settings, own: key.id)
-            )
+            return (credentials, membership.seeds.map { ($0.address, $0.node) })
         } catch {
             throw ClusterStartupError("\(files.membership) is not valid for this node: \(error)")
         }

@@ -179,7 +179,9 @@ extension ClusterRuntime: ClusterAdministration {
         return await gossip.applyCertificate(certificate)
     }
 
-    package func rotateKeys(force: Bool) async throws -> [String] { try await rotation.rotate(force: force) }
+    package func rotateKeys(force: Bool) async throws -> [String] {
+        try await rotation.rotate(force: force, in: mode)
+    }
 
     package func reloadRevocations() throws {
         if let list = try files.readRevocations() { gossip.applyRevocations(list) }

@@ -2,6 +2,8 @@ import Gossip
 import HTTPFront
 import Logging
 import NIOPosix
+import NodeConfig
+import NodeEnvironment
 import PeerExchange
 import Support
 
@@ -114,14 +116,12 @@ package final class RotationService: Responder {
 
     /// - Parameter force: whether to proceed although a member that is up cannot take part.
     /// - Returns: the lines to show.
-    func rotate(force: Bool) async throws -> [String] {
+    func rotate(force: Bool, in mode: NodeMode.Cluster) async throws -> [String] {
         func names(_ members: [MemberView]) -> String {
             members.map { $0.name ?? "\($0.node)" }.sorted().joined(separator: ", ")
         }
         guard let roots = keyring.roots else {
-            throw CommandFailure(
-                .usage,
-                "a cluster with a member list has no root key; replace cluster.secret_file on every member")
+            throw CommandFailure(.usage, "this cluster has no root key; \(mode.rotationRemedy)")
         }
         let signer = try await NIOThreadPool.singleton.runIfActive { [files] in
             try files.loadRootKey(roots.current)
@@ -158,10 +158,10 @@ package final class RotationService: Responder {
                 return true
             }
         }
-        let (count, deadline) = (waiting.count, ContinuousClock.now + .seconds(30))
-        while !waiting.isEmpty, .now < deadline {
+        let count = waiting.count
+        try await PeriodicTask.poll(every: .seconds(1), within: .seconds(30)) {
             waiting = await lagging(waiting)
-            if !waiting.isEmpty { try await Task.sleep(for: .seconds(1)) }
+            return waiting.isEmpty
         }
         let later = members.serials.count - 1 - (count - waiting.count)
         let confirmed = count - waiting.count

@@ -71,7 +71,7 @@ package final class NameLearner: NameChecker {
                 metadata: ["reason": "\(error)", "kept": "\(location)"])
         }
         var known = stored
-        if !ClusterDirectory(folder).isJoined, configuration.cluster.members.isEmpty { known.members = [:] }
+        if !configuration.isClusterMember { known.members = [:] }
         return NameLearner(
             State(known: known, applied: stored, stored: stored), files: files,
             localHop: RequestChain.Hop(id: key.short, name: configuration.node.shownName),
@@ -146,7 +146,7 @@ package final class NameLearner: NameChecker {
     }
 
     package func check(_ check: NameCheck, against table: NameTable) async -> ContentEndpoints? {
-        while isContactingSeeds, !Task.isCancelled { try? await Task.sleep(for: .milliseconds(50)) }
+        await PeriodicTask.run { isContactingSeeds ? .milliseconds(50) : nil }
         let pollers = state.withLock { $0.pollers }
         await withDiscardingTaskGroup { group in
             for poller in pollers { group.addTask { await poller.check(check) } }

@@ -116,11 +116,7 @@ package struct NodeSecrets: Sendable {
         }
         guard let file = settings.parentTokenFile else { return nil }
         // The site's token file may be damaged on a disk that cannot be written.
-        if let enrollment = configuration.enrollment,
-            file == SiteEnrollment.Files(dataDirectory: configuration.node.dataDirectory).login
-        {
-            return .bearer(token: enrollment.login)
-        }
+        for case .enrollment(_, let login) in configuration.mode.parents { return .bearer(token: login) }
         return .bearer(token: try token(in: file, key: "upstream.parent_token_file"))
     }
 

@@ -8,8 +8,7 @@ import Support
 /// The TLS settings that also depend on the data directory and on the machine. These properties block.
 extension NodeConfiguration {
     package var tlsDirectory: TLSDirectory {
-        TLSDirectory(
-            dataDirectory: node.dataDirectory, isEnrolled: enrollment != nil || enrollmentFailure != nil)
+        TLSDirectory(dataDirectory: node.dataDirectory, isEnrolled: mode.isEnrolled)
     }
 
     /// The operator's certificate, or else that of the built-in CA.
@@ -34,7 +33,7 @@ extension NodeConfiguration {
 
     /// How to add a name to the node's certificate from the built-in CA.
     package var missingNameRemedy: String {
-        guard enrollment == nil else {
+        if case .enrolled = mode.site {
             return
                 "once the site has the name (edgenode site set --certificate-name, at the head office), run here: sudo edgenode tls init"
         }
@@ -66,7 +65,7 @@ extension NodeConfiguration {
     /// The names and addresses for the node's certificate, best first.
     package var ownHosts: [HostName] {
         // The site's names are unknown, and a renewal must not drop them.
-        if enrollmentFailure != nil, tlsDirectory.isIssuer, let current = tlsDirectory.certificate {
+        if case .corrupt = mode.site, tlsDirectory.isIssuer, let current = tlsDirectory.certificate {
             return current.hosts
         }
         var buffer = [CChar](repeating: 0, count: 256)
@@ -83,7 +82,7 @@ extension NodeConfiguration {
             ]
         var seen: Set<HostName> = []
         var hosts = https.names + others.compactMap(HostName.init)
-        if enrollment != nil || enrollmentFailure != nil {
+        if mode.isEnrolled {
             hosts =
                 (addresses + listened).compactMap { HostName($0) } + https.names + siteHosts
                 + HostName.loopback

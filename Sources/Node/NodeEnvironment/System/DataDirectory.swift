@@ -101,13 +101,14 @@ package struct DataDirectory: Sendable {
     package func isReleased(within timeout: Duration) async -> Bool {
         guard isInUse else { return true }
         let end = ContinuousClock.now + timeout
-        while isInUse {
-            guard .now < end, !Task.isCancelled else { return false }
-            try? await Task.sleep(for: .milliseconds(100))
+        var isFree = false
+        await PeriodicTask.run {
+            // One more delay follows the release, because the ports are closed right after the files.
+            if isFree { return nil }
+            isFree = !isInUse
+            return isFree || .now < end ? .milliseconds(100) : nil
         }
-        // The ports are closed right after the files.
-        try? await Task.sleep(for: .milliseconds(100))
-        return true
+        return isFree
     }
 
     private static func make(_ path: String, called name: String, key: String) throws(CommandFailure) {

@@ -19,7 +19,7 @@ package struct ClusterChecks {
     }
 
     private var folder: ClusterDirectory { ClusterDirectory(DataDirectory(configuration.node.dataDirectory)) }
-    package var isInCluster: Bool { folder.isJoined || !configuration.cluster.members.isEmpty }
+    private var mode: NodeMode.Cluster { configuration.mode.cluster }
     /// Whether the node is the only pod of its Kubernetes installation, and so has no peer to discover.
     package var isOnlyPod: Bool { folder.isGenerated && PodAddresses.read(from: folder)?.current.count == 1 }
 
@@ -27,7 +27,7 @@ package struct ClusterChecks {
 
     /// Checks the secret, the certificate and the revocation list on disk.
     package func papers(_ wall: Date = Date()) -> [Finding] {
-        guard isInCluster else {
+        guard configuration.isClusterMember else {
             return [.good("cluster", "this node is not in a cluster")]
         }
         guard let key else {
@@ -38,19 +38,19 @@ package struct ClusterChecks {
                 )
             ]
         }
-        if configuration.isInSiteCluster, configuration.enrollment?.key != "\(key.id)" {
-            return [
-                .bad("cluster", "node.key is not the key that joined the site", "run edgenode join again")
-            ]
+        var source = "the configuration"
+        if case .site(_, _, let nodeKey) = mode {
+            guard nodeKey == "\(key.id)" else {
+                return [
+                    .bad("cluster", "node.key is not the key that joined the site", "run edgenode join again")
+                ]
+            }
+            source = "the site's profile"
         }
         do {
-            if folder.isJoined, configuration.cluster.members.isEmpty {
-                return try certificate(key, wall)
-            }
-            let secret = try ClusterDirectory.readSecret(configuration.cluster.secretFile ?? "")
+            guard let list = mode.list else { return try certificate(key, wall) }
             let credentials = try ClusterCredentials(
-                key: key, secret: secret, members: configuration.cluster.members)
-            let source = configuration.isInSiteCluster ? "the site's profile" : "the configuration"
+                key: key, secret: try mode.readSecret(of: list), members: list.members)
             return [.good("cluster", "\(credentials.cluster), with members listed in \(source)")]
         } catch {
             return [.bad("cluster", "\(error)")]
@@ -73,8 +73,7 @@ package struct ClusterChecks {
         let now = max(wall, TrustedClock.build)
         switch trust.admit(membership.certificate, key: key.id, now: now) {
         case .failure(let refusal):
-            findings.append(
-                .bad("certificate", "\(refusal)", "invite this node again: edgenode cluster invite"))
+            findings.append(.bad("certificate", "\(refusal)", mode.admissionRemedy))
         case .success(let admission):
             guard let end = admission.expires else { break }
             let days = Int(end.timeIntervalSince(now) / 86_400)
@@ -83,7 +82,7 @@ package struct ClusterChecks {
                 days < 30
                     ? .warning(
                         "certificate", days < 0 ? "expired on \(TrustError.day(end))" : until,
-                        "invite this node again: edgenode cluster invite")
+                        mode.admissionRemedy)
                     : .good("certificate", until))
         }
         if access(folder.rootKey, F_OK) == 0, !folder.isGenerated {
@@ -101,10 +100,7 @@ package struct ClusterChecks {
         (report.refusedBy ?? []).map {
             .bad(
                 "membership", "\($0.address): \($0.reason)",
-                configuration.isInSiteCluster
-                    ? "that node learns the site's nodes from the head office; check `edgenode site show` there"
-                    : "if this node should be a member, create a token for it with `edgenode cluster invite`. "
-                        + folder.leaving("join with that token"))
+                "if this node should be a member: " + mode.admissionRemedy)
         }
     }
 
@@ -117,7 +113,7 @@ package struct ClusterChecks {
         if let membership = try? ClusterMembership.read(folder.membership) {
             addresses += membership.seeds.map(\.address)
         }
-        addresses += configuration.cluster.members.filter { $0.key != key?.id }.compactMap(\.address)
+        addresses += (mode.list?.members ?? []).filter { $0.key != key?.id }.compactMap(\.address)
         var findings: [Finding] = []
         for address in Set(addresses).subtracting(known).sorted().prefix(32) {
             guard let location = try? ListenAddress(parsing: address) else { continue }

@@ -13,13 +13,18 @@ package struct SiteChecks {
 
     /// Returns the problems with the node's own settings.
     package var local: [Finding] {
-        if let failure = configuration.enrollmentFailure { return [.bad("site", "\(failure)")] }
-        guard configuration.enrollment != nil else { return pendingToken }
+        switch configuration.mode.site {
+        case .absent: pendingToken
+        case .enrolled(let enrollment): findings(for: enrollment)
+        case .corrupt(let failure): [.bad("site", "\(failure)")]
+        }
+    }
+
+    private func findings(for enrollment: SiteEnrollment) -> [Finding] {
         var findings = configuration.siteConflicts.map {
             Finding.warning("site", $0, "remove that setting, then restart the node")
         }
-        if configuration.tls == nil, let enrollment = configuration.enrollment, enrollment.certificate == nil
-        {
+        if configuration.tls == nil, enrollment.certificate == nil {
             findings.append(
                 .warning(
                     "site CA",

@@ -1,5 +1,6 @@
 import Logging
 import NIOPosix
+import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import OCIClient
@@ -21,10 +22,12 @@ package enum UpstreamChecks {
                 settings, group: MultiThreadedEventLoopGroup.singleton, logger: logger)
             var findings: [Finding] = []
             let parents = ParentChecks(configuration: configuration, client: client)
-            for parent in configuration.parents {
-                findings +=
-                    parent.base.origin == .cluster
-                    ? [cluster(configuration)] : await parents.findings(parent)
+            for parent in configuration.mode.parents {
+                switch parent {
+                case .url(let upstream), .enrollment(let upstream, _):
+                    findings += await parents.findings(upstream)
+                case .cluster: findings.append(cluster(configuration))
+                }
             }
             findings += await probe(try upstreams(configuration, secrets), with: client)
             findings += try await logins(configuration, secrets, client, logger)
@@ -71,7 +74,7 @@ package enum UpstreamChecks {
 
     /// Checks a parent in the cluster, which only the running node can probe.
     private static func cluster(_ configuration: NodeConfiguration) -> Finding {
-        guard ClusterChecks(configuration: configuration, key: nil).isInCluster else {
+        guard configuration.isClusterMember else {
             return .bad(
                 "parent", "upstream.parent is \"cluster\", but this node is not in a cluster",
                 "join a cluster (edgenode join), or set the parent's URL")

@@ -21,20 +21,17 @@ package enum ReplicaMembership: Sendable {
 }
 
 extension NodeConfiguration {
-    /// Whether the node has joined a cluster or lists its members. It reads the data directory.
-    package var isClusterMember: Bool {
-        !cluster.members.isEmpty || ClusterDirectory(DataDirectory(node.dataDirectory)).isJoined
-    }
-
     /// The membership according to the files in the data directory.
     package var storedMembership: ReplicaMembership {
         let folder = DataDirectory(node.dataDirectory)
-        guard cluster.members.isEmpty else {
+        if let list = mode.cluster.list {
             let key = try? IdentityFiles(folder).loadKey()
-            return cluster.members.first { $0.key == key?.id }.map { ReplicaMembership($0.roles) } ?? .unknown
+            return list.members.first { $0.key == key?.id }.map { ReplicaMembership($0.roles) } ?? .unknown
         }
         let path = ClusterDirectory(folder).membership
-        if Glibc.access(path, F_OK) != 0, errno == ENOENT, cluster.joinTokenFile == nil { return .standalone }
+        if Glibc.access(path, F_OK) != 0, errno == ENOENT, mode.cluster.tokenFile == nil {
+            return .standalone
+        }
         return (try? ClusterMembership.read(path)).map { ReplicaMembership($0.certificate.roles) } ?? .unknown
     }
 
@@ -80,12 +77,7 @@ extension NodeConfiguration {
                 "form one with `edgenode cluster init --role private` or `edgenode join`"
             )
         case .withoutPrivateRole:
-            (
-                "this node lacks the role `private`",
-                cluster.members.isEmpty
-                    ? "run `edgenode cluster grant NODE private`"
-                    : "add it to `roles` of this node's [[cluster.member]] on every member and restart them"
-            )
+            ("this node lacks the role `private`", mode.cluster.remedy(granting: "private", to: "NODE"))
         }
     }
 

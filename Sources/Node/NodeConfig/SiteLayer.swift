@@ -1,0 +1,193 @@
+import Access
+import FleetModel
+import Upstream
+
+/// The settings that a node gets from its site, which form a layer on top of the configuration files
+/// (docs/reference/joining.md). A property is nil or empty if the explicit setting takes precedence.
+struct SiteLayer {
+    private struct Member {
+        let key: String
+        let address: String?
+        let isPrivate: Bool
+    }
+
+    /// The origin that `config show` and errors name.
+    let source: String
+    /// The explicit settings that replace those of the site, or that have no effect.
+    private(set) var conflicts: [String] = []
+    private var listen: ListenAddress?
+    private var parents: [String]?
+    private var caFiles: [String]?
+    private var loginFile: String?
+    private var site: SiteRecord?
+    private var trustedKeys: [String]?
+    private var secretFile: String?
+    private var members: [Member] = []
+    /// The content that clients in private networks get without a login.
+    private var content: [String] = []
+
+    /// Returns nil if the node has not joined a site.
+    /// - Parameter explicit: the configuration without this layer.
+    init?(_ state: NodeMode.Site, over explicit: NodeConfiguration, hasListen: Bool) {
+        switch state {
+        case .absent: return nil
+        case .corrupt:
+            source = "in place of the site's corrupt profile"
+            // This reserved name never resolves, so the node acts as if its link were down. Without a parent, it would
+            // request the head office's names from public upstreams.
+            if explicit.upstream.parents.isEmpty { parents = ["https://corrupt-enrollment.invalid"] }
+        case .enrolled(let enrollment):
+            source = "the site's profile"
+            let files = SiteEnrollment.Files(dataDirectory: explicit.node.dataDirectory)
+            addParents(enrollment, files, over: explicit.upstream)
+            addFleet(enrollment.profile, over: explicit.fleet)
+            addCluster(enrollment, files, over: explicit)
+            content = explicit.hasOwnSources ? enrollment.profile.hostedContent : ["*"]
+            checkHostedContent(enrollment.profile.hostedContent, explicit)
+        }
+        if !hasListen {
+            listen = ListenAddress(trusted: ClusterSettings.everywhere(), port: ListenAddress.standard.port)
+        }
+    }
+
+    /// The layer as a root table, so that the sections validate it together with the explicit settings.
+    var root: TOMLNode.Value? {
+        let memberTables: [TOMLNode.Value?] = members.map { member in
+            .table(of: [
+                "key": .string(member.key), "roles": member.isPrivate ? .strings(["private"]) : nil,
+                "address": member.address.map { .string($0) },
+            ])
+        }
+        let rule = TOMLNode.Value.table(of: [
+            "content": .strings(content), "who": .strings(IPNetwork.privateRanges.map { "network:" + $0 }),
+            "grant": .string("private"),
+        ])
+        return .table(of: [
+            "node": .table(of: ["listen": .strings(listen.map { ["\($0)"] })]),
+            "upstream": .table(of: [
+                "parent": .strings(parents), "ca_files": .strings(caFiles),
+                "parent_token_file": loginFile.map { .string($0) },
+            ]),
+            "fleet": .table(of: [
+                "site": site.map { .string($0.name) }, "labels": .strings(site?.labels),
+                "trusted_keys": .strings(trustedKeys),
+            ]),
+            "cluster": .table(of: [
+                "secret_file": secretFile.map { .string($0) }, "member": .tables(memberTables),
+            ]),
+            "access": .table(of: ["rule": .tables(content.isEmpty ? [] : [rule])]),
+        ])
+    }
+
+    /// The environment variables that do not override this layer, because it already includes or replaces their values.
+    var replacedVariables: [String] {
+        (site == nil ? [] : ["EDGENODE_FLEET_SITE", "EDGENODE_FLEET_LABELS", "EDGENODE_FLEET_TRUSTED_KEYS"])
+            + (caFiles == nil ? [] : ["EDGENODE_UPSTREAM_CA_FILES"])
+    }
+
+    /// Whether an error in the explicit settings counts even though this layer replaces the invalid value.
+    func keeps(_ issue: ConfigurationIssue) -> Bool {
+        ["upstream.parent", "upstream.ca_files", "fleet.trusted_keys"].contains(issue.key)
+            || replacedVariables.contains { issue.source == .environment($0) }
+    }
+
+    private mutating func checkHostedContent(_ content: [String], _ explicit: NodeConfiguration) {
+        let upstreams = explicit.go.upstreams
+        let listed = explicit.registry.entries.map(\.upstream.host.text)
+        for name in content.filter({ $0.hasPrefix("oci/") }).map({ $0.dropFirst(4) })
+        where !explicit.registry.takesOthers && !listed.contains(String(name)) {
+            conflicts.append(
+                "registry.public = false blocks the head office's registry \(name), which has no [[registry.upstream]]"
+            )
+        }
+        if upstreams.entries.isEmpty || upstreams.endsWithOff,
+            content.contains(where: { $0.hasPrefix("go/") })
+        {
+            conflicts.append("\"off\" in go.upstreams blocks the head office's modules")
+        }
+    }
+
+    private mutating func addParents(
+        _ enrollment: SiteEnrollment, _ files: SiteEnrollment.Files, over upstream: UpstreamSettings
+    ) {
+        let origins = enrollment.parents.compactMap { try? UpstreamURL(parsing: $0).origin }
+        if upstream.parents.isEmpty { parents = enrollment.parents }
+        if enrollment.authority != nil {
+            caFiles = upstream.caFiles.filter { $0 != files.authority } + [files.authority]
+        }
+        if !upstream.parents.allSatisfy({ origins.contains($0.origin) }) {
+            conflicts.append("upstream.parent is not the site's head office, so the site's login is not used")
+        } else if upstream.parentTokenFile != nil {
+            conflicts.append("upstream.parent_token_file replaces the site's login")
+        } else if upstream.parentUser != nil {
+            conflicts.append("upstream.parent_user and parent_password_file replace the site's login")
+        } else {
+            loginFile = files.login
+        }
+    }
+
+    private mutating func addFleet(_ profile: SiteProfile, over fleet: FleetSettings) {
+        site = profile.site
+        trustedKeys = Set(fleet.trustedKeys.map(\.description) + profile.signers).sorted()
+        if !fleet.site.isEmpty, fleet.site != profile.site.name {
+            conflicts.append("fleet.site has no effect, because the head office names the site")
+        }
+        if !Set(fleet.labels).isSubset(of: profile.site.labels) {
+            conflicts.append("fleet.labels has no effect, because the head office sets the labels")
+        }
+        if !fleet.reports { conflicts.append("fleet.report = false keeps rollouts from this node") }
+    }
+
+    private mutating func addCluster(
+        _ enrollment: SiteEnrollment, _ files: SiteEnrollment.Files, over explicit: NodeConfiguration
+    ) {
+        guard explicit.cluster.members.isEmpty, explicit.cluster.revocationMaxAge == .zero else {
+            let key = explicit.cluster.members.isEmpty ? "cluster.revocation_max_age" : "[[cluster.member]]"
+            return conflicts.append("\(key) keeps this node out of the site's cluster")
+        }
+        secretFile = files.clusterSecret
+        let others = enrollment.profile.site.nodes.filter { $0.key != enrollment.key }
+        if explicit.hasOwnSources, !others.isEmpty {
+            conflicts.append(
+                "a private source of its own, such as a hosted registry or an upstream's login, keeps this node from "
+                    + "sharing private content with the site's other nodes")
+        }
+        // A change of the node's own entry would require a restart, so that entry has no address.
+        members = [Member(key: enrollment.key, address: nil, isPrivate: true)]
+        for node in others {
+            let address = node.address.flatMap { (try? ListenAddress(parsing: $0)) == nil ? nil : $0 }
+            // The other nodes may serve all of their private content without a login.
+            members.append(Member(key: node.key, address: address, isPrivate: !explicit.hasOwnSources))
+        }
+    }
+}
+
+extension NodeConfiguration {
+    /// Whether the node can have private content that the head office did not grant to the site.
+    fileprivate var hasOwnSources: Bool {
+        !registry.hosted.isEmpty || !cluster.members.isEmpty
+            || registry.entries.contains { $0.hasOwnWay || $0.upstream.push != nil }
+            || !go.hosted.isEmpty || !go.git.isEmpty || !go.hosts.isEmpty || !go.private.patterns.isEmpty
+            || [upstream.netrcFile, upstream.parentTokenFile, upstream.parentUser].contains { $0 != nil }
+    }
+}
+
+/// Each function returns nil for a key that is to be left out.
+extension TOMLNode.Value {
+    fileprivate static func strings(_ texts: [String]?) -> Self? {
+        texts.map { .list($0.map { TOMLNode(value: .string($0)) }) }
+    }
+
+    fileprivate static func tables(_ tables: [Self?]) -> Self? {
+        tables.isEmpty ? nil : .list(tables.compactMap(\.self).map { TOMLNode(value: $0) })
+    }
+
+    /// The position of a key stands in for its line, by which `config show` sorts.
+    fileprivate static func table(of entries: KeyValuePairs<String, Self?>) -> Self? {
+        var table: [String: TOMLNode] = [:]
+        for (index, entry) in entries.enumerated() {
+            table[entry.key] = entry.value.map { TOMLNode(value: $0, line: index + 1) }
+        }
+        return table.isEmpty ? nil : .table(table)
+    }
+}
