@@ -179,7 +179,7 @@ let hosted: [Target] = [
     library(
         "Replication",
         [
-            "Support", "Bandwidth", "Upstream", "ChunkStore", "PeerExchange", "PullThrough", "OCI",
+            "Support", "Holds", "Bandwidth", "Upstream", "ChunkStore", "PeerExchange", "PullThrough", "OCI",
             "GoModule", "Routing", "GoProxyCore", "RegistryCore", "HostedLog", "ObjectStorage", "BucketStore",
             "Logging",
         ]),
@@ -261,7 +261,8 @@ let node: [Target] = [
     library(
         "StatusReport",
         [
-            "FleetModel", "Support", "Bandwidth", "Deflate", "HTTPFront", "Upstream", "Gossip", "ChunkStore",
+            "FleetModel", "Support", "Holds", "Bandwidth", "Deflate", "HTTPFront", "Upstream", "Gossip",
+            "ChunkStore",
             "PullThrough", "OCI", "GoModule", "Access", "Routing",
         ]),
     library(
@@ -310,7 +311,8 @@ let node: [Target] = [
     library(
         "ContentAdmin",
         [
-            "Support", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PullThrough", "OCI", "GoModule",
+            "Support", "Holds", "Prefetch", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PullThrough",
+            "OCI", "GoModule",
             "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit", "RegistryCore", "HostedLog",
             "Retention", "Replication", "Hosting", "ProxyFront", "NodeConfig", "Selectors", "NodeLogging",
             "NodeCluster", "NIOCore",
@@ -334,7 +336,8 @@ let topLevel: [Target] = [
         "EdgeNode",
         [
             "ContainerdConfig", "ContentAdmin", "FleetModel", "FleetHeadOffice", "Workloads", "Support",
-            "Prefetch", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "NodeEnvironment",
+            "Holds", "Prefetch", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore",
+            "NodeEnvironment",
             "NodeLogging", "NodeCluster", "NodeHealth", "ClientConfig", "PullThrough", "OCI", "Warming",
             "GoModule", "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit", "OCIClient",
             "DeltaTransfer", "HostedLog", "Retention", "Replication", "Hosting", "ProxyFront", "StatusUI",
@@ -417,6 +420,7 @@ let testSuites: [Target] = [
             "Support", "HTTPFront", "Upstream", "OCI", "GoModule", "Access", "ProxyTestSupport",
             "ServerTesting", "Logging", "NIOCore", "NIOPosix",
         ]),
+    tests("HoldsTests", ["Holds", "HostedLog"]),
     tests("RetentionTests", ["Support", "OCI", "Routing", "HostedLog", "Retention"]),
     tests("RoutingTests", ["Upstream", "OCI", "Routing"]),
     tests("StatusReportTests", ["Support", "Gossip", "StatusReport"]),
@@ -512,7 +516,7 @@ let testSuites: [Target] = [
     tests(
         "EdgeNodeTests",
         [
-            "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange",
+            "Support", "Holds", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange",
             "NodeEnvironment", "NodeLogging", "NodeCluster", "NodeHealth", "ClientConfig", "PullThrough",
             "OCI", "Prefetch", "Warming", "GoModule", "Access", "Routing", "StatusReport", "HostedLog",
             "Retention", "Replication", "Hosting", "StatusUI", "Selectors", "Bundles", "NodeConfig",

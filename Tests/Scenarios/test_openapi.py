@@ -179,6 +179,7 @@ class OpenAPIResponses(SiteScenario):
         filters = {"name": ["old"], "kind": "image", "pinned": True, "all": True, "unused_seconds": 0, "order": "size", "limit": 1}
         self.assertEqual(len(self.api("listContent", filters)["contents"]), 1)
         self.assertTrue(self.api("removePin", pin)["changed"])
+        self.api("removePin", {"pattern": "oci/site/till:5"}, status=422)
         self.assertIn("used_by", self.api("removeContent", {"name": "site/till:5", "confirm": True}, status=409))
         self.api("removeContent", {"name": "site/till:absent"}, status=404)
         self.api("removeContent", old, status=403)
@@ -201,6 +202,7 @@ class OpenAPIResponses(SiteScenario):
         for operation in ("controlAddPin", "controlRemovePin"):
             control(operation, body={"pattern": "oci/registry.test/*"})
             control(operation, body={"pattern": ""}, status=400)
+        control("controlSetPinOwner", body={"patterns": ["oci/registry.test/*"], "owner": "warm --pin"})
         self.assertEqual(control("controlFindMissing", body={"contents": [ABSENT, IMAGES["5"].digest]}), {"lacking": [ABSENT]})
         self.assertTrue(control("controlUndelete", body={"name": "site/till:old", "isDryRun": False})["undeleted"]["restored"])
         self.assertTrue(control("controlApplyRetention", body={"isDryRun": True})["retention"]["deleted"])

@@ -501,6 +501,9 @@ paths:
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
+        "422":
+          description: No operator has made the pin. The text names its owners and how to release it.
+          content: {text/plain: {schema: {type: string}}}
         default: {$ref: "#/components/responses/Error"}
 
   /api/v1/scan:
@@ -755,6 +758,32 @@ paths:
                   description: >-
                     A reference name, in which `*` is a wildcard, such as `oci/docker.io/library/nginx:1.27`. It has 1
                     to 1,024 bytes.
+      responses:
+        "200":
+          description: The result.
+          content: {application/jsonl: {schema: {$ref: "#/components/schemas/PinChange"}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "500": {$ref: "#/components/responses/ControlFailure"}
+        default: {$ref: "#/components/responses/Error"}
+
+  /api/v1/admin/pin-owner:
+    servers: *control
+    post:
+      operationId: controlSetPinOwner
+      tags: [Control]
+      summary: Record that warming has made pins
+      security: [{controlToken: []}]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [patterns, owner]
+              properties:
+                patterns: {type: array, items: {type: string}, description: Existing pins of an operator. Others are ignored.}
+                owner: {type: string, description: "`warm --pin` or `[[warm]] NAME`."}
       responses:
         "200":
           description: The result.
@@ -2102,6 +2131,7 @@ components:
           description: The content that was kept because other content needs it.
         pinned: {type: array, items: {type: string}, description: "The pinned names. If there are any, nothing is removed."}
         pins: {type: array, items: {type: string}, description: The pins of these names.}
+        holds: {type: array, items: {$ref: "#/components/schemas/Hold"}, description: The owners of these pins.}
         used_by: {type: array, items: {type: string}, description: "The rollouts and `[keep]` sections that prevent the removal."}
         holders:
           type: array
@@ -2141,12 +2171,16 @@ components:
         bytes: {type: integer, description: The cached size in bytes.}
         platforms: {type: array, items: {type: string}, description: The fully cached platforms.}
         partial_platforms: {type: array, items: {type: string}, description: The partly cached platforms.}
-        origin: {type: string, description: "The source of the content: an upstream, peers or an imported file."}
+        origin: {type: string, description: "The source of the content: an upstream, peers, a rollout or an imported file."}
         fetched: {type: string, format: date-time, description: When the content was fetched.}
         checked: {type: string, format: date-time, description: When the upstream last confirmed a tag.}
         last_used: {type: string, format: date-time, description: When the content was last used.}
         proof: {type: string, description: How the content was verified.}
         pins: {type: array, items: {type: string}, description: The pins that match.}
+        holds:
+          type: array
+          items: {$ref: "#/components/schemas/Hold"}
+          description: The holds on the name and on its digest. Only operators and callers who may pull everything get them.
         private: {type: boolean, description: Whether the content is private.}
         audience: {type: array, items: {type: string}, description: The users that the access rules allow to pull the content.}
         denial: {type: string, description: The reason why the content is denied to all clients.}
@@ -2182,6 +2216,27 @@ components:
       required: [pins]
       properties:
         pins: {type: array, items: {type: string}, description: The pinned patterns.}
+        holds:
+          type: array
+          items: {$ref: "#/components/schemas/Hold"}
+          description: The owners of the pins, and of the hosted names that any node or site uses.
+
+    Hold:
+      description: One owner's reason to keep the content that matches a pattern.
+      type: object
+      required: [pin, owner, nodes, local]
+      properties:
+        pin: {type: string, description: The pattern.}
+        owner:
+          type: string
+          description: >-
+            `an operator`, `warm --pin`, `[[warm]] NAME`, `[keep]`, `rollout NAME`, `published rollout NAME`,
+            `vulnerability database`, or `a rollout or [keep]` for a site's report. Later releases may add others.
+        nodes:
+          type: array
+          items: {type: string}
+          description: The nodes or sites on which the owner uses the pattern, if it matches hosted content.
+        local: {type: boolean, description: False if the owner is only on other nodes.}
 
     PinChange:
       description: The result of adding or removing a pin.
@@ -2457,7 +2512,7 @@ components:
       properties:
         isDryRun: {type: boolean, description: Whether to report the result without changing anything.}
         forget: {type: string, description: "A peer to stop waiting for. If it is set, the policies are not applied."}
-        isConfirmed: {type: boolean, description: Whether large deletions are confirmed.}
+        isConfirmed: {type: boolean, description: "Whether large deletions are confirmed or, with `forget`, the release of that node's holds."}
 
     ImportSummary:
       type: object

@@ -30,7 +30,9 @@ package actor ManagedPins {
     package var created: Set<String> { ledger.created }
 
     package func holds() async throws -> [Hold] {
-        try await lock.locked { @Sendable in await self.ledger.holds(stored: try await self.store.pins()) }
+        // The lock is not taken, because `protect` may hold it while it waits for peers.
+        let stored = try await store.pins()
+        return ledger.holds(stored: stored)
     }
 
     package func operatorPin(matching name: ReferenceName) async throws -> String? {
@@ -60,7 +62,10 @@ package actor ManagedPins {
 
     /// Records that warming has made these of the operator's pins.
     package func attribute(_ patterns: Set<String>, to owner: HoldOwner) async throws {
-        try await lock.locked { @Sendable in try await self.save { $0.attribute(patterns, to: owner) } }
+        try await lock.locked { @Sendable in
+            let existing = patterns.intersection(try await self.operatorPins())
+            try await self.save { $0.attribute(existing, to: owner) }
+        }
     }
 
     /// Ends the operator's holds that `select` chooses from all of them. Pins that other owners need stay.

@@ -127,7 +127,7 @@ package final class ScheduledWarming: Sendable {
         // An age limit must not remove the listed content between two runs.
         run.options.recordsUse = true
         run.databases = configuration.sumdbs.map(\.name)
-        if list.pins { run.pins = try await WarmPins(store, images: request.pins) }
+        if list.pins { run.pins = try await WarmPins(store, images: request.pins, for: .warmList(list.name)) }
         var summary = try await run.run(request.modules, request.images)
         for file in try await store.missing(of: summary.files) {
             summary.failures.append("\(file.name): fetched, but the store has no space for it")

@@ -1,6 +1,7 @@
 import Bundles
 import FoundationEssentials
 import HTTPFront
+import Holds
 import NodeCluster
 import NodeConfig
 import Replication
@@ -18,6 +19,17 @@ enum AdminProtocol {
 
     struct PatternRequest: Codable, Sendable {
         var pattern: String
+    }
+
+    struct PinOwnerRequest: Codable, Sendable {
+        var patterns: Set<String>
+        var owner: HoldOwner
+    }
+
+    /// The response to `pins` and `holds`, which read one field each.
+    struct PinList: Encodable {
+        var pins: [String]
+        var holds: [Hold]?
     }
 
     struct HoldingsRequest: Codable, Sendable {
@@ -47,6 +59,8 @@ enum AdminProtocol {
     static let applyCertificate = AdminCall<CertificateRequest, Bool>("certificate", field: "changed")
     static let reload = AdminCall<NoArguments, ReloadReport>("reload", field: "reloaded")
     static let pins = AdminCall<NoArguments, [String]>("pins", field: "pins")
+    static let holds = AdminCall<NoArguments, [Hold]>("pins", field: "holds")
+    static let attribute = AdminCall<PinOwnerRequest, Bool>("pin-owner", field: "changed")
     static let pin = AdminCall<PatternRequest, Bool>("pin", field: "changed")
     static let unpin = AdminCall<PatternRequest, Bool>("unpin", field: "changed")
     static let missing = AdminCall<HoldingsRequest, [String]>("lacking", field: "lacking")

@@ -100,7 +100,15 @@ package struct AdminResponder: Responder {
 
     private var storeHandlers: [AdminHandler] {
         [
-            .result(AdminProtocol.pins) { _ in try await administration.pins() },
+            AdminHandler(AdminProtocol.pins) { _, _ in
+                let list = try await AdminProtocol.PinList(
+                    pins: administration.pins(), holds: administration.holds())
+                return AdminHandler.lines(.array(try AdminProtocol.encode(list)))
+            },
+            .result(AdminProtocol.attribute) {
+                try await administration.attribute($0.patterns, to: $0.owner)
+                return true
+            },
             pinHandler(AdminProtocol.pin, .pin) {
                 try await administration.pin($0)
                 return true

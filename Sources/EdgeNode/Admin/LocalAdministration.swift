@@ -1,11 +1,12 @@
 import Bundles
 import ChunkStore
+import ContentAdmin
 import FleetSite
 import HTTPFront
+import Holds
 import Hosting
 import NodeHealth
 import Prefetch
-import ProxyFront
 import Replication
 import Retention
 import StatusReport
@@ -17,32 +18,32 @@ package struct LocalAdministration: StoreAdministration {
     /// Nil unless the node is running.
     let fleet: FleetService?
     private let store: ChunkStore
-    private let managedPins: ManagedPins?
+    private let managedPins: ManagedPins
+    private var table: HoldTable { HoldTable(managedPins, hosting.content) }
     /// Created on demand, because most commands neither import nor export.
     private let transfers: @Sendable () async throws -> ImportExport
 
     package init(
-        _ hosting: HostingService, pins: ManagedPins? = nil, fleet: FleetService? = nil,
+        _ hosting: HostingService, pins: ManagedPins, fleet: FleetService? = nil,
         transfers: @escaping @Sendable () async throws -> ImportExport
     ) {
-        (self.hosting, store, managedPins, self.fleet) = (hosting, hosting.content.store, pins, fleet)
+        self.hosting = hosting
+        store = hosting.content.store
+        managedPins = pins
+        self.fleet = fleet
         self.transfers = transfers
     }
 
-    package func pin(_ pattern: String) async throws {
-        try await hosting.content.pin(pattern)
-        if let managedPins { try await managedPins.pin(pattern) } else { try await store.pin(pattern) }
-    }
+    package func pin(_ pattern: String) async throws { try await table.pin(pattern) }
 
-    package func unpin(_ pattern: String) async throws -> Bool {
-        let wasLocal = try await store.unpin(pattern)
-        return try await hosting.content.unpin(pattern) || wasLocal
-    }
+    package func unpin(_ pattern: String) async throws -> Bool { try await table.unpin(pattern) }
 
-    /// Returns this node's pins and all nodes' pins of hosted content. The node's internal pins are omitted, since operators must
-    /// not remove them.
-    package func pins() async throws -> [String] {
-        hosting.content.pins.union(try await store.pins()).subtracting(GoModuleResponder.ownPins).sorted()
+    package func pins() async throws -> [String] { try await table.pins() }
+
+    package func holds() async throws -> [Hold]? { try await table.holds() }
+
+    package func attribute(_ patterns: Set<String>, to owner: HoldOwner) async throws {
+        try await managedPins.attribute(patterns, to: owner)
     }
 
     package func missing(_ contents: [String]) async throws -> [String] {
@@ -129,7 +130,9 @@ package struct LocalAdministration: StoreAdministration {
 
     package func applyRetention(_ request: RetentionRequest) async throws -> RetentionReport {
         if let peer = request.forget {
-            guard try await hosting.retention.forget(peer: peer) else {
+            let hadHolds =
+                request.isConfirmed == true ? try await hosting.content.releaseHolds(ofNode: peer) : false
+            guard try await hosting.retention.forget(peer: peer) || hadHolds else {
                 throw CommandFailure(
                     .usage, "no peer is named \(peer); use a name that `edgenode retention --dry-run` reports"
                 )

@@ -2,6 +2,7 @@ import Bundles
 import FoundationEssentials
 import Gossip
 import HTTPFront
+import Holds
 import NodeCluster
 import NodeConfig
 import Replication
@@ -82,6 +83,17 @@ extension NodeClient: StoreAdministration {
     package func pins() async throws -> [String] {
         if isRemote { return try AdminProtocol.pins.output(in: await remotePins()) ?? [] }
         return try await result(AdminProtocol.pins, .init())
+    }
+
+    package func holds() async throws -> [Hold]? {
+        if isRemote { return try AdminProtocol.holds.output(in: await remotePins()) }
+        return try await call(AdminProtocol.holds, .init())
+    }
+
+    package func attribute(_ patterns: Set<String>, to owner: HoldOwner) async throws {
+        if !isRemote {
+            _ = try await result(AdminProtocol.attribute, .init(patterns: patterns, owner: owner))
+        }
     }
 
     package func missing(_ contents: [String]) async throws -> [String] {

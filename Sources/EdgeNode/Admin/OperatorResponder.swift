@@ -1,5 +1,6 @@
 import Access
 import HTTPFront
+import Holds
 import NodeCluster
 import PullThrough
 import StatusReport
@@ -38,20 +39,28 @@ struct OperatorResponder: Responder {
                 try viewer.admission.demand(.operator, "for pins and peers", request)
                 guard isRead else { return try await change(request) }
                 guard isPins else { return try .json(AdminProtocol.peers.line(cluster?.report)) }
-                var visible: [String] = []
-                for pin in try await administration.pins() {
-                    let reference = try? await administration.hosting.content.store.peekReference(
-                        ReferenceName(pin))
-                    let isPrivate = reference.map { $0.access != .public } ?? false
-                    if await viewer.sees(name: pin, isPrivate: isPrivate) { visible.append(pin) }
-                }
-                return try .json(AdminProtocol.pins.line(visible))
+                return try .json(AdminProtocol.encode(await pins(visibleTo: viewer)))
             } catch let denial as AccessDenial {
                 return .text(denial.status, denial.reason, headers: denial.headers)
+            } catch let failure as CommandFailure where failure.status == .incomplete {
+                return .text(Status(422), failure.message)
             } catch {
                 return .text(.internalServerError, "\(error)")
             }
         }
+    }
+
+    private func pins(visibleTo viewer: StatusViewer) async throws -> AdminProtocol.PinList {
+        let pins = try await administration.pins()
+        let holds = try await administration.holds() ?? []
+        var visible: Set<String> = []
+        for pin in Set(pins + holds.map(\.pin)) {
+            let reference = try? await administration.hosting.content.store.peekReference(ReferenceName(pin))
+            let isPrivate = reference.map { $0.access != .public } ?? false
+            if await viewer.sees(name: pin, isPrivate: isPrivate) { visible.insert(pin) }
+        }
+        return AdminProtocol.PinList(
+            pins: pins.filter(visible.contains), holds: holds.filter { visible.contains($0.pin) })
     }
 
     private func change(_ request: Request) async throws -> Response {

@@ -1,5 +1,6 @@
 import Bundles
 import HTTPFront
+import Holds
 import Prefetch
 import Replication
 import Retention
@@ -52,7 +53,7 @@ package struct RetentionRequest: Codable, Sendable {
     package var isDryRun: Bool
     /// A peer to stop waiting for. If it is set, the policies are not applied.
     package var forget: String?
-    /// Whether large deletions are confirmed.
+    /// Whether large deletions are confirmed or, with `forget`, the release of that node's holds.
     package var isConfirmed: Bool?
 }
 
@@ -65,6 +66,8 @@ package struct UndeleteRequest: Codable, Sendable {
 
 /// The operator's actions on a store, which is open either in this process or in a running node.
 package protocol StoreAdministration: PinStore {
+    /// Returns the owners of all pins and of the hosted names in use; nil from release 0.4.0 and earlier.
+    func holds() async throws -> [Hold]?
     /// Verifies all content against its digests and removes corrupt objects.
     func verify(_ progress: @escaping @Sendable (WorkProgress) -> Void) async throws -> VerifySummary
     /// Checks only the store's index, and rebuilds it if it is corrupt. Returns the problems found, usually

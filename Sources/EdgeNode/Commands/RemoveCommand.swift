@@ -2,6 +2,7 @@ import ArgumentParser
 import ContentAdmin
 import FoundationEssentials
 import Glibc
+import Holds
 import NodeConfig
 import StatusReport
 import Support
@@ -13,7 +14,7 @@ struct RemoveCommand: AsyncParsableCommand {
         discussion: """
             Accepts names as shown by `edgenode ls`. An image without a tag means all of its tags, and a \
             module without a version means all of its versions. Content shared with other images is kept. \
-            Pinned content must be unpinned first.
+            Content that a pin, a rollout or [keep] holds is refused, with the command that releases it.
 
             Removed content is fetched again from an upstream or peer when a client requests it; to block \
             it, add a [[policy]] table.
@@ -76,12 +77,11 @@ struct RemoveCommand: AsyncParsableCommand {
 
     private static func refusal(_ report: RemovalReport, _ name: String) -> String {
         let kept = report.pinned.prefix(3).joined(separator: ", ") + (report.pinned.count > 3 ? " ..." : "")
-        let users = report.usedBy.map {
-            " by " + $0.prefix(3).joined(separator: ", ") + ($0.count > 3 ? " ..." : "")
-        }
-        return
-            "cannot remove \(name) because \(kept) \(report.pinned.count == 1 ? "is" : "are") pinned\(users ?? ""); first run: "
-            + "edgenode unpin " + report.pins.map { "'\($0)'" }.joined(separator: " ")
+        // A node of release 0.4.0 names only the users of hosted content.
+        let holds =
+            report.holds ?? report.usedBy?.map { Hold("", label: $0, local: true) } ?? []
+        let reason = Holder.explain(holds.isEmpty ? report.pins.map { Hold($0, by: .operator) } : holds)
+        return "cannot remove \(name) because \(kept) \(report.pinned.count == 1 ? "is" : "are") \(reason)"
     }
 
     private func show(_ report: RemovalReport) {

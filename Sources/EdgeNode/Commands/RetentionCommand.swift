@@ -18,7 +18,10 @@ struct RetentionCommand: AsyncParsableCommand {
             """)
 
     @Flag(help: "Show what would be deleted, without deleting it.") var dryRun = false
-    @Flag(help: "Confirm deletions of most of a repository.") var yes = false
+    @Flag(
+        help:
+            "Confirm deletions of most of a repository. With --forget, also release the holds of an unreachable node."
+    ) var yes = false
     @Flag(help: "Print the result as JSON.") var json = false
     @Option(
         help: ArgumentHelp(
@@ -29,8 +32,8 @@ struct RetentionCommand: AsyncParsableCommand {
     @OptionGroup var options: ConfigurationOptions
 
     func validate() throws {
-        if forget != nil, dryRun || json || yes {
-            throw ValidationError("--forget cannot be combined with --dry-run, --json or --yes")
+        if forget != nil, dryRun || json {
+            throw ValidationError("--forget cannot be combined with --dry-run or --json")
         }
     }
 

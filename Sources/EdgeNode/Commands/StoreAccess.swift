@@ -47,8 +47,9 @@ enum StoreAccess {
         let names = try PinPattern(configuration)
         return try await dispatch(
             configuration, running: { try await body($0) },
-            offline: { hosting, audit, _, _ in
-                try await body(StoreContents(hosting, names: names, audit: audit))
+            offline: { hosting, audit, folder, logger in
+                let pins = ManagedPins(hosting.content.store, file: folder.managedPins, logger: logger)
+                return try await body(StoreContents(hosting, pins: pins, names: names, audit: audit))
             })
     }
 

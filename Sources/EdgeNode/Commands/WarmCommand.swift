@@ -87,7 +87,7 @@ struct WarmCommand: AsyncParsableCommand {
                 }
             }
             run.databases = configuration.sumdbs.map(\.name)
-            if pin { run.pins = try await WarmPins(client, images: request.pins) }
+            if pin { run.pins = try await WarmPins(client, images: request.pins, for: .warmCommand) }
             return try await run.run(request.modules, request.images)
         }
         line.end()

@@ -1,6 +1,7 @@
 import ArgumentParser
 import ContentAdmin
 import FoundationEssentials
+import Holds
 import NodeConfig
 import NodeLogging
 import StatusReport
@@ -52,7 +53,12 @@ enum ExplanationText {
         if account.checked != account.fetched { add("confirmed", account.checked.map { time($0, now) }) }
         add("last used", account.lastUsed.map { time($0, now) })
         add("verified by", account.proof)
-        add("pinned by", account.pins.isEmpty ? nil : account.pins.joined(separator: ", "))
+        let holders = Holder.all(of: account.holds ?? [])
+        for holder in holders {
+            add("pinned by", "\(holder.name): \(holder.pins.joined(separator: ", "))")
+            add("to release", holder.remedy)
+        }
+        if holders.isEmpty, !account.pins.isEmpty { add("pinned by", account.pins.joined(separator: ", ")) }
         if account.cached.count > 1 || account.heldCount > 0 {
             list("", Array(account.cached.prefix(20)))
             if account.heldCount > 20 { add("", "... edgenode ls \(account.name)") }

@@ -127,7 +127,7 @@ struct ServingComponents: Sendable {
     private let registry: RegistryComponents
     private let sums: SumDBs
     private let clientOffer: ClientSetupProvider
-    private let contents: StoreContents
+    private let diagnostics: NodeContentDiagnostics
     private let persistent: PersistentComponents
     private let names: NamesResponder
 
@@ -177,13 +177,11 @@ struct ServingComponents: Sendable {
             metrics: persistent.metrics, audit: audit, failures: failures, hosting: persistent.hosting,
             output: output)
         parser = try PinPattern(configuration)
-        contents = StoreContents(
-            persistent.hosting, names: parser, audit: audit,
-            knowledge: NodeContentDiagnostics(
-                configuration: configuration, rules: accessControls.access, policy: accessControls.policy,
-                modules: modules, pool: pool,
-                failures: failures,
-                cluster: persistent.cluster, coordinator: persistent.coordinator, git: clients.git))
+        diagnostics = NodeContentDiagnostics(
+            configuration: configuration, rules: accessControls.access, policy: accessControls.policy,
+            modules: modules, pool: pool,
+            failures: failures,
+            cluster: persistent.cluster, coordinator: persistent.coordinator, git: clients.git)
         upstreams = NodeStatusSource.Upstreams(
             pool: pool, ofModules: configuration.moduleUpstreams.upstreams + databases.flatMap(\.locations),
             registries: registry.client, ofRegistries: configuration.registryEndpoints,
@@ -225,6 +223,9 @@ struct ServingComponents: Sendable {
     func routes(_ status: NodeStatusSource, _ fleet: FleetComponents) -> [Router.Route] {
         let access = clients.accessControls.access
         let pins = pinStore(fleet)
+        let contents = StoreContents(
+            persistent.hosting, pins: fleet.pins, names: parser, audit: persistent.audit,
+            knowledge: diagnostics)
         let fetch = Router.Route(
             .prefix(FetchRoute.path), about: "fetch content without receiving it",
             FetchResponder(content, content: Router(contentRoutes)))

@@ -21,10 +21,12 @@ extension ReplicatedContent {
         try await share(try await write(announces: false) { _ in (pins, []) })
     }
 
-    /// Removes the pins and uses with this pattern, and returns whether there were any.
+    /// Removes an operator's pin, and returns whether it existed.
     package func unpin(_ pattern: String) async throws -> Bool {
         for scope in scopes(of: pattern) { await replicator.catchUp(on: scope) }
-        let changes = try await write(announces: false) { ([], Set($0.protections.pins(pattern))) }
+        let changes = try await write(announces: false) { state in
+            ([], Set(state.protections.pins(pattern).filter { $0.kind == .pin }))
+        }
         try await share(changes)
         return !changes.isEmpty
     }
@@ -35,34 +37,6 @@ extension ReplicatedContent {
         let wanted = protections(.pin, pins)
         try await write { state in (wanted.filter { state.record(.protection($0)) == nil }, []) }
         return hosted.read { state in Set(wanted.filter { !state.exists(.protection($0)) }.map(\.text)) }
-    }
-
-    /// Makes `patterns` the names that one feature of a node uses. One that an operator has unpinned stays so until
-    /// the patterns change.
-    /// - Parameters:
-    ///   - feature: such as `rollout till`.
-    ///   - unchanged: the repositories whose earlier names stay in use.
-    package func setUses(
-        _ patterns: Set<String>, by feature: String, on node: HostingNode, except unchanged: Set<String> = []
-    )
-        async throws
-    {
-        let (prefix, holder) = ("\(feature) on ", [node.key, feature])
-        let wanted = protections(.use, patterns, node: node.key, label: prefix + node.name)
-        let isRepeated = lastUses.withLock { $0[holder] } == wanted.hashValue
-        try await write(removal: .released) { state in
-            let known = state.protections.of(node: node.key).filter {
-                $0.kind == .use && $0.label.hasPrefix(prefix)
-            }
-            let added = wanted.subtracting(known).filter {
-                !isRepeated || state.record(.protection($0))?.winner?.presence != .deleted
-            }
-            let removed = known.subtracting(wanted).filter { use in
-                !unchanged.contains { use.text.hasPrefix("oci/\($0):") || use.text.hasPrefix("oci/\($0)@") }
-            }
-            return (added, removed)
-        }
-        lastUses.withLock { $0[holder] = wanted.isEmpty ? nil : wanted.hashValue }
     }
 
     // MARK: settings
@@ -146,7 +120,7 @@ extension ReplicatedContent {
 
     // MARK: writing
 
-    private func protections(
+    func protections(
         _ kind: HostedProtection.Kind, _ patterns: some Sequence<String>, node: String = "",
         label: String = ""
     ) -> Set<HostedProtection> {
@@ -169,13 +143,15 @@ extension ReplicatedContent {
 
     /// Takes no lock on other nodes: a deletion that races with a new protection is undone when it is merged.
     @discardableResult
-    private func write(
+    func write(
         announces: Bool = true, removal: Presence = .deleted,
-        _ plan: (LogState) -> (added: Set<HostedProtection>, removed: Set<HostedProtection>)
+        _ plan: (LogState) -> Protections.Changes
     ) async throws -> [HostedChange] {
         func changes(_ state: LogState) -> [HostedChange] {
             let (added, removed) = plan(state)
-            return added.map { HostedChange(.protection($0), .live, .empty) }
+            // A peer that read the parts of a set before its membership could remove them as unused.
+            let ordered = added.sorted { !$0.isSetPart && $1.isSetPart }
+            return ordered.map { HostedChange(.protection($0), .live, .empty) }
                 + removed.map { HostedChange(.protection($0), removal, .empty) }
         }
         guard !hosted.read(changes).isEmpty else { return [] }

@@ -28,8 +28,6 @@ package final class ReplicatedContent: Sendable {
     let logger: Logger
     let handlers = Mutex(Handlers())
     let isClusterMember = Atomic(false)
-    /// A hash of the last `setUses` for each node and feature.
-    let lastUses = Mutex<[[String]: Int]>([:])
     private let legacy: LegacyReplicator
 
     /// Reads the log, migrates what an earlier release stored, and protects all of it from eviction.

@@ -1,6 +1,7 @@
 import Access
 import ChunkStore
 import GoModule
+import Holds
 import HostedLog
 import Hosting
 import OCI
@@ -36,7 +37,7 @@ extension StoreContents {
         let subject = try await target(named: name)
         try await authorize(.admin, subject.resource)
         if mode == .forgettingChecksums {
-            return try await removeWithChecksums(subject, client: client, user: user)
+            return try await addingHolds(to: removeWithChecksums(subject, client: client, user: user))
         }
         var report: RemovalReport?
         var action = AuditEvent.Action.remove
@@ -52,13 +53,20 @@ extension StoreContents {
                 report?.holders = await knowledge?.holders(of: subject) ?? []
             }
         }
-        let users = hosting.content.hosted.read { $0.users(ofPins: report?.pins ?? []) }
-        if !users.isEmpty { report?.usedBy = users }
         if let report, report.pins.isEmpty, mode != .dryRun {
             for name in report.removed {
                 audit.record(AuditEvent(action, name, client: client, reason: user))
             }
         }
+        return try await addingHolds(to: report)
+    }
+
+    private func addingHolds(to original: RemovalReport?) async throws -> RemovalReport? {
+        guard var report = original, !report.pins.isEmpty else { return original }
+        let found = try await holds.holds(where: Set(report.pins).contains)
+        let users = Set(found.flatMap(\.labels)).sorted()
+        report.holds = found
+        report.usedBy = users.isEmpty ? nil : users
         return report
     }
 

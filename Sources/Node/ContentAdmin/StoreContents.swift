@@ -4,6 +4,7 @@ import GoModule
 import HTTPFront
 import Hosting
 import OCI
+import Prefetch
 import PullThrough
 import Replication
 import Selectors
@@ -32,17 +33,22 @@ package protocol ContentDiagnostics: Sendable {
 package struct StoreContents: ContentsAccess {
     let hosting: HostingService
     let store: ChunkStore
+    let holds: HoldTable
     private let names: PinPattern
     let audit: any AuditLog
     let knowledge: (any ContentDiagnostics)?
 
     /// - Parameter knowledge: the diagnostics of a running node, if there is one.
     package init(
-        _ hosting: HostingService, names: PinPattern, audit: any AuditLog,
+        _ hosting: HostingService, pins: ManagedPins, names: PinPattern, audit: any AuditLog,
         knowledge: (any ContentDiagnostics)? = nil
     ) {
-        (self.hosting, store) = (hosting, hosting.content.store)
-        (self.names, self.audit, self.knowledge) = (names, audit, knowledge)
+        self.hosting = hosting
+        store = hosting.content.store
+        holds = HoldTable(pins, hosting.content)
+        self.names = names
+        self.audit = audit
+        self.knowledge = knowledge
     }
 
     package func list(_ query: ContentQuery, _ form: ContentListFormat) async throws -> any BodyProducer {
@@ -70,7 +76,7 @@ package struct StoreContents: ContentsAccess {
     /// - Throws: `CommandFailure.noPermission` for content that the viewer may not pull.
     func account(of name: String, for viewer: StatusViewer?) async throws -> ContentExplanation {
         let subject = try await target(named: name)
-        var account = try await ContentExplanation(subject, in: store)
+        var account = try await ContentExplanation(subject, in: store, holds: holds.holds())
         if let viewer, await !viewer.sees(subject.resource, isPrivate: account.namesPrivateContent) {
             throw CommandFailure(
                 .noPermission,
@@ -84,6 +90,8 @@ package struct StoreContents: ContentsAccess {
             if await viewer?.sees(subject.resource, isPrivate: true) ?? true { account.deleted = time }
         }
         if viewer?.seesMessages == false {
+            // Holds name sites, and their patterns can name other content.
+            account.holds = nil
             // An upstream's last error can be about other content.
             for index in account.sources.indices
             where account.sources[index].state.utf8.starts(with: "down".utf8) {

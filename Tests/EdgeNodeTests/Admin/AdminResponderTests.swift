@@ -2,6 +2,7 @@ import Bundles
 import EdgeNode
 import Foundation
 import HTTPFront
+import Holds
 import NIOCore
 import PullThrough
 import Replication
@@ -174,6 +175,10 @@ private final class RecordingAdministration: StoreAdministration {
         try note("pins")
         return state.withLock { $0.pins }
     }
+
+    func holds() async throws -> [Hold]? { nil }
+
+    func attribute(_ patterns: Set<String>, to owner: HoldOwner) async throws { try note("pin-owner") }
 
     func missing(_ contents: [String]) async throws -> [String] {
         try note("lacking")

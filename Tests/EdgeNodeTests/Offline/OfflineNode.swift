@@ -7,6 +7,7 @@ import HTTPFront
 import Hosting
 import Logging
 import NodeConfig
+import Prefetch
 import PullThrough
 import StatusReport
 import Support
@@ -46,7 +47,8 @@ final class OfflineNode: Sendable {
             store: store, metrics: Metrics().content, audit: audit, logger: logger)
         let hosting = try await HostingService(
             configuration.hostedTables, coordinator: coordinator, audit: audit, logger: logger)
-        administration = LocalAdministration(hosting) {
+        let pins = ManagedPins(store, file: folder.path + "/pins.json", logger: logger)
+        administration = LocalAdministration(hosting, pins: pins) {
             try await ImportExport.offline(configuration, store: store, key: key, audit: audit, logger: quiet)
         }
     }

@@ -55,6 +55,7 @@ package struct PrefetchRun: Sendable {
         }
         try await fetchItems(of: &plan)
         try await pins?.keepGraph(among: plan.summary.files, besides: plan.modules.modules)
+        await pins?.finish()
         for image in plan.images.limited.map(\.description).sorted() {
             let (count, size) = (ImageGraph.Limits.referrers, ImageGraph.Limits.attachmentBytes >> 20)
             report(

@@ -6,7 +6,7 @@ package struct HostedProtection: Hashable, Sendable, CustomStringConvertible {
     package enum Kind: String, Sendable {
         /// An operator has pinned the pattern.
         case pin
-        /// A rollout or `[keep]` on the node uses the names that match the pattern.
+        /// A rollout or `[keep]` on the node uses the names that match the pattern. See also `NameSet`.
         case use
         /// The pattern is one of the node's `immutable_tags`.
         case immutable
@@ -27,7 +27,11 @@ package struct HostedProtection: Hashable, Sendable, CustomStringConvertible {
     package let label: String
 
     package init(_ kind: Kind, in scope: HostedGroup, _ text: String, node: String = "", label: String = "") {
-        (self.kind, self.scope, self.text, self.node, self.label) = (kind, scope, text, node, label)
+        self.kind = kind
+        self.scope = scope
+        self.text = text
+        self.node = node
+        self.label = label
     }
 
     package var description: String { "\(kind.rawValue) \(text) in \(scope) \(label) \(node)" }

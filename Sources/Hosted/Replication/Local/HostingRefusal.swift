@@ -1,3 +1,4 @@
+import Holds
 import HostedLog
 import OCI
 import Support
@@ -13,7 +14,7 @@ package enum HostingRefusal: Error, Equatable, CustomStringConvertible {
     /// A tag is immutable on other nodes, but not in this node's configuration.
     case immutableElsewhere(HostedKey, nodes: [String])
     /// A pinned name, or something that it needs, would be deleted.
-    case pinned(HostedKey, pin: String, users: [String])
+    case pinned(HostedKey, holds: [Hold])
     /// A deletion cannot be undone, because the content is gone.
     case purged
     case unconfigured(HostedGroup)
@@ -36,8 +37,7 @@ package enum HostingRefusal: Error, Equatable, CustomStringConvertible {
         case .immutableElsewhere(let key, let nodes):
             "\(key) matches `immutable_tags` on \(nodes.joined(separator: ", ")); remove that pattern there, "
                 + "or run `edgenode retention --forget NODE` if the node is gone for good"
-        case .pinned(let key, let pin, let users):
-            "\(key) is \(users.first.map { "in use by \($0)" } ?? "pinned"); to delete it, first run: edgenode unpin '\(pin)'"
+        case .pinned(let key, let holds): "\(key) is \(Holder.explain(holds, separator: ". "))"
         case .purged:
             "no reachable node has its content any more; push it again, or run `edgenode restore` with a backup"
         case .unconfigured(let group):

@@ -1,4 +1,5 @@
 import ChunkStore
+import Holds
 import HostedLog
 import Logging
 import Routing
@@ -54,7 +55,9 @@ extension HostedTables {
             case nil: continue
             case .immutable(let tag): throw refusal(changing: change.key, immutable: tag, in: state)
             case .pinned(let name, let pin):
-                throw .pinned(name, pin: pin, users: state.users(ofPins: [pin]))
+                let holds = state.protections.holds(of: deletionGuard.pins.pins(of: name), seenFrom: node)
+                // An operator's pin from an earlier release may not have a record yet.
+                throw .pinned(name, holds: holds.isEmpty ? [Hold(pin, by: .operator)] : holds)
             }
         }
     }
@@ -75,12 +78,22 @@ extension HostedTables {
     }
 }
 
-extension LogState {
-    /// Describes the rollouts and `[keep]` sections that have made these pins, sorted.
-    package func users(ofPins pins: [String]) -> [String] {
-        Set(pins.flatMap(protections.pins).filter { $0.kind == .use }.map(\.label)).sorted()
+extension Protections {
+    /// Returns the holds with exactly these patterns, with one for each node of an owner.
+    package func holds(of patterns: some Sequence<String>, seenFrom own: HostingNode?) -> [Hold] {
+        patterns.flatMap { pattern in
+            pins(pattern).map { record in
+                if record.kind == .pin { return Hold(pattern, by: .operator) }
+                guard record.isSetPart else {
+                    return Hold(pattern, label: record.label, local: record.node == own?.key)
+                }
+                return Hold(pattern, by: .site, on: members(ofSet: record.node).map(\.label), local: false)
+            }
+        }
     }
+}
 
+extension LogState {
     /// Whether an operator has removed the pin, on any node.
     func isUnpinned(_ pattern: String, in scope: HostedGroup) -> Bool {
         let key = HostedKey.protection(HostedProtection(.pin, in: scope, pattern))

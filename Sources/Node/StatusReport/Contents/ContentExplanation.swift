@@ -1,4 +1,5 @@
 import ChunkStore
+import Holds
 import OCI
 import Support
 
@@ -28,7 +29,7 @@ package struct ContentExplanation: Codable, Sendable, Equatable {
     package var platforms: [String] = []
     /// The partly cached platforms.
     package var partialPlatforms: [String] = []
-    /// The source of the content: an upstream, peers or an imported file.
+    /// The source of the content: an upstream, peers, a rollout or an imported file.
     package var origin: String?
     package var fetched: Date?
     /// When the upstream last confirmed a tag.
@@ -37,6 +38,8 @@ package struct ContentExplanation: Codable, Sendable, Equatable {
     /// How the content was verified.
     package var proof: String?
     package var pins: [String] = []
+    /// The holds on the name and on its digest. Nil from release 0.4.0 and earlier, or if the caller may not see them.
+    package var holds: [Hold]?
     package var `private`: Bool?
 
     // Only a running node sets the following fields.
@@ -62,7 +65,7 @@ package struct ContentExplanation: Codable, Sendable, Equatable {
     private enum CodingKeys: String, CodingKey {
         case name, complete
         case cached = "held"
-        case digest, bytes, platforms, origin, fetched, checked, proof, pins, audience
+        case digest, bytes, platforms, origin, fetched, checked, proof, pins, holds, audience
         case denial, sources, holders, failures, deleted
         case `private`
         case heldCount = "held_count"
@@ -71,11 +74,28 @@ package struct ContentExplanation: Codable, Sendable, Equatable {
     }
 
     /// Creates an explanation from the store alone.
-    package init(_ subject: ContentTarget, in store: ChunkStore) async throws {
+    /// - Parameter holds: all holds that apply to the node.
+    package init(_ subject: ContentTarget, in store: ChunkStore, holds: [Hold] = []) async throws {
         await store.flushTouches()
         let pins = try await store.pins()
         self = try await store.look { try ContentExplanation(subject, $0, pins: pins) }
+        var names: [String] = []
+        if case .version = subject { names = askedNames.map { "go/" + $0 } }
+        if case .manifest(let repository, let reference) = subject {
+            let name = repository.referenceName(of: reference).text
+            names = [name] + (digest.map { ["\(Repository.prefix)\(repository)@\($0)"] } ?? [])
+            // A rollout stores the tags that it sets as imported, so that peers do not take them for the upstream's.
+            for hold in holds where hold.pin == name && origin == Self.importedOrigin && pins.contains(name) {
+                if case .rollout = hold.owner, hold.local { origin = "\(hold.owner)" }
+            }
+        }
+        let matching = Set(self.pins)
+        self.holds = holds.filter {
+            matching.contains($0.pin) || names.contains(where: TextPattern($0.pin).matches)
+        }
     }
+
+    private static let importedOrigin = "an imported file"
 
     private init(_ subject: ContentTarget, _ view: StoreView, pins: [String]) throws {
         name = subject.text
@@ -138,7 +158,7 @@ package struct ContentExplanation: Codable, Sendable, Equatable {
             switch reference.origin {
             case .upstream(let name): name
             case .peers(let keys): "peers: \(keys.joined(separator: ", "))"
-            case .imported: "an imported file"
+            case .imported: Self.importedOrigin
             }
         (fetched, checked) = (reference.learned, reference.checked)
         lastUsed = try view.lastUse(of: reference.name)

@@ -1,6 +1,7 @@
 import Access
 import ChunkStore
 import GoModule
+import Holds
 import OCI
 import Support
 
@@ -55,6 +56,8 @@ package struct RemovalReport: Codable, Sendable, Equatable {
     /// The pinned names and their pins. If there are any, nothing is removed.
     package var pinned: [String] = []
     package var pins: [String] = []
+    /// The owners of the pins. Nil from release 0.4.0 and earlier.
+    package var holds: [Hold]?
     /// The rollouts and `[keep]` sections that have made the pins of hosted content.
     package var usedBy: [String]?
     /// The peers that also have the content, from which clients can still get it.
@@ -69,7 +72,7 @@ package struct RemovalReport: Codable, Sendable, Equatable {
     package var awaitsCollection: Bool?
 
     private enum CodingKeys: String, CodingKey {
-        case removed, shared, pinned, pins, holders, permanent
+        case removed, shared, pinned, pins, holds, holders, permanent
         case cancelledPushes = "cancelled_pushes"
         case needsConfirmation = "needs_confirmation"
         case awaitsCollection = "awaits_gc"

@@ -1,0 +1,51 @@
+import Holds
+import HostedLog
+
+/// The holds of rollouts, `[keep]` and sites on hosted content, which apply on all nodes (docs/reference/retention.md).
+extension ReplicatedContent {
+    /// Returns the holds of all nodes and sites whose pins `isWanted` accepts.
+    package func holds(where isWanted: (String) -> Bool) -> [Hold] {
+        let own = tables.node
+        let protections = hosted.read(\.protections)
+        return protections.holds(of: protections.patterns.filter(isWanted), seenFrom: own)
+    }
+
+    /// Makes `patterns` the names that one owner on a node uses.
+    /// - Parameters:
+    ///   - owner: the description of a `HoldOwner`.
+    ///   - unchanged: the repositories in which a site's earlier names stay in use.
+    package func setUses(
+        _ patterns: Set<String>, by owner: String, on node: HostingNode, except unchanged: Set<String> = []
+    ) async throws {
+        let prefix = "\(owner) on "
+        let wanted = protections(.use, patterns, node: node.key, label: prefix + node.name)
+        try await write(removal: .released) { state in
+            guard HoldOwner(owner) == .site else {
+                let known = state.protections.of(node: node.key).filter {
+                    $0.kind == .use && $0.label.hasPrefix(prefix)
+                }
+                return (wanted.subtracting(known), known.subtracting(wanted))
+            }
+            return state.protections.changes(
+                using: Dictionary(grouping: wanted, by: \.scope).mapValues { Set($0.map(\.text)) },
+                node: node.key, site: node.name, legacyPrefix: prefix
+            ) { pattern in
+                unchanged.contains { pattern.hasPrefix("oci/\($0):") || pattern.hasPrefix("oci/\($0)@") }
+            }
+        }
+    }
+
+    /// Releases the holds of the rollouts and `[keep]` on the other nodes with this name, unless they are reachable.
+    /// - Returns: whether there were any.
+    package func releaseHolds(ofNode name: String) async throws -> Bool {
+        let reachable = registryPeers.filter(\.isReachable).map(\.member.name.text)
+        let present = Set(reachable + [tables.node?.key ?? ""])
+        return try await !write(removal: .released) { state in
+            let gone = Set(state.protections.all(.use)).filter { use in
+                let hold = Hold(use.text, label: use.label, local: false)
+                return hold.nodes == [name] && hold.owner != .site && !present.contains(use.node)
+            }
+            return ([], gone)
+        }.isEmpty
+    }
+}
