@@ -254,7 +254,7 @@ let fleet: [Target] = [
 ]
 
 let node: [Target] = [
-    .target(name: "CClientScripts", exclude: ["scripts"]),
+    .target(name: "CEmbeddedFiles", exclude: ["scripts", "page.css"]),
     library(
         "FeatureSettings",
         ["Support", "Certificates", "Upstream", "Gossip", "GoModule", "Access", "Sigstore"], compact),
@@ -267,7 +267,7 @@ let node: [Target] = [
         ]),
     library(
         "StatusUI",
-        ["Support", "HTTPFront", "Upstream", "ChunkStore", "Access", "FleetModel", "StatusReport"], compact),
+        ["Support", "HTTPFront", "Upstream", "ChunkStore", "Access", "FleetModel", "StatusReport", "CEmbeddedFiles"], compact),
     library(
         "NodeConfig",
         [
@@ -305,7 +305,7 @@ let node: [Target] = [
         "ClientConfig",
         [
             "Support", "Certificates", "HTTPFront", "Upstream", "OCI", "GoModule", "Access", "Routing",
-            "ProxyFront", "NodeConfig", "NodeEnvironment", "CClientScripts", "Logging", "NIOPosix",
+            "ProxyFront", "NodeConfig", "NodeEnvironment", "CEmbeddedFiles", "Logging", "NIOPosix",
             "FleetModel",
         ], compact),
     library(

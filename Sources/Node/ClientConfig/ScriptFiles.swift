@@ -1,7 +1,7 @@
-import CClientScripts
+import CEmbeddedFiles
 import Support
 
-/// The shell and awk files in Sources/Node/CClientScripts/scripts, which are embedded in the program.
+/// The shell and awk files in Sources/Node/CEmbeddedFiles/scripts, which are embedded in the program.
 enum ScriptFiles {
     /// Joins shell files into a script that needs no other file. A line `. ./NAME` is replaced with that file
     /// the first time, and `"$(cat NAME.awk)"` with the quoted program. Directives for shellcheck are dropped.
@@ -28,7 +28,7 @@ enum ScriptFiles {
 
     private static func content(of name: String) -> String {
         guard let text = edgenode_client_script(name) else {
-            preconditionFailure("\(name) is not listed in Sources/Node/CClientScripts/client_scripts.c")
+            preconditionFailure("\(name) is not listed in Sources/Node/CEmbeddedFiles/embedded_files.c")
         }
         return String(cString: text)
     }

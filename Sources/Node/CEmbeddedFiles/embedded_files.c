@@ -1,4 +1,4 @@
-#include "client_scripts.h"
+#include "embedded_files.h"
 
 #include <string.h>
 
@@ -84,4 +84,11 @@ const char *edgenode_client_script(const char *name) {
     for (size_t i = 0; i < sizeof files / sizeof *files; i++)
         if (strcmp(files[i][0], name) == 0) return files[i][1];
     return NULL;
+}
+
+const char *edgenode_page_style(void) {
+    static const char style[] = {
+#embed "page.css"
+    , 0};
+    return style;
 }
