@@ -267,7 +267,10 @@ let node: [Target] = [
         ]),
     library(
         "StatusUI",
-        ["Support", "HTTPFront", "Upstream", "ChunkStore", "Access", "FleetModel", "StatusReport", "CEmbeddedFiles"], compact),
+        [
+            "Support", "HTTPFront", "Upstream", "ChunkStore", "Access", "FleetModel", "StatusReport",
+            "CEmbeddedFiles",
+        ], compact),
     library(
         "NodeConfig",
         [

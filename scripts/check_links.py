@@ -45,7 +45,7 @@ def links(page: Path) -> Iterator[tuple[str, Path, str]]:
 
 def problems(root: Path) -> Iterator[str]:
     manual, index = sorted(root.glob("docs/**/*.md")), root / "docs/README.md"
-    for page in [*root.glob("*.md"), *root.glob("packaging/**/*.md"), *manual]:
+    for page in [*root.glob("*.md"), *root.glob("packaging/**/*.md"), *root.glob("Sources/**/README.md"), *manual]:
         for link, target, fragment in links(page):
             if not exists(target, fragment):
                 yield f"{page.relative_to(root)}: broken link {link}"
