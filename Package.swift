@@ -179,7 +179,8 @@ let hosted: [Target] = [
     library(
         "Replication",
         [
-            "Support", "Holds", "Bandwidth", "Upstream", "ChunkStore", "PeerExchange", "PullThrough", "OCI",
+            "Support", "Gossip", "Holds", "Bandwidth", "Upstream", "ChunkStore", "PeerExchange",
+            "PullThrough", "OCI",
             "GoModule", "Routing", "GoProxyCore", "RegistryCore", "HostedLog", "ObjectStorage", "BucketStore",
             "Logging",
         ]),
@@ -231,19 +232,22 @@ let security: [Target] = [
 ]
 
 let fleet: [Target] = [
-    library("FleetModel", ["Support", "Gossip", "Bandwidth", "OCI"], compact),
+    library("FleetModel", ["Support", "Gossip", "Bandwidth", "OCI"], optimized),
+    library("FleetPlan", ["Support", "Gossip", "Bandwidth", "FleetModel"], optimized),
     library(
         "FleetSite",
         [
-            "Support", "Prefetch", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore",
-            "PeerExchange", "PullThrough", "OCI", "GoModule", "Access", "FleetModel", "StatusReport",
-            "Workloads", "Logging", "NIOCore", "RegistryCore",
+            "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange", "OCI",
+            "GoModule", "PullThrough", "Access", "Routing", "DeltaTransfer", "Prefetch", "Workloads",
+            "NodeConfig", "FleetModel", "FleetPlan", "Logging",
         ], compact),
     library(
         "FleetHeadOffice",
         [
-            "Support", "Certificates", "HTTPFront", "Upstream", "Gossip", "PullThrough", "Access",
-            "FleetModel", "Logging", "NIOCore",
+            "Support", "Certificates", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange", "OCI",
+            "GoModule", "PullThrough", "Access", "RegistryCore", "DeltaTransfer", "Prefetch", "Workloads",
+            "HostedLog", "Replication", "Hosting", "StatusReport", "NodeConfig", "FleetModel", "FleetPlan",
+            "FleetSite", "Logging", "NIOCore",
         ], compact),
     library(
         "FleetSiteJoin",
@@ -458,6 +462,16 @@ let testSuites: [Target] = [
     tests("IdentityTests", ["Identity", "Gossip", "Access", "FeatureSettings"]),
     tests("SigstoreTests", ["Sigstore", "Support", "Certificates", "NodeTestSupport"]),
     tests("FleetSiteTests", ["FleetSite", "Gossip", "FleetModel", "NodeTestSupport", "Logging"]),
+    tests(
+        "FleetPlanTests",
+        ["FleetPlan", "FleetModel", "Support", "Bandwidth", "Gossip", "OCI", "ServerTesting"],
+        optimized),
+    tests(
+        "FleetHeadOfficeTests",
+        [
+            "FleetHeadOffice", "FleetSite", "FleetPlan", "FleetModel", "Support", "Gossip", "NodeTestSupport",
+            "Logging",
+        ]),
     tests("BackupTests", ["Backup", "Support", "NodeTestSupport"]),
     tests("ObjectStorageTests", ["ObjectStorage", "Support", "Upstream"]),
     tests("BucketStoreTests", ["BucketStore"]),

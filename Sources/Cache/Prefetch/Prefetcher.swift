@@ -30,9 +30,6 @@ package struct Prefetcher: Sendable {
         package var neededBytes: Int64 { missing.reduce(0) { $0 + ($1.isStored ? 0 : $1.size) } }
     }
 
-    /// The former name of `ContentFailure`, until the rollout code and `[keep]` name their kinds.
-    package typealias Failure = ContentFailure
-
     /// After this many failures, the link is probably down.
     static let failureLimit = 8
     private static let partSizeLimit: Int64 = 1 << 40
@@ -146,7 +143,9 @@ package struct Prefetcher: Sendable {
                     }
                 }
             }
-            guard !graph.isTruncated else { throw ContentFailure(.invalid, "\(image): the index has too many entries") }
+            guard !graph.isTruncated else {
+                throw ContentFailure(.invalid, "\(image): the index has too many entries")
+            }
         }
         for (file, size) in files {
             survey.totalBytes += size

@@ -13,7 +13,7 @@ extension LocalAdministration {
         guard let fleet else {
             throw CommandFailure(.unavailable, "--rollout needs a running node; start it")
         }
-        guard let signed = fleet.list(named: name) else {
+        guard let signed = fleet.site.list(named: name) else {
             throw CommandFailure(.usage, "this node has no rollout named \(name); see edgenode rollout list")
         }
         var request = request
@@ -44,7 +44,7 @@ extension LocalAdministration {
                 )
                 continue
             }
-            do { summary.note(try await fleet.accept(Array(list))) } catch {
+            do { summary.note(try await fleet.site.accept(Array(list))) } catch {
                 summary.refuse("rollout: \(error)")
             }
         }

@@ -1,7 +1,7 @@
 import Bundles
 import ChunkStore
 import ContentAdmin
-import FleetSite
+import FleetHeadOffice
 import HTTPFront
 import Holds
 import Hosting

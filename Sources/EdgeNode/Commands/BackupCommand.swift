@@ -1,6 +1,6 @@
 import ArgumentParser
 import Backup
-import FleetSite
+import FleetHeadOffice
 import FoundationEssentials
 import Glibc
 import NodeCluster

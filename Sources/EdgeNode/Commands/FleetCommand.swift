@@ -1,5 +1,5 @@
 import ArgumentParser
-import FleetSite
+import FleetHeadOffice
 import FoundationEssentials
 import StatusReport
 import Support

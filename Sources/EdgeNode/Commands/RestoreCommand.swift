@@ -1,7 +1,7 @@
 import ArgumentParser
 import Backup
+import FleetHeadOffice
 import FleetModel
-import FleetSite
 import FoundationEssentials
 import Glibc
 import HostedLog

@@ -1,6 +1,6 @@
 import ArgumentParser
+import FleetHeadOffice
 import FleetModel
-import FleetSite
 import NodeConfig
 import Prefetch
 import Selectors

@@ -1,7 +1,6 @@
 import ArgumentParser
 import FleetHeadOffice
 import FleetModel
-import FleetSite
 import FoundationEssentials
 import NodeConfig
 import Support

@@ -1,5 +1,5 @@
+import FleetHeadOffice
 import FleetModel
-import FleetSite
 import FoundationEssentials
 import StatusReport
 import Support

@@ -1,24 +1,17 @@
-import Access
-import ChunkStore
 import ContainerdConfig
-import DeltaTransfer
 import FleetHeadOffice
 import FleetModel
 import FleetSite
 import FleetSiteJoin
 import Gossip
-import HTTPFront
-import HostedLog
 import Hosting
 import Logging
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
-import OCI
 import Prefetch
 import PullThrough
 import Replication
-import Routing
 import StatusReport
 import Support
 import Synchronization
@@ -28,10 +21,7 @@ import Workloads
 /// Rollouts and `[keep]`, which last for the node's whole run and fetch through its current endpoints.
 struct FleetComponents: Sendable {
     let service: FleetService
-    let keeper: ImageKeeper
-    let pins: ManagedPins
-    let node: NodeID
-    private let profiles: ProfileUpdater
+    private let parts: FleetParts
     private let enrollmentProblem: String?
 
     /// Blocks.
@@ -43,30 +33,30 @@ struct FleetComponents: Sendable {
             DataDirectory(serving.configuration.node.dataDirectory), persistent.output.logger("fleet")
         )
         persistent.contentPolicy.connect(Self.prefetcher(serving, persistent))
-        pins = ManagedPins(persistent.store, file: folder.managedPins, logger: logger) {
+        let pins = ManagedPins(persistent.store, file: folder.managedPins, logger: logger) {
             [content = persistent.hosting.content] names, owner in
             if let node = content.tables.node { try await content.setUses(names, by: "\(owner)", on: node) }
         }
-        (node, profiles) = (key.id, persistent.profiles)
         enrollmentProblem = serving.configuration.enrollmentFailure?.description
         let containerd = ContainerdReport.current
         let pauseImage =
             containerd?.sandboxImage.map(KeepPlan.PauseImage.named)
             ?? (containerd?.problems.isEmpty == true ? .runtimeDefault : .unknown)
-        keeper = ImageKeeper(pins: pins, file: folder.keptImages, pauseImage: pauseImage, logger: logger)
+        let keeper = ImageKeeper(pins: pins, file: folder.keptImages, pauseImage: pauseImage, logger: logger)
+        parts = FleetParts(key: key, keeper: keeper, pins: pins, persistent: persistent)
         service = FleetService(
-            directory: folder.fleet, key: key, records: records, pins: pins,
-            Self.environment(serving, persistent, keeper),
-            logger: logger)
-        serving.enrollment.connect { [service] in service.headOfficeURLs }
-        serving.clients.accessControls.verifiedCredentials.store?.connect { [keeper] in await keeper.keeps($0)
-        }
+            directory: folder.fleet, records: records, Self.environment(serving, parts),
+            Self.office(serving, persistent), logger: logger)
+        serving.clients.accessControls.verifiedCredentials.store?.connect { await keeper.keeps($0) }
     }
+
+    var keeper: ImageKeeper { parts.keeper }
+    var pins: ManagedPins { parts.pins }
+    var node: NodeID { parts.key.id }
 
     /// Applies a new configuration.
     func configure(_ serving: ServingComponents, _ persistent: PersistentComponents) {
-        serving.enrollment.connect { [service] in service.headOfficeURLs }
-        service.configure(Self.environment(serving, persistent, keeper))
+        service.configure(Self.environment(serving, parts), Self.office(serving, persistent))
     }
 
     private static func prefetcher(_ serving: ServingComponents, _ persistent: PersistentComponents)
@@ -78,90 +68,21 @@ struct FleetComponents: Sendable {
             directory: serving.parser.directory, platforms: serving.configuration.fleet.platforms)
     }
 
-    static func environment(
-        _ serving: ServingComponents, _ persistent: PersistentComponents, _ keeper: ImageKeeper
-    )
-        -> FleetEnvironment
+    private static func environment(_ serving: ServingComponents, _ parts: FleetParts) -> FleetEnvironment {
+        let controls = serving.clients.accessControls
+        let name =
+            serving.configuration.node.shownName
+            ?? parts.persistent.shortKey.filter { $0.isLetter || $0.isNumber }
+        return FleetEnvironment(
+            serving.configuration, name: name, node: parts, prefetcher: prefetcher(serving, parts.persistent),
+            access: controls.access, policy: controls.policy, transport: serving.transport)
+    }
+
+    private static func office(_ serving: ServingComponents, _ persistent: PersistentComponents) -> HeadOffice
     {
-        let (configuration, settings) = (serving.configuration, serving.configuration.fleet)
-        let name = configuration.node.shownName ?? persistent.shortKey.filter { $0.isLetter || $0.isNumber }
-        let zone = persistent.cluster?.gossip.credentials.zone
-        var environment = FleetEnvironment(
-            name: name,
-            site: SiteIdentity(
-                name: settings.site.isEmpty
-                    ? FleetEnvironment.defaultSite(zone: zone, node: name) : settings.site,
-                labels: settings.labels),
-            prefetcher: prefetcher(serving, persistent), access: serving.clients.accessControls.access,
-            transport: serving.transport)
-        environment.parents = configuration.parents.filter { $0.base.origin != .cluster }
-        environment.cluster = persistent.cluster.map { cluster in
-            FleetEnvironment.Cluster(gossip: cluster.gossip, network: cluster.network) { part in
-                await cluster.holders(of: part.digest.map { .blob($0) } ?? .reference(part.name))
-            }
-        }
-        environment.cluster?.usesParents = configuration.parents.contains { $0.base.origin == .cluster }
-        let files = ClusterDirectory(DataDirectory(configuration.node.dataDirectory))
-        environment.cluster?.revocations = { try? await FileBytes.onThread { try files.readRevocations() } }
-        environment.cluster?.isParent = configuration.cluster.isParent
-        (environment.trustedKeys, environment.interval) = (settings.trustedKeys, settings.interval)
-        (environment.reports, environment.requiresLogin) = (settings.reports, settings.requiresLogin)
-        if configuration.siteProfile != nil || configuration.enrollmentFailure != nil {
-            environment.siteKeys = Set(configuration.siteProfile?.site.nodes.map(\.key) ?? [])
-        }
-        environment.policy = serving.clients.accessControls.policy
-        environment.acceptsSettings = settings.acceptsSettings
-        environment.settingsDefect = { text in
-            do { _ = try DistributedSettings([text]) } catch { return "\(error)" }
-            return nil
-        }
-        environment.hostedRepositories = { [content = persistent.hosting.content] in
-            content.hosted.read { $0.uses.groups.filter { $0.registry != nil } }.compactMap(\.repository)
-        }
-        if configuration.inherited.isComplete {
-            // A registry that is listed only for its credentials is not hosted.
-            let candidates = configuration.inherited.registries.filter {
-                $0 != NameTable.Registry(host: $0.host) || $0.host.isShort
-                    || configuration.inherited.defaultRegistry == .registry($0.host)
-            }
-            environment.parentRegistries = Set(
-                candidates.map(\.host).filter { $0 != .dockerHub }.map(\.text))
-        }
-        environment.inventory = { [sites = persistent.sites] in sites.directory }
-        environment.deltaSize = { [deltas = persistent.deltas] in
-            try? await deltas.prepare($0, of: $1, in: $2, includesPrivate: true, destination: $3)?.get()
-                .object.size
-        }
-        environment.precomputeDelta = { [deltas = persistent.deltas] in
-            await deltas.precompute($0, of: $1, in: $2, destination: $3)
-        }
-        environment.isWorthDelta = { [deltas = persistent.deltas] in deltas.isWorthDelta($0) }
-        environment.temporaryBytes = { [deltas = persistent.deltas] parts in
-            await deltas.temporaryBytes(
-                for: parts.filter { !$0.isStored }.compactMap { part in
-                    part.digest.map { (name: part.name, digest: $0, size: part.size) }
-                })
-        }
-        environment.wholeLayerReason = { [deltas = persistent.deltas] in
-            await deltas.takeWholeLayerReason(of: $0.name)?.label
-        }
-        environment.siteReported = { [deltas = persistent.deltas] in deltas.expectRequests() }
-        environment.checkIn = { [sites = serving.enrollment] in await sites.checkIn($0, address: $1) }
-        if let profile = configuration.siteProfile {
-            (environment.timeZone, environment.profileHash) = (profile.site.timeZone, profile.hash)
-            environment.profileOffered = { [profiles = persistent.profiles] in profiles.offer($0) }
-            environment.clusterAddress = { [cluster = persistent.cluster] in cluster?.advertisedAddress }
-        }
-        environment.wanBytes = { [metrics = persistent.metrics] in Int64(metrics.received.overWAN) }
-        environment.configureReplication(of: persistent.sites, serving)
-        environment.keptNames = { keeper.namesInUse.value }
-        environment.protect = { [hosting = persistent.hosting] patterns, denied, signed in
-            try await hosting.content.setUses(
-                Set(patterns.map { "oci/" + $0 }), by: "a rollout or \(ImageKeeper.owner)",
-                on: HostingNode(signed.node, name: signed.report.site.name), except: denied)
-            try await hosting.retention.unreportedSites.remove("\(signed.node)")
-        }
-        return environment
+        HeadOffice(
+            serving.configuration, inventory: persistent.sites, enrollment: serving.enrollment,
+            hosting: persistent.hosting)
     }
 
     /// Keeps the images and the vulnerability database of one configuration until the task is cancelled.
@@ -211,16 +132,16 @@ struct FleetComponents: Sendable {
     /// Adds this node's rollouts and kept images to its status.
     func complete(_ status: inout NodeStatus, joinProblems: [String]) async {
         let (rollouts, problems) = (
-            await service.progress,
+            await service.site.progress,
             await service.problems + joinProblems
-                + [enrollmentProblem, profiles.problem.value].compactMap(\.self)
+                + [enrollmentProblem, parts.persistent.profiles.problem.value].compactMap(\.self)
         )
         if !rollouts.isEmpty || !problems.isEmpty {
             let lostDeltas = rollouts.sorted { $0.key < $1.key }.flatMap { name, progress in
                 (progress.wholeLayers ?? []).compactMap { $0.problem(in: name) }
             }
             status.site = NodeStatus.Site(
-                name: service.siteName, rollouts: rollouts, problems: problems + lostDeltas)
+                name: service.site.name, rollouts: rollouts, problems: problems + lostDeltas)
         }
         status.keep = keeper.status.value
     }
@@ -230,7 +151,9 @@ struct FleetComponents: Sendable {
         var (node, health) = (report.node, NodeReport.Health())
         // Failed rollouts are reported on their own.
         node.site?.rollouts = [:]
-        (health.version, health.alarms, health.storeLimit) = (node.version, node.alarms.count, storeLimit)
+        health.version = node.version
+        health.alarms = node.alarms.count
+        health.storeLimit = storeLimit
         health.storeBytes = node.notReadyBecause == nil ? node.store.bytes : nil
         health.servedBytes = Int64(report.traffic.bySource.reduce(0) { $0 + $1.bytes })
         health.wanBytes = report.traffic.lineBytes.map(Int64.init)

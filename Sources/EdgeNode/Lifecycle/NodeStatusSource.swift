@@ -253,7 +253,7 @@ final class NodeStatusSource: StatusSource {
 
     /// Returns why a parent is unreachable, `.some(nil)` if it is reachable, and nil if that is unknown.
     private func outage(ofParent parent: Upstream) -> String?? {
-        guard parent.base.origin == .cluster else { return fleet.service.parentOutages[parent.name] }
+        guard parent.base.origin == .cluster else { return fleet.service.site.parentOutages[parent.name] }
         let isUp =
             cluster?.gossip.members.contains { $0.isParent && [.alive, .suspect].contains($0.state) } ?? false
         return .some(isUp ? nil : "no cluster member with cluster.parent set is reachable")

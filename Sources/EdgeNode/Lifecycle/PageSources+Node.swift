@@ -1,5 +1,5 @@
 import Certificates
-import FleetSite
+import FleetHeadOffice
 import HostedLog
 import NodeConfig
 import NodeEnvironment
@@ -11,7 +11,7 @@ extension PageSources {
     init(_ configuration: NodeConfiguration, _ persistent: PersistentComponents, _ fleet: FleetComponents) {
         self.init()
         registryHost = configuration.registryHosts.first
-        rolloutHistory = { [service = fleet.service] in await service.history(of: $0) }
+        rolloutHistory = { [service = fleet.service] in service.history(of: $0) }
         keyPin = {
             guard configuration.tls == nil else { return nil }
             return try? await DataDirectory.threads.get().run {

@@ -252,7 +252,7 @@ struct ServingComponents: Sendable {
                 administration: pins, cluster: persistent.cluster, access: access, audit: persistent.audit
             ).routes
             + FleetResponder.routes(fleet.service, audit: persistent.audit) + [fetch]
-            + NewMachineGate.guarding(contentRoutes, fleet.service)
+            + NewMachineGate.guarding(contentRoutes, fleet.service.site)
         var routes = pages + others
         if configuration.access.settings.anonymousNetworks != nil {
             routes = PublicRoutes.closingOthers(routes, access: access)

@@ -12,14 +12,6 @@ package struct ContentFailure: Error, Equatable, CustomStringConvertible {
         self.description = description
     }
 
-    /// For the callers of `Prefetcher.Failure`. New code names the kind.
-    package init(_ description: String, isDenial: Bool = false) {
-        self.init(isDenial ? .denied : .invalid, description)
-    }
-
-    /// Whether a policy, an access rule or the upstream forbids the content.
-    package var isDenial: Bool { kind == .denied }
-
     /// - Parameter status: the status that a client's request gets for this failure. It only begins the description.
     package init(_ kind: FailureKind, status: Int, message: String) {
         self.init(kind, message.isEmpty ? "\(status)" : "\(status): \(message.prefix(500))")

@@ -1,12 +1,13 @@
 import Access
 import FleetModel
+import FleetSite
 import Glibc
 import Logging
 import Support
 import Synchronization
 
 /// The inventory of a head office, kept in a journal of changes. A change takes effect after it is durable.
-package final class InventoryStore: SiteLogins {
+package final class InventoryStore: SiteLogins, InventorySource {
     private struct State {
         var index: InventoryIndex
         var generation = 0

@@ -59,13 +59,15 @@ package struct SignedReport: Sendable, Equatable {
     package let report: NodeReport
     package let node: NodeID
     package let bytes: [UInt8]
+}
 
+extension SignedReport {
     package init(_ report: NodeReport, key: NodeKey) {
         let encodings = [RolloutProgress.detailLimit, 80, 0].lazy.map { Self.encode(report, key.id, $0) }
         let body =
             encodings.first { $0.count + NodeKey.signatureByteCount <= Self.byteLimit } ?? encodings[2]
-        (self.report, node) = (report, key.id)
-        bytes = SignedEnvelope.sign(body, with: key, domain: Self.domain)
+        self.init(
+            report: report, node: key.id, bytes: SignedEnvelope.sign(body, with: key, domain: Self.domain))
     }
 
     private static func encode(_ report: NodeReport, _ node: NodeID, _ detailLimit: Int) -> [UInt8] {
@@ -157,6 +159,6 @@ package struct SignedReport: Sendable, Equatable {
         for name in report.rollouts.keys.sorted() where flags & 8 != 0 {
             report.rollouts[name]?.progress.wholeLayers = try WholeLayers.read(from: &reader)
         }
-        (self.report, self.node, self.bytes) = (report, node, bytes)
+        self.init(report: report, node: node, bytes: bytes)
     }
 }

@@ -1,4 +1,5 @@
 import ChunkStore
+import Gossip
 import Holds
 import HostedLog
 import Logging
@@ -11,7 +12,10 @@ package struct HostingNode: Sendable, Equatable {
     package let key: String
     package let name: String
 
-    package init(key: String, name: String) { (self.key, self.name) = (key, name) }
+    package init(_ node: NodeID, name: String?) {
+        key = String(node.description.dropFirst(NodeID.prefix.count))
+        self.name = name ?? String(key.prefix(12))
+    }
 }
 
 extension HostedTables {

@@ -181,10 +181,3 @@ extension NodeConfiguration {
         return databases
     }
 }
-
-extension HostingNode {
-    package init(_ node: NodeID, name: String?) {
-        let key = String(node.description.dropFirst(NodeID.prefix.count))
-        self.init(key: key, name: name ?? String(key.prefix(12)))
-    }
-}

@@ -1,0 +1,35 @@
+import Bandwidth
+import DeltaTransfer
+import FleetSite
+import Gossip
+import NodeCluster
+import Prefetch
+import PullThrough
+import Support
+import Workloads
+
+/// Gives the fleet the components that last for the node's whole run.
+struct FleetParts: FleetNode {
+    let key: NodeKey
+    let keeper: ImageKeeper
+    let pins: ManagedPins
+    let persistent: PersistentComponents
+    let clock = FleetClock()
+
+    var cluster: (any FleetCluster)? { persistent.cluster }
+    var inventory: any InventorySource { persistent.sites }
+    var deltas: DeltaService { persistent.deltas }
+    var received: ReceivedBytes { persistent.metrics.received }
+
+    func profileOffered(_ hash: [UInt8]) { persistent.profiles.offer(hash) }
+}
+
+extension ClusterRuntime: FleetCluster {
+    package func holders(of part: Prefetcher.Part) async -> [NodeID] {
+        await holders(of: part.digest.map { .blob($0) } ?? .reference(part.name))
+    }
+
+    package func savedRevocations() async -> RevocationList? {
+        try? await FileBytes.onThread { [files] in try files.readRevocations() }
+    }
+}

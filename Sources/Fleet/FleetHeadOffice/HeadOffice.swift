@@ -1,0 +1,49 @@
+import Certificates
+import FleetModel
+import HostedLog
+import Hosting
+import NodeConfig
+import OCI
+import Replication
+import Upstream
+
+/// The inventory and the hosted content of a head office, under one version of the configuration.
+package struct HeadOffice: Sendable {
+    let inventory: InventoryStore
+    let enrollment: EnrollmentService
+    private let hosting: HostingService
+    private var offer = FailoverOffer()
+
+    package init(
+        _ configuration: NodeConfiguration, inventory: InventoryStore, enrollment: EnrollmentService,
+        hosting: HostingService
+    ) {
+        self.inventory = inventory
+        self.enrollment = enrollment
+        self.hosting = hosting
+        let replicas = configuration.registry.hosted.map(\.replicas) + configuration.go.hosted.map(\.replicas)
+        offer.isReplicated = configuration.bucket.location != nil || !replicas.contains(1)
+        offer.hosted = enrollment.hostedNames
+        if configuration.access.settings.limitsSites { offer.limitsSites = true }
+    }
+
+    func failoverOffer() async throws -> FailoverOffer {
+        var offer = offer
+        offer.url = try await enrollment.ownURL()
+        let host = try offer.url.map { try UpstreamURL(parsing: $0).origin.host }
+        offer.isLoopback = HostName.loopback.contains { "\($0)" == host }
+        return offer
+    }
+
+    var hostedRepositories: [Repository] {
+        hosting.content.hosted.read { $0.uses.groups.filter { $0.registry != nil } }.compactMap(\.repository)
+    }
+
+    /// Protects the hosted images that a site's node needs. In the denied repositories, the earlier ones stay protected.
+    func protect(_ patterns: [String], except denied: Set<String>, for signed: SignedReport) async throws {
+        try await hosting.content.setUses(
+            Set(patterns.map { "oci/" + $0 }), by: "a rollout or [keep]",
+            on: HostingNode(signed.node, name: signed.report.site.name), except: denied)
+        try await hosting.retention.unreportedSites.remove("\(signed.node)")
+    }
+}

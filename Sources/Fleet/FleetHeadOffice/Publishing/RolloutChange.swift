@@ -1,0 +1,70 @@
+import FleetModel
+import FleetPlan
+import OCI
+import Prefetch
+
+/// The author of a change of a rollout, and its precondition.
+struct ChangeContext: Sendable {
+    var author: String?
+    /// The revision that must be the newest; 0 if the rollout must not exist.
+    var expectedRevision: Int?
+    /// Throws if the author may not release this content.
+    var authorize: @Sendable (Rollout.Content) async throws -> Void = { _ in }
+}
+
+/// The response to a change of a rollout.
+package struct RolloutChange: Codable, Sendable, Equatable {
+    package var name: String
+    package var revision: Int
+    /// False if the rollout already was as requested.
+    package var changed = true
+    /// True if only this node was rolled back.
+    package var local = false
+    package var notes: [String] = []
+    /// The revision that was created or, after a dry run, would be.
+    package var details: RolloutHistory.Revision?
+    package var diff: RolloutDiff?
+    /// Only after a dry run, and only if it could be computed.
+    package var estimate: TransferEstimate?
+}
+
+extension RolloutChange {
+    /// Describes the step from the newest revision of `plan` to the result of `change`, which may be that revision.
+    /// - Parameter draft: nil for a rollback.
+    init(
+        _ change: HeadOfficePlan.Change, of plan: HeadOfficePlan, draft: RolloutDraft?, author: String?,
+        _ prefetcher: Prefetcher
+    ) throws {
+        let next = try change.list ?? plan.existing()
+        let history = plan.history
+        let newest = history?.revisions.last?.qualified(prefetcher)
+        let same = change.list == nil ? newest : nil
+        var details = same ?? RolloutHistory.Revision(next, author: author).qualified(prefetcher)
+        details.canarySeconds = draft?.canarySeconds(of: next)
+        var notes = change.notes
+        for image in details.images where draft != nil && newest?.images.contains(image) != true {
+            guard let old = history?.abandonedRevision(with: image) else { continue }
+            notes.append(
+                "\(image.text) is the build of revision \(old.revision), which was \(old.outcome.label)")
+        }
+        self.init(
+            name: next.name, revision: next.revision, changed: same == nil, notes: notes, details: details,
+            diff: RolloutDiff(from: newest, to: details))
+    }
+}
+
+extension RolloutHistory.Revision {
+    /// Names hosted images as clients pull them. Clients would look for the short name on Docker Hub.
+    func qualified(_ prefetcher: Prefetcher) -> Self {
+        guard let host = prefetcher.directory.hosts.first else { return self }
+        var copy = self
+        for (index, image) in images.enumerated()
+        where !ImageReference.isHost(String(image.repository.prefix { $0 != "/" })) {
+            let name = "\(host)/\(image.repository)"
+            if (try? prefetcher.directory.removingHost(from: name)) != nil {
+                copy.images[index].repository = name
+            }
+        }
+        return copy
+    }
+}

@@ -1,0 +1,234 @@
+import FleetModel
+import FleetPlan
+import FleetSite
+import Gossip
+import Logging
+import Prefetch
+import Support
+
+/// Performs the changes that `HeadOfficePlan` decides for this node's own rollouts: it holds the content, saves the
+/// record and signs the list.
+actor RolloutPublisher {
+    /// The reason why the last scheduled resolution of each rollout failed.
+    var refreshFailures: [String: String] = [:]
+    var refreshed: [String: ContinuousClock.Instant] = [:]
+    /// Access checks read the records on the event loop.
+    nonisolated let savedRecords = Watched<[String: PublishedRollout]>([:])
+    nonisolated let trials = Watched(CanaryTrials())
+    let table: Watched<FleetTable>
+    let logger: Logger
+    let lock = AsyncMutex()
+    let started: (milliseconds: Int64, instant: ContinuousClock.Instant)
+    private let site: SiteService
+    private let file: StateFile
+    private var deltas = RolloutDeltas()
+
+    /// Blocks.
+    init(directory: String, site: SiteService, table: Watched<FleetTable>, logger: Logger) {
+        self.site = site
+        self.table = table
+        self.logger = logger
+        let clock = site.environment.value.clock
+        started = (clock.milliseconds, clock.now)
+        file = StateFile("\(directory)/drafts.json")
+        do {
+            let saved = try file.read([String: PublishedRollout].self) ?? [:]
+            savedRecords.update { $0 = saved }
+        } catch {
+            logger.critical("\(directory)/drafts.json is corrupt; create the rollouts again: \(error)")
+        }
+    }
+
+    nonisolated var environment: FleetEnvironment { site.environment.value }
+    nonisolated var records: [String: PublishedRollout] { savedRecords.value }
+    nonisolated var lists: [String: SignedRollout] { site.library.lists.value }
+    nonisolated var key: NodeKey { environment.node.key }
+
+    /// Returns the rollout if this node has signed it and it is not removed.
+    nonisolated func own(_ name: String) -> Rollout? {
+        lists[name].flatMap { $0.signer == key.id && !$0.rollout.removed ? $0.rollout : nil }
+    }
+
+    nonisolated func history(of name: String) -> RolloutHistory? {
+        lists[name].flatMap { $0.rollout.removed ? nil : RolloutHistory(of: $0.rollout, records[name]) }
+    }
+
+    nonisolated func plan(for name: String) -> HeadOfficePlan {
+        let list = lists[name]
+        let reported = table.value.acceptedRows(of: environment.inventory).compactMap {
+            $0.signed.report.rollouts[name]
+        }
+        return HeadOfficePlan(
+            name, last: list?.rollout, isOwn: list?.signer == key.id, record: records[name],
+            reported: reported,
+            now: environment.clock.seconds)
+    }
+
+    // MARK: commands
+
+    func create(_ name: String, _ draft: RolloutDraft, _ context: ChangeContext) async throws -> RolloutChange
+    {
+        try await lock.locked { @Sendable in try await self.publish(name, draft, context) }
+    }
+
+    /// Returns what `create` would do, without signing or holding anything.
+    func preview(_ name: String, _ draft: RolloutDraft, _ context: ChangeContext) async throws
+        -> RolloutChange
+    {
+        let (plan, change) = try await lock.locked { @Sendable in try await self.prepare(name, draft, context)
+        }
+        var result = try RolloutChange(
+            change, of: plan, draft: draft, author: context.author, environment.prefetcher)
+        let content = try (change.list ?? plan.existing()).content
+        do {
+            result.estimate = try await TransferEstimate(of: content, after: plan.released, environment)
+        } catch {
+            try Task.checkCancellation()
+            result.notes.append("the WAN traffic is unknown: \(error)")
+        }
+        return result
+    }
+
+    /// Call it with the lock.
+    func publish(_ name: String, _ draft: RolloutDraft, _ context: ChangeContext) async throws
+        -> RolloutChange
+    {
+        let (plan, change) = try await prepare(name, draft, context)
+        let prefetcher = environment.prefetcher
+        let content = try (change.list ?? plan.existing()).content
+        await prefetcher.fetchAttachments(of: content.imageReferences, scope: .rootAttachments)
+        refreshed[name] = environment.clock.now
+        refreshFailures[name] = nil
+        try await commit(change, to: name)
+        if let next = change.list, let base = plan.released {
+            deltas.start(next, after: base, environment, logger: logger)
+        }
+        return try RolloutChange(change, of: plan, draft: draft, author: context.author, prefetcher)
+    }
+
+    private func prepare(_ name: String, _ draft: RolloutDraft, _ context: ChangeContext) async throws
+        -> (HeadOfficePlan, HeadOfficePlan.Change)
+    {
+        try plan(for: name).require(revision: context.expectedRevision)
+        if let last = lists[name], last.signer != key.id, !last.rollout.removed {
+            throw CommandFailure(
+                .usage, "\(name) is a rollout of \(last.signer); change it there, or use another name")
+        }
+        // An author who may not send settings is refused before they are parsed.
+        var unresolved = Rollout.Content()
+        unresolved.settings = draft.settings
+        try await context.authorize(unresolved)
+        let empty = Rollout(name, after: nil, Rollout.Content(), draft.delivery, now: 1)
+        if let defect = empty.defect ?? draft.settings.flatMap(FleetEnvironment.defect) {
+            throw CommandFailure(.usage, defect)
+        }
+        guard !draft.delivery.targets.isEmpty, (1...1 << 30).contains(draft.refreshSeconds ?? 1) else {
+            throw CommandFailure(.usage, "a rollout needs a target, and a refresh interval must be positive")
+        }
+        var notes: [String] = []
+        let content = try await draft.resolve(with: environment.prefetcher, notes: &notes)
+        try await context.authorize(content)
+        // Sites may have reported a lost list in the meantime.
+        let plan = plan(for: name)
+        var change = try plan.create(draft, resolvedTo: content, author: context.author)
+        change.notes = notes + change.notes
+        return (plan, change)
+    }
+
+    func rollBack(_ name: String, to revision: Int?, _ context: ChangeContext) async throws -> RolloutChange {
+        try await lock.locked { @Sendable [self] in
+            let plan = plan(for: name)
+            _ = try plan.existing()
+            try plan.require(revision: context.expectedRevision)
+            let change = try plan.rollBack(to: revision, author: context.author)
+            if let list = change.list {
+                try await context.authorize(list.content)
+                try await commit(change, to: name)
+            }
+            return try RolloutChange(
+                change, of: plan, draft: nil, author: context.author, environment.prefetcher)
+        }
+    }
+
+    /// - Parameter id: the revision to promote, if it must be a certain one.
+    func promote(_ name: String, id: UInt64? = nil, _ context: ChangeContext) async throws -> RolloutChange {
+        try await lock.locked { @Sendable [self] in
+            let plan = plan(for: name)
+            let current = try plan.existing()
+            try plan.require(revision: context.expectedRevision)
+            guard let change = try plan.promote(id: id, author: context.author) else {
+                return RolloutChange(name: name, revision: current.revision, changed: false)
+            }
+            try await context.authorize(current.content)
+            try await commit(change, to: name)
+            return RolloutChange(name: name, revision: current.revision)
+        }
+    }
+
+    func remove(_ name: String) async throws -> RolloutChange {
+        try await lock.locked { @Sendable [self] in
+            let change = try plan(for: name).remove()
+            try await commit(change, to: name)
+            return RolloutChange(name: name, revision: change.list?.revision ?? 1)
+        }
+    }
+
+    // MARK: saving
+
+    /// Call it with the lock.
+    /// - Parameter isMerge: whether the list may replace one with the same serial.
+    func commit(_ change: HeadOfficePlan.Change, to name: String, isMerge: Bool = false) async throws {
+        let signed = try change.list.map { try SignedRollout($0, key: key) }
+        let (before, last) = (records[name], lists[name]?.rollout)
+        if change.isRecordFirst { try await save(change.record, for: name) }
+        do { if let signed { try await site.library.add(signed, replacesSameSerial: isMerge) } } catch {
+            if change.isRecordFirst { try await save(before, for: name) }
+            throw error
+        }
+        if !change.isRecordFirst { try await save(change.record, for: name) }
+        if !isMerge, let list = change.list, !list.removed, list.id != last?.id {
+            logger.notice("signed revision \(list.revision) of rollout \(name)")
+        }
+    }
+
+    private func save(_ record: PublishedRollout?, for name: String) async throws {
+        let prefetcher = environment.prefetcher
+        let contents = record?.history.map(\.content) ?? []
+        try await environment.node.pins.set(
+            Set(contents.flatMap { try $0.pins(prefetcher) }),
+            tags: prefetcher.tagNames(of: contents.flatMap(\.imageReferences)), for: .publishedRollout(name))
+        var next = records
+        next[name] = record
+        try await file.save(json: next)
+        savedRecords.update { [next] in $0 = next }
+        if record == nil { refreshFailures[name] = nil }
+        if record == nil || record?.history.last?.restores != nil { deltas.cancel(name) }
+    }
+
+    /// Holds the content of all rollouts again, because the store may have been replaced.
+    /// Retries until that succeeds, because a reload may add a missing registry.
+    func restoreHolds() async {
+        var (pending, isRetry) = (Set(records.keys), false)
+        await PeriodicTask.run(clock: environment.clock.monotonic) {
+            for name in pending {
+                do {
+                    try await lock.locked { @Sendable in try await self.save(self.records[name], for: name) }
+                    pending.remove(name)
+                    if isRetry { logger.notice("pinned the content of rollout \(name)") }
+                } catch {
+                    if Task.isCancelled || isRetry { continue }
+                    let reason = "\(error)".replacing(
+                        "add a [[registry.upstream]] with that name",
+                        with:
+                            "restore its [[registry.hosted]] or [[registry.upstream]] table (edgenode setup writes conf.d/setup.toml), and restart the node"
+                    )
+                    logger.critical("failed to pin the content of rollout \(name), retrying: \(reason)")
+                }
+            }
+            isRetry = true
+            return pending.isEmpty ? nil : .seconds(3)
+        }
+    }
+
+    func cancelDeltas() { deltas.cancelAll() }
+}

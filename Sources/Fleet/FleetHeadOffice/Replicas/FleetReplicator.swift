@@ -1,0 +1,242 @@
+import FleetModel
+import FleetSite
+import Gossip
+import HTTPFront
+import Logging
+import PeerExchange
+import Support
+import Upstream
+
+/// Replicates the inventory and the rollouts among the nodes of a head office (docs/reference/head-office-replicas.md).
+/// Each node polls the summaries of the others and pulls the parts that are newer than its own.
+actor FleetReplicator {
+    static let path = "/api/v1/fleet/replica"
+    private static let byteLimit = 256 << 20
+    private static let changeTimeout = Duration.seconds(120)
+
+    private let publisher: RolloutPublisher
+    private let office: Watched<HeadOffice>
+    private let logger: Logger
+    /// The last URL that each peer has announced, by key.
+    private nonisolated let urls: Watched<[String: String]>
+    private let urlFile: StateFile
+    private let changing = AsyncMutex()
+    private let pulling = AsyncMutex()
+    private var isChanging = false
+    /// The peers whose last pull succeeded.
+    private var synchronized: Set<NodeID> = []
+    private var failures: [NodeID: String] = [:]
+    private var failoverObstacles: [NodeID: String] = [:]
+    private var mergedInventories: [NodeID: String] = [:]
+    /// A peer that has an inventory. A node without one learns from its request that it belongs to a head office.
+    private var lastCaller: NodeID?
+    /// The last response to each peer that takes several requests to read.
+    private var largeResponses: [NodeID: [UInt8]] = [:]
+
+    /// Blocks.
+    init(directory: String, publisher: RolloutPublisher, office: Watched<HeadOffice>, logger: Logger) {
+        self.publisher = publisher
+        self.office = office
+        self.logger = logger
+        urlFile = StateFile("\(directory)/replicas.json")
+        // The peers announce their URLs again if the file is corrupt.
+        urls = Watched((try? urlFile.read([String: String].self)) ?? [:])
+    }
+
+    private nonisolated var environment: FleetEnvironment { publisher.environment }
+    private var node: NodeID { environment.node.key.id }
+    private var table: Watched<FleetTable> { publisher.table }
+    private var clock: any MonotonicClock { environment.clock.monotonic }
+
+    /// The URLs of the head office's other nodes, to which enrolled sites can fail over.
+    nonisolated var peerURLs: [String] {
+        urls.value.isEmpty ? [] : environment.headOfficePeers.compactMap { urls.value["\($0.node)"] }
+    }
+
+    /// Only one of the connected nodes runs scheduled refreshes, because their caches may resolve a tag differently.
+    var runsRefreshes: Bool { synchronized.allSatisfy { node.bytes.lexicographicallyPrecedes($0.bytes) } }
+
+    var problems: [String] {
+        let (peers, reachable) = (environment.headOfficePeers, reachablePeers)
+        return peers.compactMap { peer in
+            let name = peer.name ?? "\(peer.node)"
+            let reason =
+                reachable.contains(peer.node)
+                ? failures[peer.node]
+                : "it is unreachable; start it, or revoke it with edgenode cluster revoke"
+            return reason.map { "sites and rollouts are not replicated with \(name): \($0)" }
+                ?? failoverObstacles[peer.node].map { "sites cannot fail over to \(name): \($0)" }
+        }
+    }
+
+    private var reachablePeers: [NodeID] {
+        if office.value.inventory.isEmpty { return lastCaller.map { [$0] } ?? [] }
+        return environment.headOfficePeers.filter(\.isUp).map(\.node)
+    }
+
+    func run() async {
+        await PeriodicTask.run(every: .seconds(1), clock: clock) { _ = await pullFromAll() }
+    }
+
+    // MARK: changes
+
+    /// Runs a change of a rollout, and adds a note for each peer that has not stored it.
+    func change(_ body: @Sendable () async throws -> RolloutChange) async throws -> RolloutChange {
+        var change = try await exclusively(body)
+        for peer in environment.headOfficePeers {
+            if reachablePeers.contains(peer.node), (try? await get("part=changed", from: peer.node)) != nil {
+                continue
+            }
+            change.notes.append(
+                "not replicated to the head office node \(peer.name ?? "\(peer.node)") yet; see edgenode status"
+            )
+        }
+        return change
+    }
+
+    /// Runs `body` on the newest state of all reachable nodes, while none of them runs another.
+    func exclusively<Result: Sendable>(_ body: @Sendable () async throws -> Result) async throws -> Result {
+        try await changing.locked { @Sendable in try await self.whenPeersAreIdle(body) }
+    }
+
+    /// A node sets its flag before it reads those of its peers, so of two nodes at least one sees the other's and retries.
+    private func whenPeersAreIdle<Result: Sendable>(_ body: @Sendable () async throws -> Result) async throws
+        -> Result
+    {
+        defer { isChanging = false }
+        let deadline = clock.now + Self.changeTimeout
+        while clock.now < deadline {
+            isChanging = true
+            if await pullFromAll() { return try await body() }
+            isChanging = false
+            try await clock.sleep(until: clock.now + .milliseconds(Int.random(in: 20...400)), tolerance: nil)
+        }
+        throw CommandFailure(
+            .unavailable, "another head office node is still changing a rollout; try again later")
+    }
+
+    // MARK: pulling
+
+    /// - Returns: false if a peer is changing a rollout.
+    private func pullFromAll() async -> Bool {
+        let peers = reachablePeers
+        synchronized.formIntersection(peers)
+        var isIdle = true
+        for peer in peers {
+            do {
+                let summary = try await summary(of: peer)
+                if summary.changing { isIdle = false }
+                try await pulling.locked { @Sendable in try await self.pull(summary, from: peer) }
+                failures[peer] = nil
+            } catch {
+                if Task.isCancelled { return false }
+                let isUnsupported = (error as? Uplink.Refusal).map { $0.kind != .unavailable } ?? false
+                let reason =
+                    isUnsupported
+                    ? "it runs an earlier release, or lacks the roles rollout and private" : "\(error)"
+                if failures.updateValue(reason, forKey: peer) == nil {
+                    logger.warning("failed to replicate sites and rollouts from \(peer): \(reason)")
+                }
+                synchronized.remove(peer)
+                lastCaller = nil
+            }
+        }
+        return isIdle
+    }
+
+    private func summary(of peer: NodeID) async throws -> ReplicaSummary {
+        try JSONCoding.decode(ReplicaSummary.self, from: try await get("part=summary", from: peer))
+    }
+
+    private func pull(_ summary: ReplicaSummary, from peer: NodeID) async throws {
+        let inventory = office.value.inventory
+        if summary.inventory != mergedInventories[peer],
+            summary.inventory != Base64URL.encode(inventory.digest)
+        {
+            try await inventory.merge(try await get("part=inventory", from: peer))
+            mergedInventories[peer] = summary.inventory
+        }
+        failoverObstacles[peer] = summary.failover.obstacle(for: try await office.value.failoverOffer())
+        let url = failoverObstacles[peer] == nil ? summary.failover.url : nil
+        if urls.value["\(peer)"] != url {
+            urls.update { $0["\(peer)"] = url }
+            try await urlFile.save(json: urls.value)
+        }
+        // Without the reports of all canaries, this node could promote a candidate too early.
+        if !synchronized.contains(peer) { try await pullReports(from: peer) }
+        let own = await publisher.versions
+        var failure: (any Error)?
+        for (name, version) in summary.rollouts where own[name].map({ $0 < version }) ?? true {
+            do {
+                let bytes = try await get("part=rollout&name=\(name)", from: peer)
+                try await publisher.merge(try JSONCoding.decode(RolloutReplica.self, from: bytes))
+            } catch let error where !(error is PeerFailure) {
+                failure = CommandFailure(.incomplete, "rollout \(name): \(error)")
+            }
+        }
+        if let failure { throw failure }
+        if let row = table.value.rows[peer] {
+            // The peer was a site until now.
+            try await office.value.protect([], except: [], for: row.signed)
+            table.update { $0.remove(peer) }
+        }
+        synchronized.insert(peer)
+    }
+
+    /// Only new reports are forwarded, so those of sites that are offline now would be missing.
+    private func pullReports(from peer: NodeID) async throws {
+        var reports = try FleetTable(parsing: try await get("part=reports", from: peer))
+        reports.remove(node)
+        let sites = environment.inventory
+        table.update { [reports] in $0.merge(reports, of: sites) }
+    }
+
+    private func get(_ query: String, from peer: NodeID) async throws -> [UInt8] {
+        // Without the nonce, the tunnel could answer with the response to an earlier, identical request.
+        let bytes = try await Uplink.member(peer).get(
+            "\(query)&nonce=\(UInt64.random(in: 0...UInt64.max))", at: Self.path, limit: Self.byteLimit,
+            environment)
+        let body = Array(bytes.dropFirst(32))
+        guard bytes.starts(with: SHA256.hash(body)) else {
+            throw WireError.malformed("the response is incomplete")
+        }
+        return body
+    }
+
+    // MARK: serving
+
+    /// Returns a part of this node's state, after its SHA-256.
+    /// - Parameter continues: whether the peer has already read the start of the response.
+    func response(to query: String, from peer: NodeID, continues: Bool) async throws -> [UInt8] {
+        if continues { return largeResponses[peer] ?? [] }
+        lastCaller = peer
+        let body = try await part(QueryFields(query), for: peer)
+        let bytes = SHA256.hash(body) + body
+        if bytes.count > PeerExchange.pieceLength { largeResponses[peer] = bytes }
+        return bytes
+    }
+
+    private func part(_ fields: QueryFields, for peer: NodeID) async throws -> [UInt8] {
+        let current = office.value
+        if let failure = current.inventory.failure { throw CommandFailure(.unavailable, failure) }
+        switch fields.values("part").first {
+        case "summary":
+            // The flag is read first, so that the versions include every change that has ended.
+            let flag = isChanging
+            return try JSONCoding.encode(
+                ReplicaSummary(
+                    inventory: Base64URL.encode(current.inventory.digest),
+                    rollouts: await publisher.versions,
+                    changing: flag, failover: try await current.failoverOffer()))
+        case "inventory": return current.inventory.exported
+        case "reports": return table.value.encoded
+        case "rollout":
+            return try JSONCoding.encode(try await publisher.replica(of: fields.values("name").first ?? ""))
+        case "changed":
+            let summary = try await summary(of: peer)
+            try await pulling.locked { @Sendable in try await self.pull(summary, from: peer) }
+            return []
+        default: throw CommandFailure(.usage, "unknown part")
+        }
+    }
+}

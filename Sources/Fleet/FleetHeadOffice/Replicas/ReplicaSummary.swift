@@ -1,0 +1,9 @@
+/// What a head office node tells the others about its state (docs/internals/wire-formats.md).
+struct ReplicaSummary: Codable, Sendable {
+    /// The digest of the inventory, in base64url.
+    var inventory: String
+    var rollouts: [String: RolloutVersion]
+    /// Whether the node is changing a rollout, or is about to.
+    var changing: Bool
+    var failover: FailoverOffer
+}

@@ -1,0 +1,187 @@
+import FleetModel
+import FleetPlan
+import FleetSite
+import Gossip
+import Logging
+import Prefetch
+import Support
+
+/// A node's part in the fleet (docs/reference/fleet.md): the head office's work, and the site's. Any node can be a site,
+/// a head office, or both in a chain of parents.
+package final class FleetService: Sendable {
+    package let site: SiteService
+    let office: Watched<HeadOffice>
+    let table: Watched<FleetTable>
+    let candidateList = Watched(CandidateList())
+    /// The addresses from which nodes without a login have recently sent accepted reports.
+    let reportingAddresses = Watched(ExpiringCache<String, Bool>(limit: FleetTable.nodeLimit))
+    let revocations = Watched(RevocationList?.none)
+    let publisher: RolloutPublisher
+    let replicator: FleetReplicator
+    let logger: Logger
+    private let tableFile: StateFile
+
+    /// Blocks.
+    package init(
+        directory: String, records: SiteRecords, _ environment: FleetEnvironment, _ initial: HeadOffice,
+        logger: Logger
+    ) {
+        self.logger = logger
+        office = Watched(initial)
+        tableFile = StateFile("\(directory)/reports")
+        do { table = Watched(try tableFile.read().map { try FleetTable(parsing: $0) } ?? FleetTable()) } catch
+        {
+            logger.error(
+                "failed to read \(directory)/reports; sites are listed again when they report: \(error)")
+            table = Watched(FleetTable())
+        }
+        site = SiteService(directory: directory, records: records, table: table, environment, logger: logger)
+        publisher = RolloutPublisher(directory: directory, site: site, table: table, logger: logger)
+        replicator = FleetReplicator(
+            directory: directory, publisher: publisher, office: office, logger: logger)
+        connect()
+    }
+
+    var environment: FleetEnvironment { site.environment.value }
+    var library: RolloutLibrary { site.library }
+    var node: NodeID { environment.node.key.id }
+    var clock: FleetClock { environment.clock }
+
+    package func configure(_ environment: FleetEnvironment, _ next: HeadOffice) {
+        office.update { $0 = next }
+        site.configure(environment)
+        connect()
+    }
+
+    private func connect() {
+        RolloutGrants.connect(library, publisher.savedRecords, to: site.environment)
+        office.value.enrollment.connect { [replicator] in replicator.peerURLs }
+    }
+
+    /// Runs until the task is cancelled.
+    /// - Parameter apply: applies the settings of the active rollouts.
+    package func run(
+        health: @escaping @Sendable () async -> NodeReport.Health,
+        apply: @escaping @Sendable ([String]) async throws -> Void
+    ) async {
+        await withDiscardingTaskGroup { group in
+            group.addTask { await self.site.run(health: health, apply: apply) }
+            group.addTask { await self.publisher.restoreHolds() }
+            group.addTask { await self.everySecond { await self.publisher.promoteCanaries { self.status } } }
+            group.addTask {
+                await self.everySecond {
+                    guard await self.publisher.hasDueRefresh, await self.replicator.runsRefreshes else {
+                        return
+                    }
+                    // If a peer stays busy, the refresh is still due at the next tick.
+                    try? await self.replicator.exclusively { await self.publisher.refresh() }
+                }
+            }
+            group.addTask { await self.dropRevokedNodes() }
+            group.addTask { await self.replicator.run() }
+            group.addTask { await self.keepTableSaved() }
+        }
+        await publisher.cancelDeltas()
+    }
+
+    private func everySecond(_ body: () async -> Void) async {
+        await PeriodicTask.run(every: .seconds(1), starting: .afterInterval, clock: clock.monotonic, body)
+    }
+
+    /// Saves new nodes soon, so that a crash does not hide a site that then stays offline.
+    private func keepTableSaved() async {
+        var saved = (count: table.value.reportCount, time: clock.now)
+        await PeriodicTask.run(every: .seconds(2), starting: .afterInterval, clock: clock.monotonic) {
+            let count = table.value.reportCount
+            guard count != saved.count || count > 0 && clock.now - saved.time >= .seconds(60) else { return }
+            await saveTable()
+            saved = (count, clock.now)
+        }
+        if !table.value.rows.isEmpty { await saveTable() }
+    }
+
+    func saveTable() async {
+        do { try await tableFile.save(table.value.encoded) } catch {
+            logger.error("failed to save the reports of sites: \(error)")
+        }
+    }
+
+    // MARK: status
+
+    /// The sites that report to this node, and the sites of the inventory and cluster members that should.
+    package var status: FleetStatus {
+        let (lists, peers) = (library.lists.value.values, environment.headOfficePeers.map(\.node))
+        var table = table.value
+        for peer in peers { table.remove(peer) }
+        let isOffice =
+            environment.isClusterParent || environment.node.cluster?.gossip.roles.contains(.rollout) == true
+        let hasOwn = lists.contains { $0.signer == node && !$0.rollout.removed }
+        let revoked = Set(revocations.value?.keys ?? [])
+        let members = (isOffice || hasOwn ? environment.members : [])
+            .filter { !revoked.contains($0.node) && !peers.contains($0.node) }.map { member in
+                let name = member.name ?? String("\(member.node)".dropFirst(NodeID.prefix.count).prefix(12))
+                return FleetTable.Member(
+                    member.node, name: name, site: FleetEnvironment.defaultSite(zone: member.zone, node: name)
+                )
+            }
+        let inventory = environment.inventory
+        // A site that no node reports to knows only its own progress.
+        let rollouts = lists.filter { $0.signer == node || !table.rows.isEmpty || !inventory.sites.isEmpty }
+            .map(\.rollout)
+        var status = table.status(
+            of: rollouts, expecting: members, inventory: inventory, now: clock.milliseconds)
+        if inventory.exists {
+            let now = clock.milliseconds
+            status.candidates = currentCandidates.map { $0.status(now: now) }.sorted {
+                ($0.site, $0.key) < ($1.site, $1.key)
+            }
+        }
+        for (index, summary) in status.rollouts.enumerated() where !summary.promoted {
+            status.rollouts[index].canarySecondsLeft = publisher.canarySecondsLeft(summary.name)
+        }
+        return status
+    }
+
+    /// Leaves out the nodes that have been adopted, refused or made head office nodes since their last report.
+    private var currentCandidates: [CandidateList.Entry] {
+        let (current, rows) = (environment, table.value.rows)
+        let (policy, peers) = (current.reportPolicy, current.headOfficePeers.map(\.node))
+        return candidateList.value.entries(now: clock.milliseconds).filter { entry in
+            let node = entry.signed.node
+            let verdict = policy.verdict(
+                on: "\(node)", claiming: entry.signed.report.site.name, isInTable: rows[node] != nil,
+                hasLogin: false)
+            guard case .candidate = verdict else { return false }
+            return !peers.contains(node)
+        }
+    }
+
+    /// Returns the latest report of each candidate that claims a site.
+    package func candidates(ofSite name: String) -> [SignedReport] {
+        currentCandidates.map(\.signed).filter { $0.report.site.name == name }
+    }
+
+    /// The revisions of a rollout. They name content and logins, so the caller must check who may see them.
+    package func history(of name: String) -> RolloutHistory? {
+        guard var history = publisher.history(of: name) else { return nil }
+        let prefetcher = environment.prefetcher
+        history.revisions = history.revisions.map { $0.qualified(prefetcher) }
+        return history
+    }
+
+    /// Returns the latest report of each node in the table that claims one of these sites.
+    package func reports(ofSites isIncluded: (String) -> Bool) -> [SignedReport] {
+        let peers = environment.headOfficePeers.map(\.node)
+        return table.value.rows.values.filter {
+            isIncluded($0.signed.report.site.name) && !peers.contains($0.signed.node)
+        }.map(\.signed)
+    }
+
+    /// The problems of this node's part in the fleet, apart from failed rollouts.
+    package var problems: [String] {
+        get async {
+            let refreshes = await publisher.refreshFailures.map { "failed to refresh rollout \($0): \($1)" }
+            return (await site.problems + replicator.problems + refreshes).sorted()
+        }
+    }
+}

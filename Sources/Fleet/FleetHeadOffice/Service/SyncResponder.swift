@@ -1,0 +1,187 @@
+import Access
+import DeltaTransfer
+import FleetModel
+import FleetSite
+import Gossip
+import HTTPFront
+import Logging
+import NodeConfig
+import OCI
+import Support
+import Upstream
+
+/// Serves `/api/v1/fleet/sync`, where sites hand in reports, and fetch or return signed lists.
+package struct SyncResponder: Responder {
+    package static let path = Uplink.path
+
+    /// How long a node without a login may fetch lists after its report.
+    private static let listPeriod = Duration.seconds(600)
+
+    private let fleet: FleetService
+    private let isForMembers: Bool
+
+    /// - Parameter isForMembers: whether the cluster has authenticated the callers.
+    package init(_ fleet: FleetService, isForMembers: Bool) {
+        self.fleet = fleet
+        self.isForMembers = isForMembers
+    }
+
+    package func takesUpload(_ method: HTTPMethod, _ target: String) -> Bool { method == .post }
+
+    package func respond(to request: Request) -> Answer {
+        guard request.method == .get || request.method == .post else {
+            return .now(
+                .text(.methodNotAllowed, "only GET and POST are allowed", headers: ["Allow": "GET, POST"]))
+        }
+        return .later {
+            let (fields, environment) = (QueryFields(request.query), fleet.environment)
+            do {
+                if !isForMembers {
+                    _ = try await environment.access.scope(of: request).get()
+                    if environment.settings.requiresLogin, environment.access.site(of: request) == nil {
+                        try await environment.access.admit(request, to: .node).verdict().get()
+                            .demand(.viewer, "to report to this node", request)
+                    }
+                }
+                if request.method == .post { return try await fleet.recoverList(from: request) }
+                if let name = fields.values("rollout").first {
+                    guard await mayReadLists(request) else {
+                        return .text(.forbidden, "only the nodes whose reports count may fetch rollouts")
+                    }
+                    return try await list(name, request, environment.access)
+                }
+                return try await recordReport(
+                    Base64URL.decode(fields.values("report").first ?? "") ?? [], request)
+            } catch let denial as AccessDenial {
+                return .text(denial.status, denial.reason, headers: denial.headers)
+            } catch {
+                return .text(Status(422), "invalid report: \(error)")
+            }
+        }
+    }
+
+    /// Whether the caller is a cluster member, or a user or token of this node.
+    private func hasLogin(_ request: Request) async -> Bool {
+        if isForMembers { return true }
+        guard request.bringsCredentials else { return false }
+        let admission = try? await fleet.environment.access.admit(request, to: .node).verdict().get()
+        return admission?.role != nil
+    }
+
+    /// The request for a list does not name its node, so a node without a login is recognized by its address.
+    private func mayReadLists(_ request: Request) async -> Bool {
+        let environment = fleet.environment
+        if !environment.reportPolicy.isClosed || environment.access.site(of: request) != nil { return true }
+        if await hasLogin(request) { return true }
+        return fleet.reportingAddresses.value.value(for: request.client ?? "", now: fleet.clock.now) != nil
+    }
+
+    private func recordReport(_ bytes: [UInt8], _ request: Request) async throws -> Response {
+        let signed = try SignedReport(parsing: bytes)
+        let (environment, key) = (fleet.environment, "\(signed.node)")
+        // Another head office node is no site. It connects only to forward the reports of sites.
+        if environment.isHeadOfficePeer(signed.node) {
+            return Self.binary(SyncReply(to: signed.report, sequence: 0, rollouts: []).encoded)
+        }
+        let isLoggedIn = await hasLogin(request)
+        switch environment.reportPolicy.verdict(
+            on: key, claiming: signed.report.site.name, isInTable: fleet.table.value.rows[signed.node] != nil,
+            hasLogin: isLoggedIn)
+        {
+        case .accepted: break
+        case .candidate(let reason):
+            let source = isForMembers ? nil : request.client
+            fleet.candidateList.update { $0.record(signed, from: source, now: fleet.clock.milliseconds) }
+            return refuse(signed.report, reason)
+        case .refused(let reason): return refuse(signed.report, reason)
+        }
+        let record = environment.inventory.site(ofNode: key)
+        let (outcome, row) = fleet.table.update {
+            (
+                $0.record(signed, isEnrolled: record != nil, now: fleet.clock.milliseconds),
+                $0.rows[signed.node]
+            )
+        }
+        guard outcome != .full else {
+            return .text(
+                .forbidden,
+                "this node lists \(FleetTable.nodeLimit) nodes; remove retired ones with edgenode fleet forget"
+            )
+        }
+        // A site's guests share its address, so a node that has a login does not vouch for the address.
+        if !isLoggedIn, environment.access.site(of: request) == nil {
+            fleet.reportingAddresses.update {
+                $0.set(true, for: request.client ?? "", until: fleet.clock.now + Self.listPeriod)
+            }
+        }
+        if outcome == .recorded { await protectImages(of: signed, request) }
+        environment.node.deltas.expectRequests()
+        var report = signed.report
+        report.site = record?.identity ?? report.site
+        var reply = SyncReply(
+            to: report, sequence: row?.signed.report.sequence ?? 0, rollouts: fleet.library.rollouts)
+        if record != nil {
+            reply.wanted = fleet.lostLists(in: report)
+            // Clones would change the address back and forth.
+            let isCurrent = outcome == .recorded && row?.isCloned == false
+            reply.profileHash = await fleet.office.value.enrollment.checkIn(
+                signed.node, address: isCurrent ? report.origin?.address : nil)
+        }
+        reply.time = environment.clock.undisputedTime
+        return Self.binary(reply.encoded)
+    }
+
+    /// A regional parent of release 0.3 stops forwarding at the first error, so a fleet with one gets an empty reply.
+    private func refuse(_ report: NodeReport, _ reason: String) -> Response {
+        fleet.table.value.hasOldRelay
+            ? Self.binary(SyncReply(to: report, sequence: 0, rollouts: []).encoded)
+            : .text(.forbidden, reason)
+    }
+
+    /// A caller protects only images that it may pull.
+    private func protectImages(of signed: SignedReport, _ request: Request) async {
+        guard let names = signed.report.namesInUse else { return }
+        let environment = fleet.environment
+        var (allowed, denied) = ([String](), Set<String>())
+        let hosted = names.patterns.isEmpty ? [] : fleet.office.value.hostedRepositories
+        for (repository, patterns) in names.patterns(in: hosted) {
+            let admission = try? await environment.access.admit(request, to: .repository(repository))
+                .verdict().get()
+            if admission?.includesSomePrivate == true {
+                allowed += patterns
+            } else {
+                denied.insert("\(repository)")
+            }
+        }
+        do { try await fleet.office.value.protect(allowed, except: denied, for: signed) } catch {
+            fleet.logger.error("failed to protect the images that \(signed.report.name) uses: \(error)")
+        }
+    }
+
+    /// A list names its content, so the caller must be allowed to pull all of it.
+    private func list(_ name: String, _ request: Request, _ access: AccessRules) async throws -> Response {
+        guard let signed = fleet.site.list(named: name) else { return .text(.notFound, "no such rollout") }
+        let (content, prefetcher) = (signed.rollout.namedContent, fleet.environment.prefetcher)
+        let enrolled = access.site(of: request)
+        // A site must be able to learn that it is no longer a target.
+        if let site = enrolled.flatMap({ fleet.environment.inventory.sites[$0.site] }),
+            !signed.rollout.targets(site.identity)
+        {
+            return Self.binary(signed.bytes)
+        }
+        guard try await content.denied(to: request, by: access, prefetcher) == nil else {
+            let remedy =
+                isForMembers
+                ? "grant it the cluster role private"
+                : "grant it to "
+                    + (enrolled.map { "site:\($0.site) at the head office" }
+                        ?? "the site's upstream.parent_user")
+            return .text(.forbidden, "this site may not pull all of the rollout's content; \(remedy)")
+        }
+        return Self.binary(signed.bytes)
+    }
+
+    private static func binary(_ bytes: [UInt8]) -> Response {
+        Response(status: .ok, headers: ["Cache-Control": "no-store"], body: .array(bytes))
+    }
+}

@@ -1,0 +1,70 @@
+import FleetModel
+
+/// Merges the revisions that another head office node has created, or that this node has lost and a site has returned.
+/// A change has a note if two revisions had the same number.
+extension HeadOfficePlan {
+    /// Adopts a peer's state, which must be newer than this node's.
+    package func merge(_ rollout: Rollout, _ other: PublishedRollout?) -> Change {
+        var change = Change(list: rollout, record: other, isRecordFirst: other != nil)
+        guard let current, let other else { return change }
+        if let next = rollout.renumbered(after: current) {
+            change = publish(next, draft: other.draft, author: other.log?.last?.author)
+            change.notes = [conflict(of: current, with: next)]
+        } else if other.log?.contains(where: { $0.revision == current.revision && $0.id != current.id })
+            == true
+        {
+            change.notes = [conflict(of: current, with: rollout)]
+        }
+        return change
+    }
+
+    /// Makes a list that this head office has signed and lost the current one again. Returns nil if it is not newer.
+    package func recover(_ lost: Rollout) -> Change? {
+        guard lost.serial > last?.serial ?? 0 else { return nil }
+        if lost.removed { return merge(lost, nil) }
+        // Sites do not know the draft, so the revision is neither refreshed nor promoted automatically.
+        var draft = RolloutDraft()
+        draft.delivery = lost.delivery
+        draft.canarySeconds = RolloutDraft.manualPromotion
+        if let current, lost.renumbered(after: current) != nil {
+            return merge(lost, PublishedRollout(draft: draft))
+        }
+        var next = record ?? PublishedRollout(draft: draft)
+        var log = history ?? RolloutHistory(name: name)
+        var newest = current
+        for revision in [lost.releasedRevision, lost].compactMap(\.self) where revision.id >= newest?.id ?? 0
+        {
+            if revision.id != newest?.id {
+                next.append(revision, after: newest)
+                next.draft = draft
+            }
+            log.record(revision)
+            newest = revision
+        }
+        next.log = log.revisions
+        next.edits = -1
+        return merge(lost, next)
+    }
+
+    private func conflict(of replaced: Rollout, with winner: Rollout) -> String {
+        "rollout \(name) has two revisions \(replaced.revision), from head office nodes that were disconnected or restored; the later change is revision \(winner.revision): check edgenode rollout history \(name)"
+    }
+}
+
+extension Rollout {
+    /// Returns this revision with new numbers if sites could confuse it with `other`, an earlier one that its author did
+    /// not know. Otherwise returns nil.
+    fileprivate func renumbered(after other: Rollout) -> Rollout? {
+        let isSame =
+            (id, revision, content, delivery) == (other.id, other.revision, other.content, other.delivery)
+        guard !removed, !isSame, revision <= other.revision || id <= other.serial else { return nil }
+        var next = self
+        next.revision = max(revision, other.revision) + 1
+        next.serial = serial + 1
+        next.id = next.serial
+        if !promoted, let release = other.releasedRevision, release.id > releasedRevision?.id ?? 0 {
+            next.released = Release(release)
+        }
+        return next
+    }
+}

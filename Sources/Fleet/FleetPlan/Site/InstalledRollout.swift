@@ -1,0 +1,57 @@
+import FleetModel
+import Support
+
+/// The revisions of a rollout that a node has activated.
+package struct InstalledRollout: Codable, Sendable, Equatable {
+    package private(set) var active: Rollout
+    /// The last revision with other content, which stays held for a rollback.
+    var previous: Rollout?
+    /// The content that an operator has rolled back on this node.
+    package private(set) var rejected: Rollout.Content?
+    /// The settings of a revision that the active settings would keep from being fetched. They apply instead.
+    var earlySettings: String?
+
+    init(activating revision: Rollout, isNewest: Bool, after last: InstalledRollout?) {
+        active = revision
+        previous = last?.active.content == revision.content ? last?.previous : last?.active
+        rejected = isNewest && last?.rejected != revision.content ? nil : last?.rejected
+    }
+
+    /// The distributed settings that are in effect.
+    package var settings: String? { earlySettings ?? active.content.settings }
+
+    var contents: [Rollout.Content] { [active.content] + (previous.map { [$0.content] } ?? []) }
+
+    /// Rejects the content of `newest`, or accepts it again if `revision` has that content.
+    package mutating func rollBack(from newest: Rollout, to revision: Int?) throws(CommandFailure) {
+        let known: [Rollout] = [newest, active, previous].compactMap(\.self)
+        if known.contains(where: { $0.revision == revision && $0.content == newest.content }) {
+            guard rejected == newest.content else { return }
+            if let undone = previous, undone.content == newest.content {
+                previous = exchange(&active, with: undone)
+            }
+            rejected = nil
+            return
+        }
+        if active.content == newest.content {
+            guard let earlier = previous else {
+                throw CommandFailure(.usage, "this node has no earlier revision of \(newest.name)")
+            }
+            guard revision != nil || !newest.withdraws(earlier) else {
+                throw CommandFailure(
+                    .incomplete,
+                    "nothing was changed: the head office has withdrawn or rolled back revision \(earlier.revision), "
+                        + "this node's previous one; to activate it anyway, add --revision \(earlier.revision)"
+                )
+            }
+            previous = exchange(&active, with: earlier)
+        }
+        guard revision == nil || revision == active.revision else {
+            throw CommandFailure(
+                .usage,
+                "this node can only return to revision \(active.revision) or \(newest.revision); choose others at the head office"
+            )
+        }
+        rejected = newest.content
+    }
+}

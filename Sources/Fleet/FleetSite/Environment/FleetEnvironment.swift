@@ -1,0 +1,140 @@
+import Access
+import Bandwidth
+import DeltaTransfer
+import FleetModel
+import Gossip
+import NodeConfig
+import OCI
+import PeerExchange
+import Prefetch
+import Routing
+import Support
+import Upstream
+import Workloads
+
+/// The inventory of sites. It is empty unless this node is a head office.
+package protocol InventorySource: Sendable {
+    var directory: SiteDirectory { get }
+    var isEmpty: Bool { get }
+}
+
+/// The cluster as this node sees it.
+package protocol FleetCluster: Sendable {
+    var gossip: GossipService { get }
+    var network: PeerNetwork { get }
+    /// Where the site's other nodes reach this one.
+    var advertisedAddress: String? { get }
+
+    /// Returns the peers whose inventories list a part.
+    func holders(of part: Prefetcher.Part) async -> [NodeID]
+    func savedRevocations() async -> RevocationList?
+}
+
+/// The components that the fleet uses for the node's whole run.
+package protocol FleetNode: Sendable {
+    var key: NodeKey { get }
+    var clock: FleetClock { get }
+    var cluster: (any FleetCluster)? { get }
+    var inventory: any InventorySource { get }
+    var deltas: DeltaService { get }
+    var keeper: ImageKeeper { get }
+    var pins: ManagedPins { get }
+    var received: ReceivedBytes { get }
+
+    /// Receives the hash of this node's current profile from each reply that has one.
+    func profileOffered(_ hash: [UInt8])
+}
+
+/// What the fleet needs from one version of the node's configuration.
+package struct FleetEnvironment: Sendable {
+    package let node: any FleetNode
+    package let prefetcher: Prefetcher
+    package let access: AccessRules
+    package let settings: FleetSettings
+    /// Whether members may have this node as their parent.
+    package let isClusterParent: Bool
+    let name: String
+    let site: SiteIdentity
+    let policy: any PolicyControl
+    let transport: any UpstreamTransport
+    /// The parents that have a URL.
+    let parents: [Upstream]
+    /// Whether members that set `cluster.parent` are this node's parents.
+    let usesClusterParents: Bool
+    /// The hash of the profile that this configuration includes, if the node is enrolled.
+    let profileHash: [UInt8]?
+    /// The IANA time zone that the inventory assigns to this node's site.
+    let timeZone: String?
+    /// The registries that the parents may host; nil until they have said so.
+    let parentRegistries: Set<String>?
+    /// At an enrolled site: the keys of its nodes.
+    private let siteKeys: Set<String>?
+
+    package init(
+        _ configuration: NodeConfiguration, name: String, node: any FleetNode, prefetcher: Prefetcher,
+        access: AccessRules, policy: any PolicyControl, transport: any UpstreamTransport
+    ) {
+        self.name = name
+        self.node = node
+        self.prefetcher = prefetcher
+        self.access = access
+        self.policy = policy
+        self.transport = transport
+        settings = configuration.fleet
+        let defaultSite = Self.defaultSite(zone: node.cluster?.gossip.credentials.zone, node: name)
+        site = SiteIdentity(
+            name: settings.site.isEmpty ? defaultSite : settings.site, labels: settings.labels)
+        parents = configuration.mode.parents.compactMap(\.upstream)
+        usesClusterParents = node.cluster != nil && configuration.mode.parents.contains(.cluster)
+        isClusterParent = node.cluster != nil && configuration.cluster.isParent
+        let profile = configuration.siteProfile
+        profileHash = profile?.hash
+        timeZone = profile?.site.timeZone
+        siteKeys = configuration.mode.isEnrolled ? Set(profile?.site.nodes.map(\.key) ?? []) : nil
+        let names = configuration.inherited
+        // A registry that is listed only for its credentials is not hosted.
+        let hosts = names.registries.filter {
+            $0 != NameTable.Registry(host: $0.host) || $0.host.isShort
+                || names.defaultRegistry == .registry($0.host)
+        }.map(\.host)
+        parentRegistries = names.isComplete ? Set(hosts.filter { $0 != .dockerHub }.map(\.text)) : nil
+    }
+
+    /// Returns the site of a node that does not name one.
+    package static func defaultSite(zone: Zone?, node: String) -> String {
+        zone.flatMap { $0 == .standard ? nil : $0.text } ?? node
+    }
+
+    package var clock: FleetClock { node.clock }
+    package var inventory: SiteDirectory { node.inventory.directory }
+    package var members: [MemberView] { node.cluster?.gossip.members ?? [] }
+    package var reportPolicy: ReportPolicy { ReportPolicy(inventory: inventory, siteKeys: siteKeys) }
+    package var hasHeadOfficeRoles: Bool { node.cluster?.gossip.roles.contains(.headOffice) == true }
+
+    /// The other nodes of this head office, also unreachable ones. Without an inventory, signers are independent.
+    package var headOfficePeers: [MemberView] {
+        hasHeadOfficeRoles && !node.inventory.isEmpty ? members.filter { $0.roles.contains(.headOffice) } : []
+    }
+
+    package func isHeadOfficePeer(_ node: NodeID) -> Bool { headOfficePeers.contains { $0.node == node } }
+
+    /// Returns why distributed settings are invalid, or nil.
+    package static func defect(ofSettings text: String) -> String? {
+        do { _ = try DistributedSettings([text]) } catch { return "\(error)" }
+        return nil
+    }
+
+    func trusts(_ signer: NodeID) -> Bool {
+        settings.trustedKeys.contains(signer)
+            || members.contains { $0.node == signer && $0.roles.contains(.rollout) }
+    }
+}
+
+extension Roles {
+    /// The inventory grants access to private content, so the role `rollout` alone is not enough to replicate it.
+    package static let headOffice: Roles = [.rollout, .private]
+}
+
+extension MemberView {
+    package var isUp: Bool { state == .alive || state == .suspect }
+}

@@ -1,0 +1,37 @@
+import FleetModel
+import GoModule
+import OCI
+import Prefetch
+import Support
+
+extension Rollout.Content {
+    package var imageReferences: [ImageReference] { images.compactMap(\.reference) }
+
+    func moduleFiles() throws -> [(file: ModuleFile, size: Int64)] {
+        try files.map { entry in
+            guard let file = ModuleFile(try ReferenceName(entry.name)) else {
+                throw ContentFailure(.invalid, "\(entry.name) is not a module's file")
+            }
+            return (file, entry.size)
+        }
+    }
+
+    /// The pins that protect all of the content.
+    package func pins(_ prefetcher: Prefetcher) throws -> Set<String> {
+        Set(try imageReferences.map(prefetcher.pin) + moduleFiles().map(\.file.name.text))
+    }
+
+    /// The digest of each tag, by the tag's name in the store.
+    func tags(_ prefetcher: Prefetcher) throws -> [ReferenceName: (link: ReferenceName, digest: Digest)] {
+        var tags: [ReferenceName: (link: ReferenceName, digest: Digest)] = [:]
+        for image in imageReferences {
+            // The tags of a hosted registry change only by pushes.
+            guard let tag = image.tag, let digest = image.digest,
+                try prefetcher.directory.canonical(image).upstream.hosted == nil
+            else { continue }
+            let repository = try prefetcher.storedRepository(of: image)
+            tags[repository.referenceName(of: tag)] = (repository.referenceName(of: digest), digest)
+        }
+        return tags
+    }
+}

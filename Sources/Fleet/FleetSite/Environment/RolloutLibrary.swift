@@ -1,0 +1,63 @@
+import FleetModel
+import Gossip
+import Logging
+import Support
+
+import class FoundationEssentials.FileManager
+
+/// The newest signed list of each rollout that this node has accepted or created. Lists of removed rollouts stay, so
+/// that an earlier list cannot be replayed.
+package final class RolloutLibrary: Sendable {
+    package struct Refusal: Error, CustomStringConvertible {
+        package let description: String
+    }
+
+    package static let suffix = ".rollout"
+
+    package let lists: Watched<[String: SignedRollout]>
+    private let directory: String
+    private let lock = AsyncMutex()
+
+    /// Blocks.
+    init(directory: String, logger: Logger) {
+        self.directory = directory
+        var found: [String: SignedRollout] = [:]
+        for file in (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
+        where file.hasSuffix(Self.suffix) {
+            do {
+                let signed = try SignedRollout(parsing: try StateFile("\(directory)/\(file)").read() ?? [])
+                found[signed.rollout.name] = signed
+            } catch {
+                logger.critical("\(directory)/\(file) is corrupt and is ignored: \(error)")
+            }
+        }
+        lists = Watched(found)
+    }
+
+    package var rollouts: [Rollout] { lists.value.values.map(\.rollout) }
+
+    /// Stores a list whose signer is trusted.
+    /// - Returns: false if the library already has it.
+    @discardableResult
+    package func add(_ signed: SignedRollout, replacesSameSerial: Bool = false) async throws -> Bool {
+        try await lock.locked {
+            let (new, all) = (signed.rollout, lists.value)
+            if let known = all[new.name]?.rollout, known.serial >= new.serial + (replacesSameSerial ? 1 : 0) {
+                guard known != new else { return false }
+                throw Refusal(
+                    description: known.removed
+                        ? "refused: the rollout was removed after revision \(new.revision) was signed"
+                        : "refused: revision \(new.revision) is older than this node's revision \(known.revision)"
+                )
+            }
+            let others = all.values.count { !$0.rollout.removed && $0.rollout.name != new.name }
+            guard new.removed || others < Rollout.countLimit else {
+                throw Refusal(
+                    description: "a node has at most \(Rollout.countLimit) rollouts; remove one first")
+            }
+            try await StateFile("\(directory)/\(new.name)\(Self.suffix)").save(signed.bytes)
+            lists.update { $0[new.name] = signed }
+            return true
+        }
+    }
+}

@@ -1,0 +1,180 @@
+import FleetModel
+import FleetPlan
+import Gossip
+import Logging
+import Support
+import Upstream
+
+/// A node's work as a site: it reports to its uplinks, and installs the rollouts that they offer.
+package final class SiteService: Sendable {
+    package let environment: Watched<FleetEnvironment>
+    package let library: RolloutLibrary
+    private let node: NodeID
+    private let records: SiteRecords
+    private let table: Watched<FleetTable>
+    private let agent: SiteAgent
+    private let reporter: Reporter
+    private let logger: Logger
+    private let appliedSettings = Watched([String]?.none)
+
+    /// Blocks.
+    /// - Parameter table: the reports of the nodes that report to this one, which it passes on.
+    package init(
+        directory: String, records: SiteRecords, table: Watched<FleetTable>, _ initial: FleetEnvironment,
+        logger: Logger
+    ) {
+        self.records = records
+        self.table = table
+        self.logger = logger
+        node = initial.node.key.id
+        environment = Watched(initial)
+        library = RolloutLibrary(directory: directory, logger: logger)
+        agent = SiteAgent(library, records, environment, logger: logger)
+        reporter = Reporter(library, agent: agent, table: table, environment, logger: logger)
+    }
+
+    var clock: any MonotonicClock { environment.value.clock.monotonic }
+
+    package func configure(_ next: FleetEnvironment) {
+        environment.update { $0 = next }
+        agent.wake()
+        Task { await reporter.forgetRejections() }
+    }
+
+    /// Runs until the task is cancelled.
+    package func run(
+        health: @escaping @Sendable () async -> NodeReport.Health,
+        apply: @escaping @Sendable ([String]) async throws -> Void
+    ) async {
+        async let installing: Void = agent.run()
+        async let reporting: Void = reporter.run(health: health)
+        await PeriodicTask.run(clock: clock) {
+            let settings = records.settings
+            do {
+                try await apply(settings)
+                appliedSettings.update { $0 = settings }
+                try await records.records.wait { _ in records.settings != settings }
+                return .zero
+            } catch {
+                if Task.isCancelled { return nil }
+                logger.critical("failed to apply the settings of a rollout; retrying in a minute: \(error)")
+                return .seconds(60)
+            }
+        }
+        _ = await (installing, reporting)
+    }
+
+    /// Rolls back only this node.
+    package func rollBack(_ name: String, to revision: Int?) async throws -> LocalRollback {
+        try await agent.rollBack(name, to: revision)
+    }
+
+    package func release(_ rollout: Rollout) async throws { try await agent.release(rollout) }
+
+    // MARK: new machines
+
+    var mayBeNewMachine: Bool {
+        let current = environment.value
+        return records.initialRollouts.value?.isEmpty != true
+            && (!current.parents.isEmpty || current.usesClusterParents)
+            && (!current.settings.trustedKeys.isEmpty || current.node.cluster != nil)
+    }
+
+    /// Whether a new machine is still fetching the lists or manifests that determine its tags.
+    var awaitsReleasedTags: Bool {
+        if records.initialRollouts.value?.isEmpty == true { return false }
+        // This is read first, because a report stores its lists before it counts as attempted.
+        let attempted = reporter.attempted.value
+        let (initial, lists, current) = (
+            records.initialRollouts.value, library.lists.value, environment.value
+        )
+        var isReporting: Bool {
+            Uplink.all(in: current).contains { uplink in
+                guard !attempted.contains(uplink) else { return false }
+                guard case .member(let member) = uplink else { return !current.settings.trustedKeys.isEmpty }
+                return !current.settings.trustedKeys.isEmpty || current.trusts(member)
+            }
+        }
+        guard let initial else { return lists.isEmpty && isReporting }
+        return initial.contains { name in
+            guard let list = lists[name] else { return isReporting }
+            return list.signer != node && (!list.rollout.promoted || list.rollout.restores != nil)
+                && !agent.progress.value.started.contains(name)
+        }
+    }
+
+    // MARK: status
+
+    package var name: String { environment.value.site.name }
+
+    /// This node's own progress with each rollout that targets it, or of which it keeps a revision.
+    package var progress: [String: RolloutProgress] {
+        get async {
+            await reporter.entries.mapValues(\.progress).filter {
+                $1.state != .untargeted || $1.activeRevision != nil
+            }
+        }
+    }
+
+    /// The problems of this node as a site, apart from failed rollouts.
+    package var problems: [String] {
+        get async {
+            var problems = reporter.contacts.value.compactMap { parent, contact in
+                contact.refusal.map { "the parent \(parent.name) refuses this node's reports: \($0)" }
+            }
+            if let zone = environment.value.timeZone, FleetClock.rules(of: zone) == nil {
+                problems.append(
+                    "windows stay closed, because this machine does not know the time zone \(zone); install tzdata"
+                )
+            }
+            let unrelayed = table.value.rows.isEmpty ? [:] : await reporter.rejectionReasons
+            return problems + unrelayed.map { "rollout \($0) is not passed on to this node's sites: \($1)" }
+        }
+    }
+
+    /// The outcome of the last report to each parent: why it was unreachable, or nil if it responded.
+    package var parentOutages: [String: String?] {
+        Dictionary(reporter.contacts.value.map { ($0.name, $1.outage) }) { $1 }
+    }
+
+    // MARK: bundles
+
+    /// Returns the signed list of a rollout.
+    package func list(named name: String) -> SignedRollout? { library.lists.value[name] }
+
+    /// Accepts a signed list from a bundle, and returns a note for the operator.
+    package func accept(_ bytes: [UInt8]) async throws -> String {
+        let signed = try SignedRollout(parsing: bytes)
+        let isNew = try await reporter.accept(signed)
+        agent.wake()
+        let (rollout, site) = (signed.rollout, environment.value.site)
+        let progress = signed.signer == node ? nil : try await install(rollout)
+        if rollout.removed { return "rollout \(rollout.name) is removed" }
+        let accepted =
+            "rollout \(rollout.name), revision \(rollout.revision), \(isNew ? "is accepted" : "was already accepted")"
+        guard rollout.targets(site) else {
+            return "\(accepted), but does not target this node's site \(site.name)"
+        }
+        guard let progress else { return accepted }
+        return "\(accepted): \(progress.label)" + (progress.detail.map { " (\($0))" } ?? "")
+    }
+
+    /// Returns when the rollout's tags and settings are in effect, or when it has to wait, as for its window.
+    private func install(_ rollout: Rollout) async throws -> RolloutProgress {
+        func failure(_ reason: String) -> CommandFailure {
+            CommandFailure(
+                .incomplete,
+                "\(rollout.name) is accepted, but not installed: \(reason); the node keeps trying, see edgenode status"
+            )
+        }
+        guard let progress = try await agent.install(rollout.name, within: .seconds(300)) else {
+            throw failure("it takes more than five minutes")
+        }
+        guard progress.state != .failed else { throw failure(progress.detail ?? progress.label) }
+        let applied = try await appliedSettings.wait(within: .seconds(30), clock: clock) {
+            $0 == records.settings
+        }
+        guard applied == records.settings else { throw failure("its settings have not been applied") }
+        return progress
+    }
+}

@@ -1,0 +1,67 @@
+import Access
+import ChunkStore
+import FleetModel
+import FleetPlan
+import OCI
+import Prefetch
+import Support
+
+extension RolloutInstaller {
+    /// Throws if the content fails the check.
+    func run(_ check: SitePlan.Check, on content: Rollout.Content) async throws {
+        switch check {
+        case .tags: try await checkTags(of: content)
+        case .settings:
+            guard let defect = content.settings.flatMap(FleetEnvironment.defect) else { return }
+            throw ContentFailure(.invalid, "the settings are invalid on this node: \(defect)")
+        case .policy:
+            for image in content.imageReferences {
+                let subject = PolicySubject.image(
+                    try prefetcher.storedRepository(of: image), tag: image.tag, digest: image.digest)
+                try require(await environment.policy.verdict(on: subject).value, for: image)
+            }
+        case .requirements:
+            for image in content.imageReferences {
+                guard let digest = image.digest else { continue }
+                let manifest = PolicyContent.manifest(
+                    try prefetcher.storedRepository(of: image), tag: image.tag, digest)
+                try require(await environment.policy.verdict(onContent: manifest).value, for: image)
+            }
+        case .checksums:
+            for file in content.files {
+                let found = try await store.peekReference(ReferenceName(file.name))?.h1
+                guard let wanted = file.h1, let found, found != wanted else { continue }
+                throw ContentFailure(
+                    .invalid, "\(file.name) has the checksum \(found) here, but \(wanted) at the head office")
+            }
+        case .clients: try content.checkClients(environment)
+        }
+    }
+
+    private func require(_ verdict: PolicyVerdict, for image: ImageReference) throws {
+        guard case .deny(let reason) = verdict else { return }
+        throw ContentFailure(.denied, "this node's policy denies \(image): \(reason)")
+    }
+
+    private func checkTags(of content: Rollout.Content) async throws {
+        let others = library.rollouts.filter {
+            $0.name != rollout.name && records.records.value[$0.name] != nil
+        }
+        let claims = others.map { (name: $0.name, tags: (try? $0.content.tags(prefetcher)) ?? [:]) }
+        for (tag, target) in try content.tags(prefetcher) {
+            guard try await store.peekReference(tag)?.digest ?? target.digest != target.digest else {
+                continue
+            }
+            if let rival = claims.first(where: { $0.tags[tag]?.digest ?? target.digest != target.digest }) {
+                throw ContentFailure(
+                    .invalid,
+                    "rollout \(rival.name) has \(tag) at another digest; create both again at the head office"
+                )
+            }
+            if let pin = try await environment.node.pins.operatorPin(matching: tag) {
+                throw ContentFailure(
+                    .invalid, "the pin \(pin) keeps \(tag) at another digest; unpin it on this node")
+            }
+        }
+    }
+}

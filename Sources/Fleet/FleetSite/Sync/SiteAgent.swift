@@ -1,0 +1,204 @@
+import FleetModel
+import FleetPlan
+import Gossip
+import Logging
+import Prefetch
+import Support
+import Workloads
+
+/// Installs the rollouts that other nodes have signed, and keeps checking that they are still complete.
+actor SiteAgent {
+    nonisolated let progress = Watched(SiteProgress())
+    private let node: NodeID
+    private let library: RolloutLibrary
+    private let records: SiteRecords
+    private let environment: Watched<FleetEnvironment>
+    private let logger: Logger
+    /// Counts the events after which a failed attempt is worth repeating at once.
+    private nonisolated let wakeUps = Watched(0)
+    /// The result of each worker's last attempt.
+    private nonisolated let outcomes = Watched<[String: RolloutProgress]>([:])
+    private var workers: [String: (serial: UInt64, task: Task<Void, Never>)] = [:]
+    private let lock = AsyncMutex()
+
+    init(
+        _ library: RolloutLibrary, _ records: SiteRecords, _ environment: Watched<FleetEnvironment>,
+        logger: Logger
+    ) {
+        node = environment.value.node.key.id
+        self.library = library
+        self.records = records
+        self.environment = environment
+        self.logger = logger
+    }
+
+    /// The images of the parents that this node's `[keep]` and active revisions need; nil if they are not known.
+    nonisolated var namesInUse: Set<String>? {
+        let current = environment.value
+        guard var names = current.node.keeper.namesInUse.value, let registries = current.parentRegistries
+        else {
+            return nil
+        }
+        let images = records.records.value.values.flatMap(\.active.content.imageReferences)
+        do {
+            names.formUnion(try current.prefetcher.tagNames(of: images))
+            names.formUnion(try images.map(current.prefetcher.pin))
+        } catch { return nil }
+        return Set(
+            names.map { String($0.dropFirst("oci/".count)) }.filter {
+                registries.contains(String($0.prefix { $0 != "/" }))
+            })
+    }
+
+    nonisolated func wake() { wakeUps.update { $0 += 1 } }
+
+    /// Takes note of the rollouts that a reply offers. Those of the first reply are older than this machine, unless it
+    /// has lists from an earlier release.
+    nonisolated func noteOffers(_ names: Set<String>) async {
+        do { try await records.setInitialRollouts(library.lists.value.isEmpty ? names : []) } catch {
+            logger.error("failed to save the rollouts of the first report: \(error)")
+        }
+    }
+
+    func run() async {
+        while !Task.isCancelled {
+            let lists = library.lists.value
+            for signed in lists.values where signed.signer != node {
+                guard workers[signed.rollout.name]?.serial != signed.rollout.serial else { continue }
+                await restart(signed.rollout.name) {}
+            }
+            for (name, signed) in lists
+            where signed.signer == node && (workers[name] != nil || records.records.value[name] != nil) {
+                // The node has become one of the rollout's publishers, whose tags must not be pinned.
+                do {
+                    try await restart(name) { try await self.attempt(signed.rollout) { $0.release() } }
+                } catch {
+                    logger.error("failed to release the installed revision of \(name): \(error)")
+                }
+                progress.update { $0.remove(name) }
+            }
+            _ = try? await library.lists.wait { $0 != lists }
+        }
+        for worker in workers.values { worker.task.cancel() }
+        for worker in workers.values { await worker.task.value }
+    }
+
+    /// Starts a new attempt to install a rollout, and returns its result, or nil if it continues beyond the timeout.
+    nonisolated func install(_ name: String, within timeout: Duration) async throws -> RolloutProgress? {
+        await restart(name) { self.outcomes.update { $0[name] = nil } }
+        return try await outcomes.wait(within: timeout, clock: environment.value.clock.monotonic) {
+            $0[name] != nil
+        }[name]
+    }
+
+    /// Returns to the last revision that was complete on this node, until one with other content is signed.
+    /// Repeating the call changes nothing.
+    /// - Parameter revision: the revision to return to. It may be a withdrawn one. The newest one ends the rollback.
+    func rollBack(_ name: String, to revision: Int?) async throws -> LocalRollback {
+        let change = try await restart(name) { [records, library] in
+            guard let before = records.records.value[name], let newest = library.lists.value[name]?.rollout
+            else {
+                throw CommandFailure(.usage, "no revision of \(name) has been complete on this node")
+            }
+            var record = before
+            try record.rollBack(from: newest, to: revision)
+            try await records.set(record, for: name)
+            let undo =
+                "to undo the rollback, run: edgenode rollout rollback \(name) --revision \(newest.revision)"
+            return (record.active.revision, record != before, record.rejected == newest.content ? [undo] : [])
+        }
+        // The tags are switched before this returns.
+        if let newest = library.lists.value[name]?.rollout {
+            try await restart(name) { try await self.attempt(newest) { $0.restoreActive() } }
+        }
+        return change
+    }
+
+    /// Releases what this node keeps of a rollout that no longer targets it.
+    func release(_ rollout: Rollout) async throws {
+        guard !rollout.targets(environment.value.site) else {
+            throw CommandFailure(.usage, "\(rollout.name) targets this site; remove it at the head office")
+        }
+        try await restart(rollout.name) { try await self.attempt(rollout) { $0.release() } }
+    }
+
+    /// Runs `change` while no worker for the rollout is running.
+    private func restart<Result: Sendable>(_ name: String, _ change: @Sendable () async throws -> Result)
+        async rethrows
+        -> Result
+    {
+        try await lock.locked { @Sendable in
+            try await self.withoutWorker(name, change)
+        }
+    }
+
+    private func withoutWorker<Result: Sendable>(
+        _ name: String, _ change: @Sendable () async throws -> Result
+    )
+        async rethrows -> Result
+    {
+        let task = workers.removeValue(forKey: name)?.task
+        task?.cancel()
+        await task?.value
+        defer { start(name) }
+        return try await change()
+    }
+
+    private func start(_ name: String) {
+        guard let signed = library.lists.value[name], signed.signer != node else { return }
+        workers[name] = (signed.rollout.serial, Task { await work(on: signed.rollout) })
+    }
+
+    private nonisolated func installer(for rollout: Rollout) -> RolloutInstaller {
+        RolloutInstaller(rollout: rollout, environment: environment.value, library: library, records: records)
+        {
+            let detailed = self.addingFigures(to: $0, of: rollout)
+            self.progress.update { $0.record(detailed, of: rollout) }
+        }
+    }
+
+    /// Runs a limited attempt for a command.
+    private nonisolated func attempt(_ rollout: Rollout, _ limit: (inout SitePlan) -> Void) async throws {
+        var installer = installer(for: rollout)
+        let result = try await installer.run(limit)
+        if result.state == .failed { throw ContentFailure(.unavailable, result.detail ?? result.label) }
+    }
+
+    private nonisolated func work(on rollout: Rollout) async {
+        progress.update { $0.resetBackoff(of: rollout.name) }
+        var last: RolloutProgress?
+        while !Task.isCancelled {
+            let (current, seen) = (environment.value, wakeUps.value)
+            var installer = installer(for: rollout)
+            guard let result = try? await installer.run() else { return }
+            let detailed = addingFigures(to: result, of: rollout)
+            let pause = progress.update {
+                $0.finish(detailed, of: rollout, interval: current.settings.interval)
+            }
+            if result != SitePlan.waitingForSettings { outcomes.update { $0[rollout.name] = result } }
+            guard let pause else { return }
+            if (result.state, result.detail) != (last?.state, last?.detail), result.state != .untargeted {
+                logger.log(
+                    level: result.state == .failed ? .warning : .notice,
+                    "rollout \(rollout.name), revision \(rollout.revision): \(result.label)",
+                    metadata: result.detail.map { ["reason": "\($0)"] })
+            }
+            last = result
+            _ = try? await wakeUps.wait(within: pause, clock: current.clock.monotonic) { $0 != seen }
+        }
+    }
+
+    private nonisolated func addingFigures(to progress: RolloutProgress, of rollout: Rollout)
+        -> RolloutProgress
+    {
+        var progress = progress
+        progress.activeRevision = records.records.value[rollout.name]?.active.revision
+        let transfer = records.transfers.entry(for: rollout)
+        progress.wanBytes = transfer?.wanBytes
+        progress.plainBytes = transfer?.plainBytes
+        progress.wholeLayers = transfer?.groupedWholeLayers
+        return progress
+    }
+}
+
+package typealias LocalRollback = (revision: Int, changed: Bool, notes: [String])

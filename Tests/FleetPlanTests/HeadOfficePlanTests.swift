@@ -1,0 +1,105 @@
+import FleetModel
+import Support
+import Testing
+
+@testable import FleetPlan
+
+struct HeadOfficePlanTests {
+    struct Office {
+        var list: Rollout?
+        var record: PublishedRollout?
+        var reported: [NodeReport.Entry] = []
+        var now: Int64 = 1000
+
+        var plan: HeadOfficePlan {
+            HeadOfficePlan("till", last: list, isOwn: true, record: record, reported: reported, now: now)
+        }
+
+        var outcomes: [String] { plan.history?.revisions.map(\.outcome.rawValue) ?? [] }
+
+        mutating func commit(_ change: HeadOfficePlan.Change?) {
+            list = change?.list ?? list
+            record = change?.record
+            now += 100
+        }
+
+        mutating func create(_ build: Int, canaries: String? = nil) throws {
+            commit(
+                try plan.create(
+                    draft(canaries: canaries), resolvedTo: Builds(app: build).content, author: nil))
+        }
+    }
+
+    @Test func theSameContentCreatesNoRevision() throws {
+        var office = Office()
+        try office.create(2)
+        var edited = draft()
+        edited.refreshSeconds = 60
+        let change = try office.plan.create(edited, resolvedTo: Builds(app: 2).content, author: nil)
+        #expect(change.list == nil && change.record?.edits == 1)
+    }
+
+    @Test func aRollbackSkipsWithdrawnCandidatesAndIsIdempotent() throws {
+        var office = Office()
+        try office.create(2)
+        try office.create(4, canaries: "shop-1")
+        #expect(office.list?.releasedRevision?.revision == 1)
+        try office.create(6)
+        office.commit(try office.plan.rollBack(to: nil, author: nil))
+        #expect(office.list?.restores == 1 && office.list?.withdrawn == [2, 3])
+        #expect(office.outcomes == ["superseded", "withdrawn", "rolled_back", "released"])
+        #expect(try office.plan.rollBack(to: nil, author: nil).list == nil)
+        #expect(throws: CommandFailure.self) { try office.plan.rollBack(to: 9, author: nil) }
+    }
+
+    @Test func aPromotionKeepsTheRevisionAndAppliesOnlyToIt() throws {
+        var office = Office()
+        try office.create(2, canaries: "shop-1")
+        let candidate = try #require(office.list)
+        #expect(try office.plan.promote(id: candidate.id + 1, author: nil) == nil)
+        office.commit(try office.plan.promote(id: candidate.id, author: "ci"))
+        #expect(office.list?.id == candidate.id && office.list?.serial == candidate.serial + 1)
+        #expect(office.plan.history?.revisions.map(\.promotedBy) == ["ci"])
+        #expect(throws: CommandFailure.self) { try office.plan.require(revision: 2) }
+    }
+
+    @Test(
+        arguments: [(5000, 7, 5001, 8), (1 << 50, 7, 1100, 2), (5000, 1 << 30, 5001, 2)]
+            as [(UInt64, Int, UInt64, Int)])
+    func aReportedListIsSupersededWithinBounds(serial: UInt64, active: Int, nextSerial: UInt64, next: Int)
+        throws
+    {
+        var office = Office()
+        try office.create(2)
+        var progress = RolloutProgress(.complete)
+        progress.activeRevision = active
+        office.reported = [NodeReport.Entry(serial: serial, progress)]
+        try office.create(4)
+        #expect(office.list?.serial == nextSerial && office.list?.revision == next)
+    }
+
+    @Test func twoDisconnectedNodesEndWithTheLaterChangeUnderANewNumber() throws {
+        var first = Office()
+        try first.create(2)
+        var second = first
+        try first.create(4)
+        second.now += 500
+        try second.create(6)
+        let change = first.plan.merge(try #require(second.list), second.record)
+        #expect(change.list?.revision == 3 && change.list?.content == Builds(app: 6).content)
+        #expect(change.notes.first?.contains("has two revisions 2") == true)
+    }
+
+    @Test func aRecoveredCandidateWaitsForTheOperator() throws {
+        var office = Office()
+        try office.create(2)
+        var restored = office
+        try office.create(4)
+        try office.create(6, canaries: "shop-1")
+        let lost = try #require(office.list)
+        restored.commit(restored.plan.recover(lost))
+        #expect(restored.list == lost && restored.outcomes == ["superseded", "released", "candidate"])
+        #expect(restored.record?.draft.canarySeconds == RolloutDraft.manualPromotion)
+        #expect(restored.plan.recover(lost) == nil)
+    }
+}
