@@ -481,7 +481,6 @@ let testSuites: [Target] = [
     tests("WebhooksTests", ["Webhooks", "NodeTestSupport"]),
     tests("ContentPolicyTests", ["ContentPolicy", "Support", "NodeTestSupport", "Logging"]),
     tests("FleetModelTests", ["Support", "Gossip", "FleetModel"]),
-    tests("FleetHeadOfficeTests", ["Support", "Gossip", "FleetModel", "FleetHeadOffice"]),
     tests(
         "FleetSiteJoinTests",
         [
