@@ -491,7 +491,11 @@ let testSuites: [Target] = [
     tests("InputLimitsTests", ["Support", "FleetModel", "FleetHeadOffice", "NodeConfig", "NodeTestSupport"]),
     tests("WorkloadsTests", ["Support", "FeatureSettings", "StatusReport", "Workloads", "ServerTesting"]),
     tests(
-        "WarmingTests", ["Bandwidth", "Prefetch", "NodeConfig", "StatusReport", "Warming", "ServerTesting"]),
+        "WarmingTests",
+        [
+            "Support", "Bandwidth", "OCI", "Routing", "Holds", "Prefetch", "NodeConfig", "StatusReport",
+            "Selectors", "Warming", "Logging", "NodeTestSupport", "ServerTesting",
+        ]),
     tests("HostedLogTests", ["Support", "HostedLog", "ServerTesting"], optimized),
     tests(
         "HostingTests",

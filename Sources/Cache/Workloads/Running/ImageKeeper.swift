@@ -10,8 +10,6 @@ import struct FoundationEssentials.Date
 
 /// Fetches and pins the images that are in use, as `KeepPlan` decides (docs/reference/prefetching.md).
 package actor ImageKeeper {
-    package static let owner = "[keep]"
-
     /// Nil while the feature is off.
     package nonisolated let status = Watched(NodeStatus.Keep?.none)
     /// The reference names of the kept digests and tags; nil until they are known.
