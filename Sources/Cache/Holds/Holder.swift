@@ -45,7 +45,7 @@ package struct Holder: Sendable {
         case .warmList: "remove it from the list, and \(unpin)"
         case .keep: "remove it from [keep] or stop running it, and wait for keep.after_last_use" + ifGone
         case .rollout(let name):
-            "end the rollout with `edgenode rollout remove \(name)` at the head office, or at the site if it is no longer a target"
+            "end the rollout with `edgenode rollout remove \(name)` at the head office, or at the site if the rollout no longer targets it"
                 + ifGone
         case .publishedRollout(let name): "end the rollout with `edgenode rollout remove \(name)`" + ifGone
         case .vulnerabilityDatabase: "set vulndb.enabled = false, and run `edgenode reload`"

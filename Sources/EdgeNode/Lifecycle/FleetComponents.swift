@@ -35,7 +35,7 @@ struct FleetComponents: Sendable {
         persistent.contentPolicy.connect(Self.prefetcher(serving, persistent))
         let pins = ManagedPins(persistent.store, file: folder.managedPins, logger: logger) {
             [content = persistent.hosting.content] names, owner in
-            if let node = content.tables.node { try await content.setUses(names, by: "\(owner)", on: node) }
+            try await content.setUses(names, by: owner)
         }
         enrollmentProblem = serving.configuration.enrollmentFailure?.description
         let containerd = ContainerdReport.current

@@ -42,8 +42,8 @@ package struct HeadOffice: Sendable {
     /// Protects the hosted images that a site's node needs. In the denied repositories, the earlier ones stay protected.
     func protect(_ patterns: [String], except denied: Set<String>, for signed: SignedReport) async throws {
         try await hosting.content.setUses(
-            Set(patterns.map { "oci/" + $0 }), by: "a rollout or [keep]",
-            on: HostingNode(signed.node, name: signed.report.site.name), except: denied)
+            Set(patterns.map { "oci/" + $0 }), at: HostingNode(signed.node, name: signed.report.site.name),
+            except: denied)
         try await hosting.retention.unreportedSites.remove("\(signed.node)")
     }
 }

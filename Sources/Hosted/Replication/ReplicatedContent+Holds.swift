@@ -10,25 +10,30 @@ extension ReplicatedContent {
         return protections.holds(of: protections.patterns.filter(isWanted), seenFrom: own)
     }
 
-    /// Makes `patterns` the names that one owner on a node uses.
-    /// - Parameters:
-    ///   - owner: the description of a `HoldOwner`.
-    ///   - unchanged: the repositories in which a site's earlier names stay in use.
-    package func setUses(
-        _ patterns: Set<String>, by owner: String, on node: HostingNode, except unchanged: Set<String> = []
-    ) async throws {
+    /// Makes `patterns` the names that one owner on this node uses.
+    package func setUses(_ patterns: Set<String>, by owner: HoldOwner) async throws {
+        guard let node = tables.node else { return }
         let prefix = "\(owner) on "
         let wanted = protections(.use, patterns, node: node.key, label: prefix + node.name)
         try await write(removal: .released) { state in
-            guard HoldOwner(owner) == .site else {
-                let known = state.protections.of(node: node.key).filter {
-                    $0.kind == .use && $0.label.hasPrefix(prefix)
-                }
-                return (wanted.subtracting(known), known.subtracting(wanted))
+            let known = state.protections.of(node: node.key).filter {
+                $0.kind == .use && $0.label.hasPrefix(prefix)
             }
-            return state.protections.changes(
-                using: Dictionary(grouping: wanted, by: \.scope).mapValues { Set($0.map(\.text)) },
-                node: node.key, site: node.name, legacyPrefix: prefix
+            return (wanted.subtracting(known), known.subtracting(wanted))
+        }
+    }
+
+    /// Makes `patterns` the names that a site's node uses.
+    /// - Parameter unchanged: the repositories whose earlier names stay in use.
+    package func setUses(_ patterns: Set<String>, at site: HostingNode, except unchanged: Set<String>)
+        async throws
+    {
+        let wanted = Dictionary(grouping: protections(.use, patterns), by: \.scope).mapValues {
+            Set($0.map(\.text))
+        }
+        try await write(removal: .released) { state in
+            state.protections.changes(
+                using: wanted, node: site.key, site: site.name, legacyPrefix: "\(HoldOwner.site) on "
             ) { pattern in
                 unchanged.contains { pattern.hasPrefix("oci/\($0):") || pattern.hasPrefix("oci/\($0)@") }
             }

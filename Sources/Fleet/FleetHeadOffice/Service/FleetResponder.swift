@@ -145,6 +145,15 @@ package struct FleetResponder: Responder {
                 change = RolloutChange(name: name, revision: other.revision, local: true)
                 break
             }
+            // Nothing else releases the holds of an installed rollout whose list is lost.
+            let pins = fleet.environment.node.pins
+            if fleet.site.list(named: name) == nil,
+                try await pins.holds().contains(where: { $0.owner == .rollout(name) })
+            {
+                try await pins.set([], for: .rollout(name))
+                change = RolloutChange(name: name, revision: 0, local: true)
+                break
+            }
             change = try await fleet.replicator.change { try await fleet.publisher.remove(name) }
         case ("promote", 2):
             change = try await fleet.replicator.change { [context] in
