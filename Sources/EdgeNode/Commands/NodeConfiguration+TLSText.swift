@@ -61,7 +61,7 @@ extension NodeConfiguration {
         if node.listen.allSatisfy(\.isLoopback) {
             lines.append("note         only this machine can connect; set node.listen = [\"0.0.0.0:4890\"]")
         }
-        if enrollment != nil { return lines + (try siteClientInstructions()) }
+        if case .enrolled = mode.site { return lines + (try siteClientInstructions()) }
         return lines + [
             "", "On each client, install the CA and the settings. The pin verifies this node:",
             "  curl -fsSk --pinnedpubkey \(try certificate.publicKey.pin) \(origin)/client-config | sudo sh",

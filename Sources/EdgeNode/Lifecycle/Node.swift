@@ -91,7 +91,7 @@ package final class Node: Sendable {
             logger.critical("the settings of a rollout are invalid and are ignored: \(error)")
         }
         repair.installSiteFiles(for: &configuration)
-        if let failure = configuration.enrollmentFailure { logger.error("\(failure)") }
+        if case .corrupt(let failure) = configuration.mode.site { logger.error("\(failure)") }
         for conflict in configuration.siteConflicts { logger.warning("\(conflict)") }
         let secrets = try NodeSecrets.read(for: configuration)
         let token = RunFile.newToken()

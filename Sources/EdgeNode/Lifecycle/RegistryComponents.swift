@@ -27,7 +27,7 @@ struct RegistryComponents: Sendable {
         hosting: HostingService, output: LogOutput
     ) throws(CommandFailure) {
         directory = try configuration.registryDirectory(secrets.registries)
-        if configuration.siteProfile != nil,
+        if case .enrolled = configuration.mode.site,
             directory.containerd != nil || configuration.peersContactUnlistedRegistries
         {
             // The site's rule is meant for content from the head office, not for images fetched with pull secrets.

@@ -32,7 +32,7 @@ package struct EnrollmentWatcher: Sendable {
             hasJoined.update { $0 = false }
             do {
                 let next = try await StateFile.onThread { isEnrolledAnew ? try reading() : nil }
-                if let next, next.enrollmentFailure == nil { return next }
+                if case .enrolled? = next?.mode.site { return next }
                 delay = .seconds(2)
             } catch {
                 logger.error("the node has joined a site, but its configuration is invalid: \(error)")

@@ -24,10 +24,7 @@ extension HeadOfficeClient {
             return next
         }
         guard extending || version != enrollment.certificate?.version else { return next }
-        guard let secret = try ClusterSecret(bytes: Base64URL.decode(enrollment.profile.secret) ?? []) else {
-            throw CommandFailure(.badData, "the site's profile has an invalid secret")
-        }
-        let key = try TLSDirectory.siteServerKey(secret: secret).publicKey.der
+        let key = try TLSDirectory.siteServerKey(secret: enrollment.secret).publicKey.der
         let request = try await StateFile.onThread { [configuration] in
             SiteCertificate.Request(
                 publicKey: Base64.encode(key), networks: configuration.ownNetworks,

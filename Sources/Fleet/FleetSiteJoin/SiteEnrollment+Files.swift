@@ -8,7 +8,7 @@ import NodeEnvironment
 import Support
 
 extension SiteEnrollment {
-    fileprivate var secret: ClusterSecret {
+    var secret: ClusterSecret {
         get throws {
             guard let secret = try ClusterSecret(bytes: Base64URL.decode(profile.secret) ?? []) else {
                 throw CommandFailure(.badData, "the site's profile has an invalid secret")

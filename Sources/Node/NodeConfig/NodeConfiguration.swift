@@ -48,9 +48,7 @@ package struct NodeConfiguration: Sendable, Equatable {
     package var enrollment: SiteEnrollment? {
         if case .enrolled(let found) = mode.site { found } else { nil }
     }
-    package var enrollmentFailure: ConfigurationError? {
-        if case .corrupt(let error) = mode.site { error } else { nil }
-    }
+    package var enrollmentFailure: ConfigurationError? { mode.site.failure }
     package var siteProfile: SiteProfile? { enrollment?.profile }
 
     /// Throws if the enrollment is corrupt, for operations that would otherwise treat the node as one without a site.

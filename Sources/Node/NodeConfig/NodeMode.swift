@@ -9,6 +9,8 @@ package struct NodeMode: Sendable, Equatable {
         case enrolled(SiteEnrollment)
         /// The node has joined a site, and runs as if its link were down.
         case corrupt(ConfigurationError)
+
+        package var failure: ConfigurationError? { if case .corrupt(let error) = self { error } else { nil } }
     }
 
     package enum Parent: Sendable, Equatable {
@@ -86,10 +88,8 @@ extension NodeMode {
             } else {
                 cluster = .memberList(list)
             }
-        } else if case .corrupt = site {
-            // The pod must not form a cluster of its own in place of the site's.
-            cluster = .invitation(tokenFile: settings.joinTokenFile)
-        } else if settings.kubernetesSecret != nil {
+        } else if settings.kubernetesSecret != nil, site.failure == nil {
+            // With a corrupt enrollment, the pod would form a cluster of its own in place of the site's.
             cluster = .kubernetes(tokenFile: settings.joinTokenFile)
         } else {
             cluster = .invitation(tokenFile: settings.joinTokenFile)

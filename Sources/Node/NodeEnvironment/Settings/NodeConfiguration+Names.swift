@@ -18,7 +18,7 @@ extension NodeConfiguration {
 
     /// The registry names that the node announces to its peers.
     var announcedRegistries: [RegistryHost] {
-        guard siteProfile != nil, registry.takesOthers, registry.containerdHostsDirectory != nil,
+        guard case .enrolled = mode.site, registry.takesOthers, registry.containerdHostsDirectory != nil,
             let marker = try? RegistryHost(Self.containerdMarker)
         else { return shortNames }
         return [marker] + shortNames
