@@ -187,10 +187,9 @@ let hosted: [Target] = [
     library(
         "Hosting",
         [
-            "Support", "Deflate", "HTTPFront", "Upstream", "ChunkStore", "PullThrough", "OCI", "GoModule",
-            "Access", "Routing", "StatusReport", "GoProxyCore", "GoGit", "OCIClient", "RegistryCore",
-            "DeltaTransfer", "HostedLog", "Retention", "Replication", "BucketStore", "DequeModule", "Logging",
-            "NIOCore",
+            "Support", "HTTPFront", "Upstream", "ChunkStore", "PullThrough", "OCI", "GoModule", "Access",
+            "Routing", "StatusReport", "GoProxyCore", "GoGit", "OCIClient", "RegistryCore", "DeltaTransfer",
+            "HostedLog", "Retention", "Replication", "BucketStore", "DequeModule", "Logging", "NIOCore",
         ]),
     library(
         "Bundles",

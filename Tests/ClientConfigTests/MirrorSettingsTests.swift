@@ -1,7 +1,8 @@
-import ClientConfig
 import NodeConfig
 import Support
 import Testing
+
+@testable import ClientConfig
 
 @Suite("The files of container clients")
 struct MirrorSettingsTests {

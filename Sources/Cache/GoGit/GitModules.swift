@@ -3,7 +3,6 @@ import Glibc
 import GoModule
 import Logging
 import NIOCore
-import PullThrough
 import Support
 import Synchronization
 import Upstream

@@ -26,19 +26,11 @@ extension AdminCall where Output: Codable {
 
 /// One field of a JSON object.
 private struct NamedField<Value: Decodable>: DecodableWithConfiguration {
-    private struct Key: CodingKey {
-        let stringValue: String
-        var intValue: Int? { nil }
-
-        init(stringValue: String) { self.stringValue = stringValue }
-        init?(intValue: Int) { nil }
-    }
-
     let value: Value?
 
     init(from decoder: any Decoder, configuration name: String) throws {
-        value = try decoder.container(keyedBy: Key.self).decodeIfPresent(
-            Value.self, forKey: Key(stringValue: name))
+        value = try decoder.container(keyedBy: JSONCoding.Key.self).decodeIfPresent(
+            Value.self, forKey: JSONCoding.Key(stringValue: name))
     }
 }
 

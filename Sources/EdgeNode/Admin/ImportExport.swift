@@ -30,7 +30,7 @@ package struct ImportExport: Sendable {
     ) throws(CommandFailure) {
         self.key = key
         let registries = try configuration.registryDirectory()
-        exporter = Exporter(store: store, sums: sums, registries: registries, deltas: deltas, audit: audit)
+        exporter = Exporter(store: store, sums: sums, registries: registries, deltas: deltas)
         importer = Importer(
             store: store,
             modules: ModuleImporter(

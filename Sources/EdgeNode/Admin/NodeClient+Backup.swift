@@ -30,13 +30,11 @@ extension NodeClient: BackupNode {
     }
 
     package func merge(_ contents: NodeContents) async throws -> RestoreReport {
-        try JSONDecoder().decode(
-            RestoreReport.self, from: Data(try await result(of: .merge, .bytes(try contents.encoded()))))
+        try JSONCoding.decode(RestoreReport.self, from: await result(of: .merge, .bytes(contents.encoded())))
     }
 
     package func push(_ contents: NodeContents) async throws -> RestoreReport {
-        try JSONDecoder().decode(
-            RestoreReport.self, from: Data(try await result(of: .push, .bytes(try contents.encoded()))))
+        try JSONCoding.decode(RestoreReport.self, from: await result(of: .push, .bytes(contents.encoded())))
     }
 
     private func send(

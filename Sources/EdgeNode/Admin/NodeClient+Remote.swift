@@ -1,5 +1,4 @@
 import FoundationEssentials
-import NodeCluster
 import Prefetch
 import StatusReport
 import Support

@@ -5,7 +5,6 @@ import Glibc
 import HTTPFront
 import NIOCore
 import NIOPosix
-import NodeCluster
 import NodeConfig
 import StatusReport
 import Support

@@ -16,14 +16,6 @@ package struct RunFile: Codable, Sendable, Equatable {
     package var front: [String]
     package var token: String
 
-    package init(version: String, process: Int32, control: String, front: [String], token: String) {
-        self.version = version
-        self.process = process
-        self.control = control
-        self.front = front
-        self.token = token
-    }
-
     /// Returns a token of 256 random bits.
     package static func newToken() -> String {
         Hex.encode((0..<32).map { _ in UInt8.random(in: .min ... .max) })

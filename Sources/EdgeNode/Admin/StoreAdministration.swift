@@ -22,13 +22,6 @@ package struct VerifySummary: Codable, Sendable, Equatable {
     package var knowsPeers: Bool?
     /// Nil without a bucket.
     package var bucket: BucketVerification?
-
-    package init(objects: Int, bytes: Int64, damaged: [String], isComplete: Bool) {
-        self.objects = objects
-        self.bytes = bytes
-        self.damaged = damaged
-        self.isComplete = isComplete
-    }
 }
 
 /// The result of a garbage collection.
@@ -40,12 +33,6 @@ package struct CollectSummary: Codable, Sendable, Equatable {
     package var bucketWarning: String?
     /// Nil if no hosted registry has a retention policy.
     package var retention: RetentionReport?
-
-    package init(freedBytes: Int64, storeBytes: Int64, objects: Int) {
-        self.freedBytes = freedBytes
-        self.storeBytes = storeBytes
-        self.objects = objects
-    }
 }
 
 /// The arguments of `edgenode retention`.

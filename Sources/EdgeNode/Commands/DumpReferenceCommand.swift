@@ -1,8 +1,6 @@
 import ArgumentParser
 import NodeConfig
-import NodeEnvironment
 import StatusReport
-import Support
 
 /// Prints the input of scripts/generate_reference.py. The format is not part of the released interface.
 struct DumpReferenceCommand: ParsableCommand {

@@ -107,19 +107,11 @@ struct FileOutput: Sendable {
 
     /// Writes the whole buffer. Blocks.
     private func write(_ buffer: ByteBuffer, to descriptor: Int32) throws {
-        try buffer.withUnsafeReadableBytes { raw in
-            var rest = raw[...]
-            while !rest.isEmpty {
-                let count = Glibc.write(
-                    descriptor, UnsafeRawBufferPointer(rebasing: rest).baseAddress, rest.count)
-                if count < 0, errno == EINTR { continue }
-                guard count > 0 else { throw Self.failure(path) }
-                rest = rest.dropFirst(count)
-            }
-        }
+        let code = buffer.withUnsafeReadableBytes { writeAll($0, to: descriptor) }
+        guard code == 0 else { throw Self.failure(path, code) }
     }
 
-    private static func failure(_ path: String) -> CommandFailure {
-        CommandFailure(.cannotCreate, "cannot write \(path): \(String(cString: strerror(errno)))")
+    private static func failure(_ path: String, _ code: Int32 = errno) -> CommandFailure {
+        CommandFailure(.cannotCreate, "cannot write \(path): \(ErrorMessage.system(code))")
     }
 }

@@ -4,7 +4,6 @@ import FleetHeadOffice
 import FleetModel
 import FoundationEssentials
 import Glibc
-import HostedLog
 import Hosting
 import NodeCluster
 import NodeConfig

@@ -92,11 +92,11 @@ enum StoreAccess {
             version: Version.text)
         defer { withExtendedLifetime(bucket) {} }
         let auditFile = try FileAuditLog.open(configuration, folder, logger: logger)
+        defer { auditFile?.close() }
         let store: ChunkStore
         do {
             store = try await ChunkStore.open(configuration.storeConfiguration, logger: logger)
         } catch {
-            auditFile?.close()
             if case StoreError.inUse = error { throw folder.unreachableNode }
             throw CommandFailure(opening: folder, error)
         }
@@ -114,11 +114,9 @@ enum StoreAccess {
             WebhookService.observing(hosting.content, configuration, logger: logger)
             let result = try await offline(hosting, audit, folder, logger)
             await store.close()
-            auditFile?.close()
             return result
         } catch {
             await store.close()
-            auditFile?.close()
             throw error
         }
     }

@@ -1,5 +1,4 @@
 import ArgumentParser
-import Replication
 import Selectors
 import Support
 

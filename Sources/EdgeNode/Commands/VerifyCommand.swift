@@ -1,6 +1,5 @@
 import ArgumentParser
 import NodeConfig
-import Retention
 import StatusReport
 import Support
 

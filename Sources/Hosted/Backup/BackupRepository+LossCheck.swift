@@ -1,4 +1,3 @@
-import HostedLog
 import Replication
 import Support
 

@@ -1,5 +1,4 @@
 import Glibc
-import HTTPFront
 import PullThrough
 import Support
 
@@ -27,8 +26,6 @@ package protocol BackupStorage: Sendable {
     /// - Returns: their total size.
     @discardableResult
     func delete(_ names: [String], in directory: String) async throws -> Int64
-    /// Releases the lock, if the end of the process does not.
-    func close() async
 }
 
 /// The file that marks a backup.

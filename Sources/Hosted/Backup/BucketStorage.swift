@@ -106,6 +106,7 @@ package struct BucketStorage: BackupStorage {
         return names.reduce(0) { $0 + (sizes[$1] ?? 0) }
     }
 
+    /// Releases the lock.
     package func close() async { await lock?.release() }
 
     private func deadline() throws -> Date {

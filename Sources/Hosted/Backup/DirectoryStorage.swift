@@ -87,8 +87,6 @@ package struct DirectoryStorage: BackupStorage {
         return freed
     }
 
-    package func close() {}
-
     private static func file(at path: String) throws -> FileSlice {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
         guard descriptor >= 0 else { throw failure("read", path, .badData) }
@@ -114,7 +112,7 @@ package struct DirectoryStorage: BackupStorage {
 
     private static func synchronize(_ directory: String) throws {
         let descriptor = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        defer { if descriptor >= 0 { Glibc.close(descriptor) } }
+        defer { if descriptor >= 0 { close(descriptor) } }
         // Some file systems cannot sync directories, and a parent may be unreadable.
         guard descriptor >= 0 && fsync(descriptor) == 0 || [EACCES, EINVAL, ENOTSUP].contains(errno) else {
             throw failure("sync", directory, .inputOutput)

@@ -1,6 +1,5 @@
 import BucketStore
 import HostedLog
-import ObjectStorage
 import PeerExchange
 import PullThrough
 import Support

@@ -17,9 +17,4 @@ package struct ClientFile: Sendable, Equatable {
     package var path: String
     /// Ends with a line feed.
     package var text: String
-
-    package init(path: String, text: String) {
-        self.path = path
-        self.text = text
-    }
 }

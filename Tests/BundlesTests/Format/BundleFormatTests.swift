@@ -1,8 +1,9 @@
-import Bundles
 import ChunkStore
 import Foundation
 import Support
 import Testing
+
+@testable import Bundles
 
 @Suite("The format of bundles")
 struct BundleFormatTests {

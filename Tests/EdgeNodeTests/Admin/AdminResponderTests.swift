@@ -1,5 +1,4 @@
 import Bundles
-import EdgeNode
 import Foundation
 import HTTPFront
 import Holds
@@ -9,6 +8,8 @@ import Replication
 import Retention
 import Synchronization
 import Testing
+
+@testable import EdgeNode
 
 @Suite("The administration of a running node")
 struct AdminResponderTests {

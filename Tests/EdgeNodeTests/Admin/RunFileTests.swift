@@ -1,8 +1,8 @@
-import EdgeNode
 import Foundation
 import Support
 import Testing
 
+@testable import EdgeNode
 @testable import NodeTestSupport
 
 @Suite("The run file")

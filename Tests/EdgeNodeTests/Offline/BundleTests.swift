@@ -1,4 +1,3 @@
-import Bundles
 import ChunkStore
 import EdgeNode
 import Foundation
@@ -6,6 +5,7 @@ import Gossip
 import Support
 import Testing
 
+@testable import Bundles
 @testable import NodeTestSupport
 
 @Suite("Bundles from one node to another", .timeLimit(.minutes(5)))

@@ -1,9 +1,9 @@
-import EdgeNode
 import Foundation
 import HTTPFront
 import NIOCore
 import Synchronization
 
+@testable import EdgeNode
 @testable import NodeTestSupport
 
 /// Something that answers the commands as a running node does, with what a test makes up. Its run file stands in the data

@@ -62,10 +62,9 @@ struct ExportPlan: Sendable {
             let isHead = references.contains {
                 $0.name.text.hasPrefix("sumdb/") && $0.name.text.hasSuffix("/served")
             }
-            var object = BundleObject(
+            let object = BundleObject(
                 digest: digest, size: entry.size, isAbsent: cached.contains(digest) && !isHead,
-                references: references)
-            object.deltaSize = deltas[digest]?.size
+                deltaSize: deltas[digest]?.size, references: references)
             return (location: entry.location, first: references[0].name.text, object: object)
         }.sorted { left, right in
             left.location == right.location

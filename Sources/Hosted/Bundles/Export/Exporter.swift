@@ -17,7 +17,6 @@ package struct Exporter: Sendable {
     /// The node's registries, whose aliases and rewrite rules apply.
     package let registries: RegistryDirectory
     let deltas: DeltaService
-    package let audit: any AuditLog
 
     /// The manifest of a bundle, with the deltas that it lists.
     package struct Contents: Sendable {
@@ -25,15 +24,11 @@ package struct Exporter: Sendable {
         var deltas: [Digest: StoredObject] = [:]
     }
 
-    package init(
-        store: ChunkStore, sums: SumDBs, registries: RegistryDirectory, deltas: DeltaService,
-        audit: any AuditLog
-    ) {
+    package init(store: ChunkStore, sums: SumDBs, registries: RegistryDirectory, deltas: DeltaService) {
         self.deltas = deltas
         self.store = store
         self.sums = sums
         self.registries = registries
-        self.audit = audit
     }
 
     /// Looks up all requested content and the records that verify it.

@@ -80,10 +80,9 @@ private struct ObjectLine: Codable {
 
     func parsed() throws -> BundleObject {
         guard absent != false else { throw BadLine("absent must be true or omitted") }
-        var parsed = BundleObject(
-            digest: try Digest(parsing: object), size: size, isAbsent: absent == true, references: [])
-        parsed.deltaSize = delta
-        return parsed
+        return BundleObject(
+            digest: try Digest(parsing: object), size: size, isAbsent: absent == true, deltaSize: delta,
+            references: [])
     }
 }
 

@@ -7,18 +7,11 @@ public struct BundleObject: Sendable, Equatable {
     /// The size in bytes.
     public var size: Int64
     /// Whether the object is omitted because the target's inventory lists it.
-    public var isAbsent: Bool
+    public var isAbsent = false
     /// The size of the layer delta that the file has in place of the object.
     public var deltaSize: Int64?
     /// One or more references, each with the object's digest and size.
     public var references: [Reference]
-
-    public init(digest: Digest, size: Int64, isAbsent: Bool = false, references: [Reference]) {
-        self.digest = digest
-        self.size = size
-        self.isAbsent = isAbsent
-        self.references = references
-    }
 
     /// The number of bytes that the object takes up in the file.
     public var storedSize: Int64 { isAbsent ? 0 : deltaSize ?? size }

@@ -33,10 +33,9 @@ struct BundleImport: Sendable {
                     let rebuilt = try await rebuild(index, for: imageReferences[0].name)
                     let slice =
                         rebuilt == nil ? try await available(index, for: imageReferences[0].name) : nil
-                    let outcome = try await images.importBlob(
-                        objects[index].digest, size: objects[index].size, from: slice, rebuilt: rebuilt,
-                        references: imageReferences)
-                    outcome == .cached ? tally.cached() : tally.stored(objects[index].size)
+                    try await images.importBlob(
+                        objects[index].digest, from: slice, rebuilt: rebuilt, references: imageReferences)
+                    slice == nil && rebuilt == nil ? tally.cached() : tally.stored(objects[index].size)
                 }
             }
             if let list = objects[index].references.first(where: {

@@ -85,12 +85,12 @@ struct DockerArchiveImport: Sendable {
         for part in layers + [config] {
             try Task.checkCancellation()
             let isCached = try await images.store.holding(part.descriptor.digest) != nil
-            let outcome = try await images.importBlob(
-                part.descriptor.digest, size: part.descriptor.size, from: isCached ? nil : part.slice,
+            try await images.importBlob(
+                part.descriptor.digest, from: isCached ? nil : part.slice,
                 references: repositories.map {
                     reference($0.referenceName(of: part.descriptor.digest), part.descriptor, MediaType.octets)
                 })
-            outcome == .cached ? tally.cached() : tally.stored(part.descriptor.size)
+            isCached ? tally.cached() : tally.stored(part.descriptor.size)
             tally.finished()
         }
         var references: [Reference] = []
@@ -118,8 +118,7 @@ struct DockerArchiveImport: Sendable {
         } else {
             tally.cached()
         }
-        _ = try await images.importBlob(
-            manifest.digest, size: manifest.size, from: nil, references: references)
+        try await images.importBlob(manifest.digest, from: nil, references: references)
         tally.finished()
     }
 

@@ -1,6 +1,5 @@
 import ChunkStore
 import GoModule
-import GoProxyCore
 import HostedLog
 import OCI
 import PullThrough

@@ -12,10 +12,6 @@ struct ImageImportError: Error, Equatable, CustomStringConvertible {
 
 /// Imports the manifests and blobs of images, under the names that the registry endpoints look up.
 struct ImageImporter: Sendable {
-    enum Outcome: Sendable, Equatable {
-        case stored, cached
-    }
-
     let store: ChunkStore
     let registries: RegistryDirectory
     let audit: any AuditLog
@@ -31,8 +27,8 @@ struct ImageImporter: Sendable {
     /// - Throws: `ImageImportError` if a name does not match the content, `StoreError.digestMismatch`, or the
     ///   store's other errors.
     func importBlob(
-        _ digest: Digest, size: Int64, from slice: FileSlice?, rebuilt: Ingest? = nil, references: [Reference]
-    ) async throws -> Outcome {
+        _ digest: Digest, from slice: FileSlice?, rebuilt: Ingest? = nil, references: [Reference]
+    ) async throws {
         var (wanted, pushed) = ([Reference](), [Reference]())
         do {
             try await check(references, of: digest, from: slice)
@@ -61,7 +57,6 @@ struct ImageImporter: Sendable {
         }
         for reference in pushed { hosted?.add(reference) }
         noteUnknown(references)
-        return slice == nil && rebuilt == nil ? .cached : .stored
     }
 
     /// Adds a note for each repository that is imported but cannot be pulled, because its registry is

@@ -1,6 +1,5 @@
 import OCI
 import Routing
-import Support
 
 /// Determines the names under which the images of a layout or an archive are imported.
 struct ImportedImageNames: Sendable {

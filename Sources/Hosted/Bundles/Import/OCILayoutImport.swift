@@ -189,9 +189,8 @@ struct OCILayoutImport: Sendable {
         let isCached = try await images.store.holding(descriptor.digest) != nil
         let slice =
             isCached ? nil : try await FileBytes.onThread { try tree.file(Self.path(descriptor.digest)) }
-        let outcome = try await images.importBlob(
-            descriptor.digest, size: descriptor.size, from: slice, references: references)
-        outcome == .cached ? tally.cached() : tally.stored(descriptor.size)
+        try await images.importBlob(descriptor.digest, from: slice, references: references)
+        slice == nil ? tally.cached() : tally.stored(descriptor.size)
     }
 
     private func reference(_ name: ReferenceName, _ target: Descriptor, _ isManifest: Bool) -> Reference {

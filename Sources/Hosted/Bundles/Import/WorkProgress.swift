@@ -1,5 +1,3 @@
-import HTTPFront
-
 /// The progress of a long operation on the store.
 package struct WorkProgress: Codable, Sendable, Equatable {
     /// The number of finished objects. `total` is nil while the total is unknown.

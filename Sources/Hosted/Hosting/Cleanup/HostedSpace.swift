@@ -1,10 +1,8 @@
 import ChunkStore
 import HostedLog
-import OCI
 import Replication
 import Routing
 import StatusReport
-import Support
 import Synchronization
 
 /// Notices that hosted images, which are never evicted, have filled the store, and says which retention rule to add.

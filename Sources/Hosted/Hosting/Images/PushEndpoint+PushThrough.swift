@@ -1,6 +1,5 @@
 import Access
 import ChunkStore
-import HTTPFront
 import OCI
 import PullThrough
 import RegistryCore

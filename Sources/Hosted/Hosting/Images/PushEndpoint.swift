@@ -8,7 +8,6 @@ import PullThrough
 import RegistryCore
 import Replication
 import Routing
-import StatusReport
 import Support
 
 /// Handles pushes and deletions in hosted registries (OCI distribution specification 1.1, "Push" and "Content

@@ -1,5 +1,4 @@
 import ChunkStore
-import Deflate
 import Glibc
 import GoGit
 import GoModule

@@ -1,6 +1,5 @@
 import ChunkStore
 import DeltaTransfer
-import HTTPFront
 import OCI
 import OCIClient
 import PullThrough

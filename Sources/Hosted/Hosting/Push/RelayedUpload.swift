@@ -1,5 +1,4 @@
 import ChunkStore
-import HTTPFront
 import NIOCore
 import OCI
 import PullThrough

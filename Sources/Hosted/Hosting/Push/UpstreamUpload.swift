@@ -4,7 +4,6 @@ import NIOCore
 import OCI
 import OCIClient
 import RegistryCore
-import Support
 import Synchronization
 import Upstream
 

@@ -1,7 +1,6 @@
 import BucketStore
 import ChunkStore
 import DeltaTransfer
-import HostedLog
 import Logging
 import OCI
 import PullThrough

@@ -1,5 +1,4 @@
 import ChunkStore
-import HTTPFront
 import HostedLog
 import NIOCore
 import OCI

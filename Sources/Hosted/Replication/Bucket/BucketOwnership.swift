@@ -2,7 +2,6 @@ import BucketStore
 import HostedLog
 import Logging
 import ObjectStorage
-import Support
 import Synchronization
 
 /// What a node may do with its bucket (docs/reference/object-storage.md, "Owners").

@@ -1,7 +1,6 @@
 import BucketStore
 import HostedLog
 import Logging
-import ObjectStorage
 import Support
 import Synchronization
 

@@ -4,7 +4,6 @@ import HostedLog
 import Logging
 import OCI
 import PullThrough
-import Routing
 import Support
 import Synchronization
 

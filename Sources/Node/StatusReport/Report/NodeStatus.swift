@@ -1,5 +1,4 @@
 import FoundationEssentials
-import HTTPFront
 import OCI
 import PullThrough
 import Support

@@ -1,7 +1,6 @@
 import Bandwidth
 import HTTPFront
 import PullThrough
-import Support
 
 /// The traffic served since startup and its sources, derived from the metrics.
 public struct Traffic: Sendable, Codable, Equatable {

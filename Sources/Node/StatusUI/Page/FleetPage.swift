@@ -1,5 +1,4 @@
 import FleetModel
-import StatusReport
 
 /// The sites and rollouts: a section of the status page, and a page with all sites.
 struct FleetPage {

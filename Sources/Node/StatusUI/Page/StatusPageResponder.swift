@@ -3,7 +3,6 @@ import FleetModel
 import Glibc
 import HTTPFront
 import StatusReport
-import Support
 
 /// Serves the status page at `/`. `?find=` searches cached content by name, `?image=` shows a repository, `?fleet` all
 /// sites, `?site=` one of them and `?rollout=` a rollout. `?login` makes a browser ask for credentials.
