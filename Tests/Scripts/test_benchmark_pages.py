@@ -71,6 +71,16 @@ class BenchmarksPageTests(unittest.TestCase):
             self.assertIn(f"| all detect a crash (s) | {seconds} | **4** | {advantage} |", page)
             self.assertEqual("all detect a crash" in page.partition("## Where edgenode loses")[2], seconds > 4)
 
+    def test_full_stores_are_shown_only_if_measured_and_are_no_baseline(self) -> None:
+        def page(full: dict[str, list[float]]) -> str:
+            cases = {"link down": {"edgenode": [2.0], "docker-registry": [4.0], **full}}
+            table = {"title": "Time", "unit": "s", "better": "less", "cases": cases}
+            return render({"journey": {**recorded_results()["journey"], "tables": [table]}})["benchmarks.md"]
+
+        self.assertIn("| link down: slowest pull (s) | 2 | **4** | 2.00 |", page({}))
+        self.assertIn("| link down: slowest pull (s) | 2 | 1 | **4** | 2.00 |", page({"edgenode, full stores": [1.0]}))
+        self.assertIn("link down: slowest pull with full stores (0.50)", page({"edgenode, full stores": [8.0]}))
+
     def test_the_page_is_generated_from_the_recorded_samples(self) -> None:
         for path, text in render(recorded_results()).items():
             self.assertEqual((DOCS / path).read_text(), text, "edit scripts/bench/page.md, then run: PYTHONPATH=scripts python3 -m bench --page")

@@ -13,6 +13,7 @@ from typing import Any
 from .hosting import LAYER, Image
 from .journey_sites import Deployment, EnrolledSites, PullThroughCaches
 from .processes import Failed
+from .report import FULL_STORES
 from .results import OURS, Result
 from .site_link import SiteLink
 from .update_kinds import FIXES, SERVICE
@@ -26,7 +27,7 @@ RATE = 10_000_000
 WEEK = 7 * 24 * 3600
 REPORT_INTERVAL = 30
 OFFLINE_TIMEOUT = 60
-REGISTRY, IDEAL, FULL = "docker-registry", "ideal cache", f"{OURS}, full stores"
+REGISTRY, IDEAL = "docker-registry", "ideal cache"
 
 
 def measure(bench: Any) -> Result:
@@ -51,7 +52,10 @@ def measure(bench: Any) -> Result:
         sites = EnrolledSites(network, links, journey.capacity)
         for stop in sites.head_office.stop, sites.stop:
             cleanup.callback(stop)
-        journey.run(FULL, sites)
+        journey.run(FULL_STORES, sites)
+    journey.result.notes.append(
+        f"*Full stores* is a separate run, in which the store of each node holds {journey.capacity >> 20} MiB and starts 95% full."
+    )
     return journey.result
 
 

@@ -28,6 +28,7 @@ from .results import OURS
 BLOCK = re.compile(r"^```(\w+) *(.*)\n((?:.*\n)*?)```$", re.MULTILINE)
 UPDATE_QUANTITIES = ("Bytes over the link, by the layer", "Time, by that of the whole layer", "Peak resident memory")
 BY_URL, WITH_HEAD_OFFICE = "edgenode, parent by URL", "edgenode with a head office"
+FULL_STORES = "edgenode, full stores"
 PATCH_TOOLS = ("xdelta3", "zstd")
 Lines = list[list[str]]
 
@@ -101,7 +102,7 @@ class Page:
         cells = []
         for row, against in rows:
             baseline = row.baseline(against or columns)
-            for name, suffix in (OURS, ""), (WITH_HEAD_OFFICE, " with a head office"):
+            for name, suffix in (OURS, ""), (WITH_HEAD_OFFICE, " with a head office"), (FULL_STORES, " with full stores"):
                 if baseline and name in row.samples:
                     self.note_loss(row.label + suffix, row.advantage(baseline, name))
             if row.samples:
