@@ -153,9 +153,9 @@ class Rotation(UpdateScenario):
         secret = node.write("cluster.secret", "A" * 43)
         node.configure(f'[cluster]\nlisten = "127.0.0.1:{free_port()}"\nsecret_file = "{secret}"\n[[cluster.member]]\nkey = "{key}"\n')
         node.start()
-        for words, status, remedy in [(["rotate"], 64, "cluster.secret_file"), (["invite"], 66, "[[cluster.member]]"), (["revoke", key], 66, "[[cluster.member]]")]:
+        for words, code, remedy in [(["rotate"], 64, "cluster.secret_file"), (["invite"], 66, "[[cluster.member]]"), (["revoke", key], 66, "[[cluster.member]]")]:
             result = node.command("cluster", *words, check=False)
-            self.assertEqual(result.returncode, status, result.stderr)
+            self.assertEqual(result.returncode, code, result.stderr)
             self.assertIn(remedy, result.stderr)
 
     def test_the_released_formats_open(self):
