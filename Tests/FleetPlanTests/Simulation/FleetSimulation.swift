@@ -11,7 +11,7 @@ struct Violation: Error, CustomStringConvertible {
 
 /// The true time and history, against which the simulation checks the nodes.
 struct SimulatedWorld {
-    static let interval = Duration.seconds(3 * 3600)
+    static let interval = Duration.seconds(6 * 3600)
 
     var random: SeededRandom
     var now: Int64 = 1_800_000_000
@@ -54,9 +54,9 @@ struct FleetSimulation {
         enroll()
     }
 
-    /// Runs two days with faults, and then waits for all sites to converge.
+    /// Runs three days with faults, and then waits for all sites to converge.
     mutating func run() throws {
-        for _ in 0..<16 {
+        for _ in 0..<12 {
             try operate()
             for index in sites.indices { disturb(index) }
             _ = try round()

@@ -106,10 +106,13 @@ struct SimulatedSite {
         disk.manifests &= disk.protected
         disk.layers &= disk.protected
         if !disk.holdsTags, isLinkUp { disk.tags?.app = world.pushed.app }
-        guard let active = disk.installed?.active else { return }
+        // Before its first activation, a machine is a cache of its parent for all but the tags that it holds.
+        if !disk.holdsTags, disk.installed == nil { disk.tags = nil }
+        guard disk.installed != nil || disk.tags != nil else { return }
         guard let tags = disk.tags, world.releases.contains(tags) else {
             throw Violation("\(view.name) serves a mix of revisions")
         }
+        guard let active = disk.installed?.active else { return }
         guard tags.mask & ~disk.layers == 0, Builds(active.content).mask & ~disk.held == 0 else {
             throw Violation("\(view.name) lacks a part of the revision that it serves, or does not hold it")
         }
@@ -146,6 +149,9 @@ struct SimulatedSite {
         case .fetch(let revision, let window):
             let builds = Builds(revision.content)
             guard isLinkUp else { return .failed("unreachable") }
+            guard (disk.layers | builds.mask).nonzeroBitCount <= capacity else {
+                throw Violation("\(view.name) fetches what does not fit")
+            }
             memory.progress.record(survey.progress(.fetching), of: list)
             disk.layers |= 1 << builds.app
             if world.fault(oneIn: 8) { return window == nil ? .failed("the link broke") : .survey(survey) }

@@ -212,7 +212,11 @@ actor RolloutPublisher {
         await PeriodicTask.run(clock: environment.clock.monotonic) {
             for name in pending {
                 do {
-                    try await lock.locked { @Sendable in try await self.save(self.records[name], for: name) }
+                    try await lock.locked { @Sendable [self] in
+                        // The node may have stopped in the middle of a removal.
+                        let isRemoved = lists[name]?.rollout.removed == true
+                        try await save(isRemoved ? nil : records[name], for: name)
+                    }
                     pending.remove(name)
                     if isRetry { logger.notice("pinned the content of rollout \(name)") }
                 } catch {

@@ -5,7 +5,7 @@ import FleetModel
 extension HeadOfficePlan {
     /// Adopts a peer's state, which must be newer than this node's.
     package func merge(_ rollout: Rollout, _ other: PublishedRollout?) -> Change {
-        var change = Change(list: rollout, record: other, isRecordFirst: other != nil)
+        var change = Change(list: rollout, record: other)
         guard let current, let other else { return change }
         if let next = rollout.renumbered(after: current) {
             change = publish(next, draft: other.draft, author: other.log?.last?.author)

@@ -26,7 +26,7 @@ package struct SiteView: Sendable {
 
 extension SitePlan {
     /// What the driver does next. Unless noted, a step results in `Outcome.done` or in a failure.
-    package enum Step: Sendable, Equatable {
+    package indirect enum Step: Sendable, Equatable {
         case check(Check, Rollout.Content)
         /// Replaces the rollout's holds: of the first contents with their tags, and of the pending one without.
         case hold([Rollout.Content], pending: Rollout.Content?)
