@@ -191,7 +191,8 @@ struct FleetSimulation {
         world.instant += SimulatedWorld.interval
         for index in sites.indices {
             exchangeReport(index)
-            try sites[index].work(&world)
+            // A busy machine reports again before it has started on a new list.
+            if !world.fault(oneIn: 8) { try sites[index].work(&world) }
         }
         guard let list else { return 0 }
         let status = table.status(of: [list], expecting: [], inventory: inventory, now: world.now * 1000)
