@@ -47,10 +47,13 @@ package final class DeltaService: LayerDeltas {
         guard let digest = request.expected, let repository = RepositoryKey(request.name.text)?.value else {
             return nil
         }
+        let sources = request.sources.map {
+            let source = LayerSource(plain: $0.member, sender: $0.member as? any HTTPDeltaSource)
+            return Fallback(source, onAnyFailure: $0.onAnyFailure)
+        }
+        let name = LayerName(repository, digest)
         return LayerFetch(
-            LayerName(repository, digest), size: request.size, isPublic: request.access == .public,
-            from: request.sources.map { Fallback(LayerSource($0.member), onAnyFailure: $0.onAnyFailure) },
-            context)
+            name, size: request.size, isPublic: request.access == .public, from: sources, context)
     }
 
     /// Answers a cluster member.

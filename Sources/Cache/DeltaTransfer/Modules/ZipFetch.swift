@@ -96,7 +96,7 @@ final class ZipFetch: LayerTransfer {
             let response = try await fetch(
                 digest, size: size, isPrivate: isPrivate || source.isPrivate, bases, from: source
             )
-            .open(.sender(source), from: offset)
+            .open(LayerSource(plain: source, sender: source), from: offset)
             var metadata = response.metadata
             if isRebuilding { metadata.validator = source.entityTag }
             if metadata.offset > 0, let validator { metadata.validator = validator }
@@ -122,7 +122,7 @@ final class ZipFetch: LayerTransfer {
         await end()
         let fetch = LayerFetch(
             LayerName(zip, digest), size: size, isPublic: request.access == .public,
-            from: source.map { [Fallback(LayerSource.sender($0))] } ?? [], context,
+            from: source.map { [Fallback(LayerSource(plain: $0, sender: $0))] } ?? [], context,
             bases: bases.filter { $0.isPublic || isPrivate })
         current.withLock { $0 = (digest, isPrivate, fetch) }
         return fetch

@@ -5,28 +5,14 @@ import Synchronization
 import Upstream
 
 /// A source of a layer, which may also send deltas.
-enum LayerSource: Sendable {
-    case plainOnly(any BodySource)
-    case sender(any HTTPDeltaSource)
-
-    init(_ source: any BodySource) {
-        self = (source as? any HTTPDeltaSource).map { .sender($0) } ?? .plainOnly(source)
-    }
-
-    var plain: any BodySource {
-        switch self {
-        case .plainOnly(let source): source
-        case .sender(let source): source
-        }
-    }
+struct LayerSource: Sendable {
+    let plain: any BodySource
+    let sender: (any HTTPDeltaSource)?
 
     /// Empty unless the source is known to be a node.
     var channels: [any DeltaChannel] {
-        if case .sender(let source) = self, source.isNode {
-            [RegistryDeltaChannel(source: source)]
-        } else {
-            []
-        }
+        guard let sender, sender.isNode else { return [] }
+        return [RegistryDeltaChannel(source: sender)]
     }
 }
 
