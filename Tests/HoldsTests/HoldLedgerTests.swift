@@ -77,10 +77,10 @@ struct HoldLedgerTests {
         let holders = Holder.all(of: sites + others)
         #expect(
             holders.map(\.name) == [
-                "a rollout or [keep] on shop-1, shop-2, shop-3 and 2 more", "an operator",
-                "published rollout till on hq",
+                "an operator", "published rollout till on hq",
+                "a rollout or [keep] on shop-1, shop-2, shop-3 and 2 more",
             ])
-        #expect(holders.map { $0.remedy.contains("edgenode unpin 'b'") } == [false, true, false])
-        #expect(holders.map { $0.remedy.contains("--forget hq --yes") } == [false, false, true])
+        #expect(holders.map { $0.remedy.contains("edgenode unpin 'b'") } == [true, false, false])
+        #expect(holders.map { $0.remedy.contains("--forget hq --yes") } == [false, true, false])
     }
 }

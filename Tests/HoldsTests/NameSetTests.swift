@@ -15,6 +15,12 @@ struct NameSetTests {
             state.pins(of: .repository("site/app")).map { String($0.dropFirst(13)) }.sorted()
         }
 
+        /// The tags that release 0.4.0 sees protected.
+        var plain: [String] {
+            let texts = state.protections.all(.use).map(\.text).filter { $0.hasPrefix("oci/") }
+            return Set(texts.map { String($0.dropFirst(13)) }).sorted()
+        }
+
         /// - Returns: the number of records written.
         @discardableResult
         mutating func report(_ site: String, _ tags: [String], stays: (String) -> Bool = { _ in false })
@@ -22,7 +28,7 @@ struct NameSetTests {
         {
             let changes = state.protections.changes(
                 using: [scope: Set(tags.map { "oci/site/app:" + $0 })], node: "key-" + site, site: site,
-                legacyPrefix: legacyPrefix, stays: stays)
+                legacyPrefix: legacyPrefix, writer: "office", stays: stays)
             write(changes.added, .live)
             write(changes.removed, .released)
             return changes.added.count + changes.removed.count
@@ -52,7 +58,7 @@ struct NameSetTests {
         var office = Office(writer: 1)
         let tags = (10..<60).map { "\($0)" }
         for site in 0..<20 { office.report("shop-\(site)", tags) }
-        #expect(office.state.count == 21)
+        #expect(office.state.count == 20 + 1 + tags.count)
         #expect(office.report("shop-0", tags) == 0)
         for site in 1..<20 { office.report("shop-\(site)", ["new"]) }
         #expect(office.protected == tags + ["new"])
@@ -71,15 +77,15 @@ struct NameSetTests {
         #expect(one.protected == ["1", "2"] && two.protected == ["1", "2"])
     }
 
-    @Test func aSetWhoseSitesLeftAtDifferentNodesEndsWithTheNextReport() {
+    @Test func aSetWhoseSitesLeftAtDifferentNodesEndsWithTheNextChange() {
         var (one, two) = (Office(writer: 1), Office(writer: 2))
         for site in ["a", "b"] { one.report(site, ["1"]) }
         two.merge(one.state.records)
         one.report("a", ["2"])
         two.report("b", ["2"])
         one.merge(two.state.records)
-        one.report("a", ["2"])
-        #expect(one.protected == ["2"])
+        one.report("a", [])
+        #expect(one.protected == ["2"] && one.plain == ["2"])
     }
 
     @Test func recordsOfEarlierReleasesLastAsLongAsTheirNames() {
@@ -96,6 +102,33 @@ struct NameSetTests {
         #expect(office.state.exists(.protection(legacy[1])))
         office.report("a", [])
         #expect(office.protected == ["own"])
+    }
+
+    @Test func aNameGetsItsPlainCopyWhenTheNodeStopsUsingIt() {
+        var office = Office(writer: 1)
+        let published = HostedProtection(
+            .use, in: Self.scope, "oci/site/app:1", node: "office", label: "rollout")
+        office.write([published], .live)
+        office.report("a", ["1", "2"])
+        office.report("b", ["2"])
+        #expect(office.state.protections.of(node: NameSet.copyNode).map(\.text) == ["oci/site/app:2"])
+        let changes = office.state.protections.addingCopies(to: ([], [published]), writer: "office")
+        office.write(changes.added, .live)
+        office.write(changes.removed, .released)
+        #expect(office.plain == ["1", "2"])
+        office.report("a", [])
+        #expect(office.plain == ["2"])
+    }
+
+    @Test func anUnchangedNameDoesNotLapseWithItsSet() {
+        var (one, two) = (Office(writer: 1), Office(writer: 2))
+        one.report("a", ["1"])
+        two.merge(one.state.records)
+        one.report("a", ["1", "2"])
+        let lapsed = Set(two.state.protections.all(.use)).filter {
+            one.state.record(.protection($0)) != two.state.record(.protection($0))
+        }
+        #expect(two.state.pins(of: .repository("site/app"), ignoring: lapsed) == ["oci/site/app:1"])
     }
 
     @Test func namesStayInARepositoryThatTheSiteMayNoLongerPull() {

@@ -6,14 +6,14 @@ package struct Holder: Sendable {
     private let nodes: [String]
     private let isLocal: Bool
 
-    /// Groups holds by their owners, sorted by name.
+    /// Groups holds by their owners, sorted by name. Sites come last, since ending a rollout releases theirs too.
     package static func all(of holds: [Hold]) -> [Holder] {
         Dictionary(grouping: holds, by: \.owner).map { owner, holds in
             Holder(
                 owner: owner, pins: Set(holds.map(\.pin)).sorted(),
                 nodes: Set(holds.flatMap(\.nodes)).sorted(),
                 isLocal: holds.contains(where: \.local))
-        }.sorted { $0.name < $1.name }
+        }.sorted { ($0.owner == .site ? 1 : 0, $0.name) < ($1.owner == .site ? 1 : 0, $1.name) }
     }
 
     /// Completes "NAME is" with each owner and the way to release its holds.

@@ -120,7 +120,7 @@ struct PinsCommand: AsyncParsableCommand {
         for holder in Holder.all(of: holds) {
             Terminal.show(holder.name)
             for pin in holder.pins { Terminal.show("  \(pin)") }
-            Terminal.show("  to release one, \(holder.remedy(for: "PIN"))")
+            Terminal.show("  to release: \(holder.remedy(for: "PIN"))")
         }
     }
 }

@@ -39,6 +39,10 @@ package struct HeadOffice: Sendable {
         hosting.content.hosted.read { $0.uses.groups.filter { $0.registry != nil } }.compactMap(\.repository)
     }
 
+    func releaseHolds(ofSite name: String) async throws -> Int {
+        try await hosting.content.releaseHolds(ofSite: name)
+    }
+
     /// Protects the hosted images that a site's node needs. In the denied repositories, the earlier ones stay protected.
     func protect(_ patterns: [String], except denied: Set<String>, for signed: SignedReport) async throws {
         try await hosting.content.setUses(

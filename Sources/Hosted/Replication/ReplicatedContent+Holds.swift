@@ -3,6 +3,8 @@ import HostedLog
 
 /// The holds of rollouts, `[keep]` and sites on hosted content, which apply on all nodes (docs/reference/retention.md).
 extension ReplicatedContent {
+    private static let legacyPrefix = "\(HoldOwner.site) on "
+
     /// Returns the holds of all nodes and sites whose pins `isWanted` accepts.
     package func holds(where isWanted: (String) -> Bool) -> [Hold] {
         let own = tables.node
@@ -19,7 +21,8 @@ extension ReplicatedContent {
             let known = state.protections.of(node: node.key).filter {
                 $0.kind == .use && $0.label.hasPrefix(prefix)
             }
-            return (wanted.subtracting(known), known.subtracting(wanted))
+            return state.protections.addingCopies(
+                to: (wanted.subtracting(known), known.subtracting(wanted)), writer: node.key)
         }
     }
 
@@ -28,29 +31,48 @@ extension ReplicatedContent {
     package func setUses(_ patterns: Set<String>, at site: HostingNode, except unchanged: Set<String>)
         async throws
     {
+        let writer = tables.node?.key
         let wanted = Dictionary(grouping: protections(.use, patterns), by: \.scope).mapValues {
             Set($0.map(\.text))
         }
         try await write(removal: .released) { state in
             state.protections.changes(
-                using: wanted, node: site.key, site: site.name, legacyPrefix: "\(HoldOwner.site) on "
+                using: wanted, node: site.key, site: site.name, legacyPrefix: Self.legacyPrefix,
+                writer: writer
             ) { pattern in
                 unchanged.contains { pattern.hasPrefix("oci/\($0):") || pattern.hasPrefix("oci/\($0)@") }
             }
         }
     }
 
+    /// Releases the holds of all nodes of a site, and returns their number.
+    package func releaseHolds(ofSite name: String) async throws -> Int {
+        let uses = hosted.read { $0.protections.all(.use) }
+        let keys = Set(
+            uses.filter { $0.label == ($0.joinedSet == nil ? Self.legacyPrefix + name : name) }.map(\.node))
+        let writer = tables.node?.key
+        for key in keys {
+            try await write(removal: .released) { state in
+                state.protections.changes(
+                    using: [:], node: key, site: name, legacyPrefix: Self.legacyPrefix, writer: writer
+                ) { _ in false }
+            }
+        }
+        return keys.count
+    }
+
     /// Releases the holds of the rollouts and `[keep]` on the other nodes with this name, unless they are reachable.
     /// - Returns: whether there were any.
     package func releaseHolds(ofNode name: String) async throws -> Bool {
         let reachable = registryPeers.filter(\.isReachable).map(\.member.name.text)
-        let present = Set(reachable + [tables.node?.key ?? ""])
+        let own = tables.node?.key
+        let present = Set(reachable + [own ?? ""])
         return try await !write(removal: .released) { state in
             let gone = Set(state.protections.all(.use)).filter { use in
                 let hold = Hold(use.text, label: use.label, local: false)
                 return hold.nodes == [name] && hold.owner != .site && !present.contains(use.node)
             }
-            return ([], gone)
+            return state.protections.addingCopies(to: ([], gone), writer: own)
         }.isEmpty
     }
 }

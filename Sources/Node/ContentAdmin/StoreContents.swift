@@ -2,6 +2,7 @@ import Access
 import ChunkStore
 import GoModule
 import HTTPFront
+import Holds
 import Hosting
 import OCI
 import Prefetch
@@ -76,7 +77,7 @@ package struct StoreContents: ContentsAccess {
     /// - Throws: `CommandFailure.noPermission` for content that the viewer may not pull.
     func account(of name: String, for viewer: StatusViewer?) async throws -> ContentExplanation {
         let subject = try await target(named: name)
-        var account = try await ContentExplanation(subject, in: store, holds: holds.holds())
+        var account = try await ContentExplanation(subject, in: store)
         if let viewer, await !viewer.sees(subject.resource, isPrivate: account.namesPrivateContent) {
             throw CommandFailure(
                 .noPermission,
@@ -90,14 +91,34 @@ package struct StoreContents: ContentsAccess {
             if await viewer?.sees(subject.resource, isPrivate: true) ?? true { account.deleted = time }
         }
         if viewer?.seesMessages == false {
-            // Holds name sites, and their patterns can name other content.
-            account.holds = nil
             // An upstream's last error can be about other content.
             for index in account.sources.indices
             where account.sources[index].state.utf8.starts(with: "down".utf8) {
                 account.sources[index].state = "down"
             }
+        } else {
+            // Holds name sites, and their patterns can name other content.
+            try await addHolds(on: subject, to: &account)
         }
         return account
+    }
+
+    private func addHolds(on subject: ContentTarget, to account: inout ContentExplanation) async throws {
+        var names: [String] = []
+        if case .version = subject { names = account.askedNames.map { "go/" + $0 } }
+        if case .manifest(let repository, let reference) = subject {
+            names = [repository.referenceName(of: reference).text]
+            if let digest = account.digest { names.append("\(Repository.prefix)\(repository)@\(digest)") }
+        }
+        let pins = Set(account.pins)
+        let found = try await holds.holds {
+            pins.contains($0) || names.contains(where: TextPattern($0).matches)
+        }
+        account.holds = found
+        // A rollout stores the tags that it sets as imported, so that peers do not take them for the upstream's.
+        guard account.origin == ContentExplanation.importedOrigin else { return }
+        for hold in found where hold.local && hold.pin == names.first && pins.contains(hold.pin) {
+            if case .rollout = hold.owner { account.origin = "\(hold.owner)" }
+        }
     }
 }

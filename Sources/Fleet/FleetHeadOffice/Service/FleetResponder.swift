@@ -101,11 +101,13 @@ package struct FleetResponder: Responder {
         guard request.target != Self.statusPath else {
             let site = fields.values("site").first ?? ""
             let before = fleet.table.value.rows
-            let count =
+            var count =
                 fleet.table.update { $0.forget(site) } + fleet.candidateList.update { $0.forget(site) }
             for (node, row) in before where fleet.table.value.rows[node] == nil {
                 try await fleet.office.value.protect([], except: [], for: row.signed)
             }
+            // The holds outlast a row that is lost, or that a node of release 0.4.0 has removed.
+            count += try await fleet.office.value.releaseHolds(ofSite: site)
             guard count > 0 else {
                 throw CommandFailure(.usage, "no site or node named \(QuotedText(site)) has reported")
             }

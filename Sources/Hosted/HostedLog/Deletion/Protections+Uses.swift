@@ -6,10 +6,11 @@ extension Protections {
     /// - Parameters:
     ///   - wanted: the patterns in each scope.
     ///   - legacyPrefix: the start of the labels under which release 0.4.0 records each of a site's patterns.
+    ///   - writer: the key of this node.
     ///   - stays: returns whether an earlier pattern stays in use.
     package func changes(
         using wanted: [HostedGroup: Set<String>], node: String, site: String, legacyPrefix: String,
-        stays: (String) -> Bool = { _ in false }
+        writer: String?, stays: (String) -> Bool
     ) -> Changes {
         let known = of(node: node).filter { $0.kind == .use }
         let memberships = known.filter { $0.joinedSet != nil }
@@ -21,20 +22,50 @@ extension Protections {
         // A peer of release 0.4.0 would write a legacy record again while the site uses its pattern.
         var removed = memberships.union(legacy.filter { wanted[$0.scope]?.contains($0.text) != true })
         var added: Set<HostedProtection> = []
-        var joined: Set<String> = []
+        var joined: Set<HostedProtection> = []
         for (scope, patterns) in wanted where !patterns.isEmpty {
             let set = NameSet(patterns, in: scope)
             let membership = set.membership(node: node, site: site)
-            joined.insert(set.id)
+            joined.formUnion(set.parts)
             // Existing parts are written again, so that they win if another node removes the set as unused.
             if removed.remove(membership) == nil || !of(node: set.id).isSuperset(of: set.parts) {
                 added.formUnion(set.parts + [membership])
             }
         }
-        // This includes sets whose last members left at different nodes.
-        for id in setIDs.subtracting(joined) where members(ofSet: id).allSatisfy(removed.contains) {
-            removed.formUnion(of(node: id))
+        let copies = Set(joined.flatMap(\.plainCopies))
+        if !removed.isEmpty {
+            // These sweeps also find the records that sites stopped using at different nodes.
+            for part in setIDs.flatMap(of(node:)) where !joined.contains(part) {
+                if members(of: part).isSubset(of: removed) { removed.insert(part) }
+            }
+            for copy in of(node: NameSet.copyNode).subtracting(copies) where !isInSet(copy, without: removed)
+            {
+                removed.insert(copy)
+            }
         }
-        return (added, removed)
+        return (added.union(missing(copies, writer: writer, without: removed)), removed)
+    }
+
+    /// Adds the plain copies that sites need once the changes have removed a node's own uses of their patterns.
+    package func addingCopies(to changes: Changes, writer: String?) -> Changes {
+        let copies = Set(changes.removed.flatMap(\.plainCopies)).filter { isInSet($0, without: []) }
+        return (
+            changes.added.union(missing(copies, writer: writer, without: changes.removed)), changes.removed
+        )
+    }
+
+    /// A pattern that the writer uses itself needs no copy yet. Another node's use could end at the same time.
+    private func missing(
+        _ copies: Set<HostedProtection>, writer: String?, without removed: Set<HostedProtection>
+    )
+        -> Set<HostedProtection>
+    {
+        let own = writer.map { of(node: $0).subtracting(removed).filter { $0.kind == .use } } ?? []
+        return copies.filter { !of(node: NameSet.copyNode).contains($0) }.subtracting(
+            own.flatMap(\.plainCopies))
+    }
+
+    private func isInSet(_ copy: HostedProtection, without removed: Set<HostedProtection>) -> Bool {
+        uses(copy.text, in: copy.scope).contains { $0.isSetPart && !removed.contains($0) }
     }
 }

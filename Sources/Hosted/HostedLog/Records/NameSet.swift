@@ -3,10 +3,12 @@ import Support
 /// The patterns that sites use in one scope. Sites with the same patterns share its records, and each adds only a
 /// membership (docs/internals/store-format.md#protections).
 ///
-/// All of these records are of the kind `use`, with a text that matches no name, so release 0.4.0 stores and forwards them.
+/// Release 0.4.0 stores and forwards these records, but honors only the plain copy of each pattern, which all sets share.
 package struct NameSet: Sendable {
     fileprivate static let partPrefix = "names:"
     static let membershipPrefix = "set:"
+    /// The `node` of the plain copies.
+    package static let copyNode = "sites"
     /// Leaves room in a record's name for the longest scope.
     private static let partLimit = 700
 
@@ -37,10 +39,8 @@ package struct NameSet: Sendable {
 
     /// Returns the record which says that a site's node uses this set.
     package func membership(node: String, site: String) -> HostedProtection {
-        HostedProtection(.use, in: scope, Self.membershipText(id), node: node, label: site)
+        HostedProtection(.use, in: scope, Self.membershipPrefix + id, node: node, label: site)
     }
-
-    static func membershipText(_ id: String) -> String { membershipPrefix + id }
 }
 
 extension HostedProtection {
@@ -52,6 +52,10 @@ extension HostedProtection {
         let prefix = NameSet.membershipPrefix.utf8
         guard kind == .use, text.utf8.starts(with: prefix) else { return nil }
         return String(decoding: text.utf8.dropFirst(prefix.count), as: UTF8.self)
+    }
+
+    var plainCopies: [HostedProtection] {
+        texts.map { HostedProtection(.use, in: scope, $0, node: NameSet.copyNode, label: "a site") }
     }
 
     /// The patterns in a part of a `NameSet`, or else the text.

@@ -33,8 +33,14 @@ package struct Protections: Sendable {
 
     package func of(node: String) -> Set<HostedProtection> { byNode[node] ?? [] }
 
-    /// Returns the memberships of the sites that use a `NameSet`.
-    package func members(ofSet id: String) -> [HostedProtection] { pins(NameSet.membershipText(id)) }
+    func uses(_ text: String, in scope: HostedGroup) -> Set<HostedProtection> {
+        byText[.use]?[scope]?[text] ?? []
+    }
+
+    /// Returns the memberships of the sites that use a part's `NameSet`.
+    package func members(of part: HostedProtection) -> Set<HostedProtection> {
+        uses(NameSet.membershipPrefix + part.node, in: part.scope)
+    }
 
     mutating func set(_ protection: HostedProtection, isInEffect: Bool) {
         let (kind, scope, node) = (protection.kind, protection.scope, protection.node)

@@ -88,10 +88,10 @@ extension Protections {
         patterns.flatMap { pattern in
             pins(pattern).map { record in
                 if record.kind == .pin { return Hold(pattern, by: .operator) }
-                guard record.isSetPart else {
+                guard record.isSetPart || record.node == NameSet.copyNode else {
                     return Hold(pattern, label: record.label, local: record.node == own?.key)
                 }
-                return Hold(pattern, by: .site, on: members(ofSet: record.node).map(\.label), local: false)
+                return Hold(pattern, by: .site, on: members(of: record).map(\.label), local: false)
             }
         }
     }

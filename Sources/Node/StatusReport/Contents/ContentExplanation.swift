@@ -74,28 +74,13 @@ package struct ContentExplanation: Codable, Sendable, Equatable {
     }
 
     /// Creates an explanation from the store alone.
-    /// - Parameter holds: all holds that apply to the node.
-    package init(_ subject: ContentTarget, in store: ChunkStore, holds: [Hold] = []) async throws {
+    package init(_ subject: ContentTarget, in store: ChunkStore) async throws {
         await store.flushTouches()
         let pins = try await store.pins()
         self = try await store.look { try ContentExplanation(subject, $0, pins: pins) }
-        var names: [String] = []
-        if case .version = subject { names = askedNames.map { "go/" + $0 } }
-        if case .manifest(let repository, let reference) = subject {
-            let name = repository.referenceName(of: reference).text
-            names = [name] + (digest.map { ["\(Repository.prefix)\(repository)@\($0)"] } ?? [])
-            // A rollout stores the tags that it sets as imported, so that peers do not take them for the upstream's.
-            for hold in holds where hold.pin == name && origin == Self.importedOrigin && pins.contains(name) {
-                if case .rollout = hold.owner, hold.local { origin = "\(hold.owner)" }
-            }
-        }
-        let matching = Set(self.pins)
-        self.holds = holds.filter {
-            matching.contains($0.pin) || names.contains(where: TextPattern($0.pin).matches)
-        }
     }
 
-    private static let importedOrigin = "an imported file"
+    package static let importedOrigin = "an imported file"
 
     private init(_ subject: ContentTarget, _ view: StoreView, pins: [String]) throws {
         name = subject.text
