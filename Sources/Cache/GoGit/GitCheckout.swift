@@ -151,8 +151,7 @@ final class GitCheckout {
     private func differingFiles(_ entries: [GitRepository.Entry]) throws -> [[UInt8]] {
         let present = entries.filter { isRegularFile(tree.name(of: $0)) }
         var equal: Set<[UInt8]> = []
-        for start in stride(from: 0, to: present.count, by: Self.batchSize) {
-            let batch = present[start..<min(start + Self.batchSize, present.count)]
+        for batch in present.batches(of: Self.batchSize) {
             let hashes = try repository.output(of: .hashFiles(batch.map { localPath(tree.name(of: $0)) }))
             for (entry, hash) in zip(batch, Lines(hashes)) where entry.blob == GitObjectID(hash) {
                 equal.insert(entry.path)

@@ -102,15 +102,7 @@ final class GitClone: Sendable {
             let result: Result<Listing, GitFailure>
             do {
                 (result, _) = try await updates.run(0, within: max(deadline - .now, .zero)) { [self] in
-                    do throws(GitFailure) {
-                        return .success(
-                            try await program.contacting(remote) { () throws(GitFailure) in
-                                try self.update(pace)
-                            }
-                        )
-                    } catch {
-                        return .failure(error)
-                    }
+                    await program.contacting(remote) { () throws(GitFailure) in try self.update(pace) }
                 }
             } catch {
                 throw .slow("\(remote) is still being fetched")
@@ -173,10 +165,7 @@ final class GitClone: Sendable {
         let releases = refs.tags().compactMap { tag in
             (try? ModuleVersion(tag.name.drop { $0 != "v" })).map { (version: $0, name: tag.name) }
         }.sorted { $0.version < $1.version }.map { GitCommand.Refspec.tag($0.name) }
-        let size = releases.count / count + 1
-        return stride(from: 0, to: releases.count, by: size).map { start in
-            Array(releases[start..<min(start + size, releases.count)])
-        }
+        return releases.batches(of: releases.count / count + 1).map { Array($0) }
     }
 
     /// Creates the clone if it does not exist, and cleans up a clone that an interrupted command left behind.

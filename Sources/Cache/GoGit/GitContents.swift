@@ -81,15 +81,12 @@ final class GitContents: Sendable {
     }
 
     private func fetch(_ need: Need, _ pace: GitThrottle?) async -> Result<Void, GitFailure> {
-        do throws(GitFailure) {
-            try await program.contacting(remote) { [self] () throws(GitFailure) in
-                guard isPartial else { return }
-                try fetchFolders(of: need.commits, pace)
-                try fetchFiles(of: need, pace)
-            }
-        } catch {
-            return .failure(error)
+        let result = await program.contacting(remote) { [self] () throws(GitFailure) in
+            guard isPartial else { return }
+            try fetchFolders(of: need.commits, pace)
+            try fetchFiles(of: need, pace)
         }
+        guard case .success = result else { return result }
         provided.withLock { provided in
             if provided.count >= 1000 { provided = [] }
             provided.insert(need)
@@ -114,11 +111,8 @@ final class GitContents: Sendable {
             }
             missing.formIntersection(wanted)
         }
-        let files = missing.sorted()
         let step = need.commits.count > 1 ? Self.filesInStepOfAll : Self.filesInStep
-        for start in stride(from: 0, to: files.count, by: step) {
-            try fetch(Array(files[start..<min(start + step, files.count)]), pace)
-        }
+        for batch in missing.sorted().batches(of: step) { try fetch(Array(batch), pace) }
     }
 
     /// Returns the commits' objects that the clone lacks. Objects below a missing tree cannot be listed.

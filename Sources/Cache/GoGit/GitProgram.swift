@@ -61,9 +61,9 @@ final class GitProgram: Sendable {
     }
 
     /// Runs work that contacts a server, within the limit of its host, and again after a failure that may pass.
-    func contacting<Result: Sendable>(
-        _ remote: GitRemote, _ work: @escaping @Sendable () throws(GitFailure) -> Result
-    ) async throws(GitFailure) -> Result {
+    func contacting<Value: Sendable>(
+        _ remote: GitRemote, _ work: @escaping @Sendable () throws(GitFailure) -> Value
+    ) async -> Result<Value, GitFailure> {
         let slots = hosts.withLock { hosts in
             let entry = hosts[remote.host] ?? (AsyncSemaphore(Self.connectionsPerHost), 0)
             hosts[remote.host] = (entry.slots, entry.users + 1)
@@ -76,9 +76,9 @@ final class GitProgram: Sendable {
         }
         var delays = Self.retryDelays[...]
         while true {
-            do { return try await slots.withPermit { try await onThread(.remote, work) } } catch {
+            do { return .success(try await slots.withPermit { try await onThread(.remote, work) }) } catch {
                 let failure = error as? GitFailure ?? .unable("the request was canceled")
-                guard failure.isTransient, let delay = delays.popFirst() else { throw failure }
+                guard failure.isTransient, let delay = delays.popFirst() else { return .failure(failure) }
                 try? await Task.sleep(for: delay * Double.random(in: 1...1.5))
             }
         }

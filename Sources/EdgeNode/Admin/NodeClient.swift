@@ -40,7 +40,7 @@ package struct NodeClient: Sendable {
         (login, isRemote) = (Self.login(for: parsed), true)
     }
 
-    package enum HTTPVerb: Sendable { case get, post, delete }
+    package enum HTTPVerb: String, Sendable { case get, post, put, delete }
 
     /// Whether this client has the token from the node's run file and may therefore administer the store.
     var isTrusted: Bool { token != nil }
@@ -95,27 +95,19 @@ package struct NodeClient: Sendable {
 
     /// Fetches `path` and keeps the first `limit` bytes of the body.
     /// - Parameter parts: called with each part of a successful response's body.
-    /// - Parameter received: called with the size of each part of a successful response's body as it arrives.
     /// - Throws: `Unreachable`, or `Interrupted` if the node was reached.
     package func get(
         _ path: String, method: HTTPVerb = .get, body: Data? = nil, headers: [(String, String)] = [],
         keeping limit: Int = 16 << 20, timeout: TimeAmount = .seconds(30),
-        received: (Int) -> Void = { _ in }, parts: (ByteBufferView) -> Void = { _ in }
+        parts: (ByteBufferView) -> Void = { _ in }
     ) async throws -> Answer {
-        var request = HTTPClientRequest(url: base + path)
-        request.method = method == .get ? .GET : method == .post ? .POST : .DELETE
-        request.body = body.map { .bytes($0) }
-        request.headers.add(contentsOf: headers)
-        let response = try await send(request, timeout: timeout)
+        let response = try await send(method, path, body.map { .bytes($0) }, headers, timeout: timeout)
         var answer = Answer(status: Int(response.status.code), size: 0, body: [])
         answer.warning = response.headers.first(name: "warning")
         answer.link = response.headers.first(name: "link")
         try await Self.read(response.body) { part in
             answer.size += Int64(part.readableBytes)
-            if response.status == .ok {
-                received(part.readableBytes)
-                parts(part.readableBytesView)
-            }
+            if response.status == .ok { parts(part.readableBytesView) }
             let room = limit - answer.body.count
             if room > 0 { answer.body += part.readableBytesView.prefix(room) }
         }
@@ -125,11 +117,8 @@ package struct NodeClient: Sendable {
     /// Sends a file with PUT.
     /// - Throws: the same errors as `get`.
     func put(_ path: String, _ file: FileSlice, headers: [(String, String)] = []) async throws -> Answer {
-        var request = HTTPClientRequest(url: base + path)
-        request.method = .PUT
-        request.headers.add(contentsOf: headers)
-        request.body = .stream(FileChunkSequence(file: file), length: .known(file.count))
-        let response = try await send(request, timeout: .hours(12))
+        let content = HTTPClientRequest.Body.stream(FileChunkSequence(file: file), length: .known(file.count))
+        let response = try await send(.put, path, content, headers, timeout: .hours(12))
         let body = try await response.body.collect(upTo: 1 << 20)
         return Answer(
             status: Int(response.status.code), size: Int64(body.readableBytes),
@@ -139,9 +128,7 @@ package struct NodeClient: Sendable {
     /// Returns the body of a successful response as a stream.
     /// - Throws: the same errors as `get`, and `CommandFailure` for any other status.
     func body(_ path: String, headers: [(String, String)] = []) async throws -> any BodyProducer {
-        var request = HTTPClientRequest(url: base + path)
-        request.headers.add(contentsOf: headers)
-        return ReceivedBody(try await successfulResponse(to: request, timeout: .minutes(10)).body)
+        ReceivedBody(try await successfulResponse(.get, path, nil, headers, timeout: .minutes(10)).body)
     }
 
     /// Sends a POST, and returns the body of a successful response as a stream.
@@ -149,10 +136,7 @@ package struct NodeClient: Sendable {
     func post(_ path: String, _ body: HTTPClientRequest.Body?, headers: [(String, String)]) async throws
         -> any BodyProducer
     {
-        var request = HTTPClientRequest(url: base + path)
-        (request.method, request.body) = (.POST, body)
-        request.headers.add(contentsOf: headers)
-        return ReceivedBody(try await successfulResponse(to: request, timeout: .hours(24 * 7)).body)
+        ReceivedBody(try await successfulResponse(.post, path, body, headers, timeout: .hours(24 * 7)).body)
     }
 
     /// Calls `each` for every part of a body as it arrives.
@@ -168,8 +152,14 @@ package struct NodeClient: Sendable {
         }
     }
 
-    private func send(_ request: HTTPClientRequest, timeout: TimeAmount) async throws -> HTTPClientResponse {
-        var request = request
+    private func send(
+        _ method: HTTPVerb, _ path: String, _ body: HTTPClientRequest.Body?, _ headers: [(String, String)],
+        timeout: TimeAmount
+    ) async throws -> HTTPClientResponse {
+        var request = HTTPClientRequest(url: base + path)
+        request.method = .init(rawValue: method.rawValue.uppercased())
+        request.body = body
+        request.headers.add(contentsOf: headers)
         request.headers.add(name: "User-Agent", value: "edgenode/\(Version.text)")
         if let token { request.headers.add(name: "Authorization", value: "Bearer \(token)") }
         if let login { request.headers.add(name: "Authorization", value: login) }
@@ -210,10 +200,11 @@ package struct NodeClient: Sendable {
     }
 
     /// Sends a request, and throws the node's failure unless the status is 200.
-    private func successfulResponse(to request: HTTPClientRequest, timeout: TimeAmount) async throws
-        -> HTTPClientResponse
-    {
-        let response = try await send(request, timeout: timeout)
+    private func successfulResponse(
+        _ method: HTTPVerb, _ path: String, _ body: HTTPClientRequest.Body?, _ headers: [(String, String)],
+        timeout: TimeAmount
+    ) async throws -> HTTPClientResponse {
+        let response = try await send(method, path, body, headers, timeout: timeout)
         guard response.status != .ok else { return response }
         var body: [UInt8] = []
         try await Self.read(response.body) { if body.count < 1 << 20 { body += $0.readableBytesView } }
@@ -223,12 +214,10 @@ package struct NodeClient: Sendable {
     private func start<Input, Output>(_ call: AdminCall<Input, Output>, _ input: Input) async throws
         -> HTTPClientResponse
     {
-        var request = HTTPClientRequest(url: base + AdminProtocol.prefix + call.name)
-        request.method = .POST
-        request.headers.add(name: "Content-Type", value: "application/json")
-        request.body = .bytes(try JSONEncoder().encode(input))
         // Verifying a large store takes hours; the node's end of the connection bounds the wait.
-        return try await successfulResponse(to: request, timeout: .hours(24 * 7))
+        try await successfulResponse(
+            .post, AdminProtocol.prefix + call.name, .bytes(try JSONEncoder().encode(input)),
+            [("Content-Type", "application/json")], timeout: .hours(24 * 7))
     }
 
     /// Sends an admin API call, and returns its result if the response has one.

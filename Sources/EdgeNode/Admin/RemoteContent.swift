@@ -73,7 +73,7 @@ struct RemoteContent: ContentService {
                 // Allow for any link speed. The node itself reports a stalled upstream.
                 answer = try await client.get(
                     target, headers: headers, keeping: max(Int(limit), 64 << 10), timeout: .hours(24 * 7),
-                    received: { progress(Int64($0)) })
+                    parts: { progress(Int64($0.count)) })
             }
         } catch let error as NodeClient.Unreachable {
             unreachable.update { $0 = error }

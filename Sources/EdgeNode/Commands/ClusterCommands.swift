@@ -135,10 +135,7 @@ struct ClusterInviteCommand: AsyncParsableCommand {
 
     func run() async throws {
         let location = try ClusterCommandContext(options)
-        var seconds: Double
-        do throws(QuantityError) { seconds = try DurationText.parse(valid) / .seconds(1) } catch {
-            throw CommandFailure(.usage, "--valid: \(error)")
-        }
+        var seconds = try DurationText.parse(valid, option: "--valid") / .seconds(1)
         guard seconds > 0 else { throw CommandFailure(.usage, "--valid must be greater than 0 s") }
         if seconds > ClusterEnrollment.certificateLife {
             seconds = ClusterEnrollment.certificateLife
@@ -219,8 +216,7 @@ struct ClusterRevokeCommand: AsyncParsableCommand {
                 .usage, "specify either a node or invitation to revoke, or --renew, but not both")
         }
         try location.checkUsesInvitations()
-        let running = try RunFile.read(from: DataDirectory(location.configuration.node.dataDirectory).runFile)
-            .map { NodeClient($0) }
+        let running = try location.configuration.nodeIfRunning()
         var (serial, node): (InvitationSerial?, NodeID?)
         if let subject {
             let known = { try await Self.known(to: running) }

@@ -1,7 +1,6 @@
 import ArgumentParser
 import Gossip
 import NodeCluster
-import NodeEnvironment
 import Support
 
 struct ClusterGrantCommand: AsyncParsableCommand {
@@ -89,8 +88,7 @@ struct RoleChange {
         }
         let report = try await PeersCommand.report(options)
         let found = try RevocationSubject.member(node, of: report)
-        let running = try RunFile.read(from: DataDirectory(location.configuration.node.dataDirectory).runFile)
-            .map { NodeClient($0) }
+        let running = try location.configuration.nodeIfRunning()
         guard let running, let known = try await running.certificate(of: found) else {
             throw CommandFailure(
                 .unavailable,

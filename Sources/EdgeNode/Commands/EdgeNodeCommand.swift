@@ -132,3 +132,10 @@ struct ConfigurationOptions: ParsableArguments {
         }
     }
 }
+
+extension DurationText {
+    /// Parses the value of a command-line option.
+    static func parse(_ text: String, option: String) throws(CommandFailure) -> Duration {
+        do { return try parse(text) } catch { throw CommandFailure(.usage, "\(option): \(error)") }
+    }
+}

@@ -10,6 +10,11 @@ struct FleetOptions: ParsableArguments {
     @OptionGroup var location: NodeAddressOptions
 
     mutating func validate() throws { location.url = try location.url ?? location.options.loginURL() }
+
+    /// Prints `value` if --json is set, and otherwise `lines`.
+    func show(_ value: some Encodable, lines: @autoclosure () -> [String]) throws {
+        if json { try FleetText.show(json: value) } else { lines().forEach(Terminal.show) }
+    }
 }
 
 struct FleetCommand: AsyncParsableCommand {
@@ -26,11 +31,10 @@ struct FleetCommand: AsyncParsableCommand {
 
         func run() async throws {
             let fleet = try await options.location.client().fleet()
-            if options.json { return try FleetText.show(json: fleet) }
             let none =
                 "no site has reported; sites report to their parent, and to members with the role rollout"
             let sites = fleet.sites.isEmpty ? [none] : FleetText.sites(fleet)
-            for line in sites + FleetText.candidates(fleet.candidates ?? []) { Terminal.show(line) }
+            try options.show(fleet, lines: sites + FleetText.candidates(fleet.candidates ?? []))
         }
     }
 
@@ -49,8 +53,7 @@ struct FleetCommand: AsyncParsableCommand {
             let reply = try await options.location.client().api(
                 "\(FleetResponder.statusPath)?site=\(PercentEncoding.encodeQuery(name))", method: .delete)
             let counts = try JSONDecoder().decode([String: Int].self, from: reply)
-            if options.json { return try FleetText.show(json: counts) }
-            Terminal.show("forgot \(pluralize(counts["nodes"] ?? 0, "node"))")
+            try options.show(counts, lines: ["forgot \(pluralize(counts["nodes"] ?? 0, "node"))"])
         }
     }
 }

@@ -51,11 +51,7 @@ struct ListCommand: AsyncParsableCommand {
         if images != modules { query.kind = images ? .image : .module }
         if let limit, limit < 0 { throw CommandFailure(.usage, "--limit must not be negative: \(limit)") }
         if let unused {
-            do throws(QuantityError) {
-                query.unusedFor = Int(try DurationText.parse(unused) / .seconds(1))
-            } catch {
-                throw CommandFailure(.usage, "--unused: \(error)")
-            }
+            query.unusedFor = Int(try DurationText.parse(unused, option: "--unused") / .seconds(1))
         }
         try await location.withContents { [query] contents in
             let list = try await contents.list(query, json ? .json : .lines)

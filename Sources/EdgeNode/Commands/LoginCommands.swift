@@ -81,9 +81,7 @@ struct LoginCommand: AsyncParsableCommand {
         } else {
             Terminal.printError("groups: none reported")
         }
-        Terminal.show(
-            "logged in as \(TerminalText.line(grant.user)) until \(Date(timeIntervalSince1970: Double(grant.expires)).ISO8601Format())"
-        )
+        Terminal.show("logged in as \(TerminalText.line(grant.user)) until \(isoTime(grant.expires))")
     }
 
     private func saveToken(checkedBy node: NodeClient, for hosts: [UpstreamOrigin]) async throws {

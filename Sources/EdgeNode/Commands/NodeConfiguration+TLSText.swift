@@ -1,5 +1,4 @@
 import Certificates
-import FoundationEssentials
 import NodeConfig
 import Support
 import Upstream
@@ -52,7 +51,7 @@ extension NodeConfiguration {
         let others = certificate.hosts.count - shown.count
         var lines = [
             "names        " + shown.listed + (others > 0 ? ", and \(others) more addresses of the site" : ""),
-            "valid until  " + Date(timeIntervalSince1970: Double(certificate.expiry)).ISO8601Format(),
+            "valid until  " + isoTime(certificate.expiry),
             "plain HTTP   " + (https.allowsHTTP ? "allowed; end it with tls.allow_http = false" : "refused"),
         ]
         guard tls == nil, let authority = tlsDirectory.authority else { return lines }

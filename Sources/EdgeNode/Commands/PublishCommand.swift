@@ -2,7 +2,6 @@ import ArgumentParser
 import FoundationEssentials
 import GoGit
 import GoModule
-import NodeEnvironment
 import Support
 
 struct PublishCommand: AsyncParsableCommand {
@@ -60,18 +59,14 @@ struct PublishCommand: AsyncParsableCommand {
         if dryRun { return }
         let zip = packed.zip
         let path = "/" + GoRequest.zip(identity.path, identity.version).requestPath
-        let answer: NodeClient.Answer
-        if let url = try url ?? options.loginURL() {
-            answer = try await NodeClient(url: url).put(path, zip)
-        } else {
-            let data = DataDirectory(try options.load().configuration.node.dataDirectory)
-            guard let running = try RunFile.read(from: data.runFile) else {
-                throw CommandFailure(
-                    .unavailable,
-                    "no node is running on this machine; specify one with --url, or run edgenode login")
-            }
-            answer = try await NodeClient(running).put(path, zip)
+        let url = try url ?? options.loginURL()
+        guard let node = try url.map(NodeClient.init(url:)) ?? options.load().configuration.nodeIfRunning()
+        else {
+            throw CommandFailure(
+                .unavailable,
+                "no node is running on this machine; specify one with --url, or run edgenode login")
         }
+        let answer = try await node.put(path, zip)
         let text =
             answer.text.split(separator: "\n").first.map(String.init)
             ?? "the node responded with status \(answer.status)"

@@ -29,12 +29,17 @@ struct ReloadCommand: AsyncParsableCommand {
 }
 
 extension NodeConfiguration {
+    /// Returns nil if the data directory has no run file.
+    func nodeIfRunning() throws(CommandFailure) -> NodeClient? {
+        try RunFile.read(from: DataDirectory(node.dataDirectory).runFile).map { NodeClient($0) }
+    }
+
     /// - Throws: `CommandFailure.unavailable` if no node is running with the data directory.
     func runningNode() throws -> NodeClient {
-        guard let running = try RunFile.read(from: DataDirectory(node.dataDirectory).runFile) else {
+        guard let running = try nodeIfRunning() else {
             throw CommandFailure(
                 .unavailable, "no node is running with this data directory; start one with: edgenode run")
         }
-        return NodeClient(running)
+        return running
     }
 }

@@ -180,15 +180,13 @@ struct RestoreCommand: AsyncParsableCommand {
         line.end()
         for note in notes { Terminal.printError("note: \(note)") }
         if !summary.superseded.isEmpty {
-            let rest = summary.superseded.count - 20
             Terminal.printError(
                 "note: deleted or changed after the snapshot, and restored only by name: "
-                    + summary.superseded.prefix(20).joined(separator: ", ")
-                    + (rest > 0 ? " and \(rest) more" : ""))
+                    + abridged(summary.superseded, to: 20))
         }
         try finish(
             summary,
-            "restored snapshot \(snapshot.number) of \(Self.time(of: snapshot)): "
+            "restored snapshot \(snapshot.number) of \(isoTime(snapshot.time)): "
                 + "\(pluralize(summary.added, "name")) added, \(summary.present) already present")
     }
 
@@ -279,7 +277,7 @@ struct RestoreCommand: AsyncParsableCommand {
                 let snapshot = try await repository.snapshot(number)
                 let incomplete = snapshot.incompleteNames.count
                 Terminal.show(
-                    "\(number)  \(Self.time(of: snapshot))  \(pluralize(snapshot.index.names.count, "name")), "
+                    "\(number)  \(isoTime(snapshot.time))  \(pluralize(snapshot.index.names.count, "name")), "
                         + ByteSize.rounded(snapshot.byteCount)
                         + (incomplete > 0 ? ", \(incomplete) incomplete" : ""))
             } catch let failure as CommandFailure where failure.status == .badData {
@@ -291,7 +289,7 @@ struct RestoreCommand: AsyncParsableCommand {
 
     private func show(_ snapshot: Snapshot, of repository: BackupRepository) async throws {
         let (index, incomplete) = (snapshot.index, snapshot.incompleteNames)
-        Terminal.show("snapshot \(snapshot.number) of \(Self.time(of: snapshot))")
+        Terminal.show("snapshot \(snapshot.number) of \(isoTime(snapshot.time))")
         for key in index.names { Terminal.show("\(key) \(index.target(of: key) ?? "")") }
         for name in index.queuedPushes { Terminal.show("queued push: \(name)") }
         for pin in snapshot.contents.local.pins { Terminal.show("pin: \(pin)") }
@@ -308,7 +306,4 @@ struct RestoreCommand: AsyncParsableCommand {
         guard files.isEmpty else { throw CommandFailure(.badData, files.joined(separator: "\n")) }
     }
 
-    private static func time(of snapshot: Snapshot) -> String {
-        Date(timeIntervalSince1970: Double(snapshot.time)).ISO8601Format()
-    }
 }

@@ -22,10 +22,8 @@ struct RolloutCommand: AsyncParsableCommand {
 
     static func show(_ change: RolloutChange, _ options: FleetOptions, _ text: String) throws {
         for note in change.notes { Terminal.printError("note: \(note)") }
-        if options.json { return try FleetText.show(json: change) }
-        Terminal.show(text)
-        ((change.details.map(RevisionText.content) ?? []) + RevisionText.changes(change.diff)).forEach(
-            Terminal.show)
+        let content = change.details.map(RevisionText.content) ?? []
+        try options.show(change, lines: [text] + content + RevisionText.changes(change.diff))
     }
 
     struct Precondition: ParsableArguments {
@@ -50,14 +48,12 @@ struct RolloutCommand: AsyncParsableCommand {
         func run() async throws {
             let client = try options.location.client()
             if let status = RolloutStatus(name, in: try await client.fleet()) {
-                if options.json { return try FleetText.show(json: status) }
-                return FleetText.status(status).forEach(Terminal.show)
+                return try options.show(status, lines: FleetText.status(status))
             }
             guard let own = try await client.status().report.node.site?.rollouts[name] else {
                 throw unknown(name)
             }
-            if options.json { return try FleetText.show(json: ["progress": own]) }
-            Terminal.show(StatusTable.rollout(name, own))
+            try options.show(["progress": own], lines: [StatusTable.rollout(name, own)])
         }
     }
 
@@ -83,10 +79,7 @@ struct RolloutCommand: AsyncParsableCommand {
             else {
                 throw CommandFailure(.usage, "--at-least must be a share such as 95% or a number of sites")
             }
-            let deadline: ContinuousClock.Instant
-            do { deadline = .now + (try DurationText.parse(timeout)) } catch {
-                throw CommandFailure(.usage, "--timeout: \(error)")
-            }
+            let deadline = try ContinuousClock.now + DurationText.parse(timeout, option: "--timeout")
             let (client, line) = (try options.location.client(), ProgressLine())
             guard var status = RolloutStatus(name, in: try await client.fleet()) else { throw unknown(name) }
             let revision = status.rollout.revision
@@ -104,11 +97,7 @@ struct RolloutCommand: AsyncParsableCommand {
                 status = next
             }
             line.end()
-            if options.json {
-                try FleetText.show(json: status)
-            } else {
-                FleetText.status(status).forEach(Terminal.show)
-            }
+            try options.show(status, lines: FleetText.status(status))
             guard isReached else {
                 throw CommandFailure(
                     .incomplete,

@@ -144,9 +144,7 @@ struct RolloutCreateCommand: AsyncParsableCommand {
         return summary.files.map(\.content)
     }
 
-    private static func seconds(_ text: String?, _ option: String) throws(CommandFailure) -> Int? {
-        do { return try text.map { Int(try DurationText.parse($0).components.seconds) } } catch {
-            throw CommandFailure(.usage, "\(option): \(error)")
-        }
+    private static func seconds(_ text: String?, _ option: String) throws -> Int? {
+        try text.map { Int(try DurationText.parse($0, option: option).components.seconds) }
     }
 }

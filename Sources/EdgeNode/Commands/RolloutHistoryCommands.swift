@@ -14,8 +14,7 @@ extension RolloutCommand {
 
         func run() async throws {
             let history = try await options.location.client().history(of: name)
-            if options.json { return try FleetText.show(json: history) }
-            RevisionText.history(history).forEach(Terminal.show)
+            try options.show(history, lines: RevisionText.history(history))
         }
     }
 
@@ -41,10 +40,9 @@ extension RolloutCommand {
                     .usage, "\(name) has no such revision; see edgenode rollout history \(name)")
             }
             let diff = history.diff(of: found)
-            if options.json {
-                return try FleetText.show(json: Output(name: name, details: found, diff: diff))
-            }
-            (RevisionText.details(name, found) + RevisionText.changes(diff)).forEach(Terminal.show)
+            try options.show(
+                Output(name: name, details: found, diff: diff),
+                lines: RevisionText.details(name, found) + RevisionText.changes(diff))
         }
     }
 }

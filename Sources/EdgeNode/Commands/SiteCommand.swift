@@ -61,9 +61,7 @@ struct SiteCommand: AsyncParsableCommand {
 
         func applied(to change: SiteChange) throws -> SiteChange {
             var change = change
-            do { change.validSeconds = try DurationText.parse(valid).components.seconds } catch {
-                throw CommandFailure(.usage, "--valid: \(error)")
-            }
+            change.validSeconds = try DurationText.parse(valid, option: "--valid").components.seconds
             change.singleUse = singleUse
             return change
         }
@@ -242,7 +240,6 @@ extension FleetOptions {
 
     fileprivate func show(_ response: Data, as text: (SiteListing) -> [String]) throws {
         let listing = try FleetResponder.decoder().decode(SiteListing.self, from: response)
-        if json { return try FleetText.show(json: listing) }
-        for line in text(listing) { Terminal.show(line) }
+        try show(listing, lines: text(listing))
     }
 }

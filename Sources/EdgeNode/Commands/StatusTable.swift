@@ -128,15 +128,10 @@ enum StatusTable {
             rows.append(("rollout", rollout(name, progress)))
         }
         if let clients = node.httpClients {
-            let shown = clients.prefix(10).map {
+            let shown = clients.map {
                 "\($0.address) (\($0.connections > 0 ? "connected" : uptime($0.lastSeenSeconds) + " ago"))"
             }
-            rows.append(
-                (
-                    "still on HTTP",
-                    shown.joined(separator: ", ")
-                        + (clients.count > 10 ? " and \(clients.count - 10) more" : "")
-                ))
+            rows.append(("still on HTTP", abridged(shown, to: 10)))
         }
         return rows
     }

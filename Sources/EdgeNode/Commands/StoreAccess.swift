@@ -28,13 +28,12 @@ enum StoreAccess {
     ) async throws -> Result {
         try await dispatch(
             configuration, running: { try await body($0) },
-            offline: { hosting, audit, folder, logger in
-                let pins = ManagedPins(hosting.content.store, file: folder.managedPins, logger: logger)
+            offline: { hosting, pins, audit, logger in
                 let administration = LocalAdministration(hosting, pins: pins) {
                     try await ImportExport.offline(
-                        configuration, store: hosting.content.store, key: try folder.loadOrCreateKey(),
-                        audit: audit,
-                        logger: logger)
+                        configuration, store: hosting.content.store,
+                        key: try DataDirectory(configuration.node.dataDirectory).loadOrCreateKey(),
+                        audit: audit, logger: logger)
                 }
                 return try await body(administration)
             })
@@ -47,9 +46,8 @@ enum StoreAccess {
         let names = try PinPattern(configuration)
         return try await dispatch(
             configuration, running: { try await body($0) },
-            offline: { hosting, audit, folder, logger in
-                let pins = ManagedPins(hosting.content.store, file: folder.managedPins, logger: logger)
-                return try await body(StoreContents(hosting, pins: pins, names: names, audit: audit))
+            offline: { hosting, pins, audit, _ in
+                try await body(StoreContents(hosting, pins: pins, names: names, audit: audit))
             })
     }
 
@@ -61,16 +59,15 @@ enum StoreAccess {
     ) async throws -> Result {
         try await dispatch(
             configuration, restoring: identity, running: { try await body($0) },
-            offline: { hosting, audit, folder, logger in
-                let pins = ManagedPins(hosting.content.store, file: folder.managedPins, logger: logger)
-                return try await body(LocalBackupNode(hosting, pins: pins, audit: audit))
+            offline: { hosting, pins, audit, _ in
+                try await body(LocalBackupNode(hosting, pins: pins, audit: audit))
             })
     }
 
     private static func dispatch<Result>(
         _ configuration: NodeConfiguration, restoring files: [String: [UInt8]]? = nil,
         running: (NodeClient) async throws -> Result,
-        offline: (HostingService, any AuditLog, DataDirectory, Logger) async throws -> Result
+        offline: (HostingService, ManagedPins, any AuditLog, Logger) async throws -> Result
     ) async throws -> Result {
         let folder = DataDirectory(configuration.node.dataDirectory)
         if let file = try RunFile.read(from: folder.runFile) {
@@ -112,7 +109,8 @@ enum StoreAccess {
             hosting.content.setClusterMember(configuration.isClusterMember)
             // The node delivers the events at its next start.
             WebhookService.observing(hosting.content, configuration, logger: logger)
-            let result = try await offline(hosting, audit, folder, logger)
+            let pins = ManagedPins(store, file: folder.managedPins, logger: logger)
+            let result = try await offline(hosting, pins, audit, logger)
             await store.close()
             return result
         } catch {

@@ -146,7 +146,7 @@ struct AuthorityOptions: ParsableArguments {
         let (data, directory) = (DataDirectory(configuration.node.dataDirectory), configuration.tlsDirectory)
         try data.enter()
         try Self.checkIssuer(configuration)
-        let running = try RunFile.read(from: data.runFile).map { NodeClient($0) }
+        let running = try configuration.nodeIfRunning()
         let members = (try? await running?.cluster())?.peers ?? []
         let memberHosts = members.flatMap { [$0.name, try? ListenAddress(parsing: $0.address).host] }
             .compactMap { $0.flatMap(HostName.init) }

@@ -1,6 +1,5 @@
 import ArgumentParser
 import NodeConfig
-import NodeEnvironment
 import OCI
 import Prefetch
 import Selectors
@@ -98,9 +97,7 @@ struct WarmCommand: AsyncParsableCommand {
         if let url = location.url { return try NodeClient(url: url) }
         // Pinning needs the run file's token, so a user who cannot read the file gets an error before
         // anything is fetched.
-        if pin, let file = try RunFile.read(from: DataDirectory(configuration.node.dataDirectory).runFile) {
-            return NodeClient(file)
-        }
+        if pin, let running = try configuration.nodeIfRunning() { return running }
         return try NodeClient.forNode(of: configuration)
     }
 
@@ -148,9 +145,8 @@ struct WarmCommand: AsyncParsableCommand {
 extension NodeClient {
     /// Returns a client for the configured node, using its run file or else its listen address.
     static func forNode(of configuration: NodeConfiguration) throws -> NodeClient {
-        let path = DataDirectory(configuration.node.dataDirectory).runFile
         do {
-            if let file = try RunFile.read(from: path) { return NodeClient(file) }
+            if let running = try configuration.nodeIfRunning() { return running }
         } catch let failure where failure.status == .noPermission {
             // Users who cannot read the node's files can still use its client address.
         }

@@ -15,7 +15,9 @@ enum FleetChecks {
         if !outside.isEmpty {
             findings.append(
                 .warning(
-                    "fleet", "rollouts count sites that are not in the inventory: \(names(outside))", remedy))
+                    "fleet",
+                    "rollouts count sites that are not in the inventory: \(abridged(outside, to: 5))", remedy)
+            )
         } else if isOpenHeadOffice, !fleet.sites.isEmpty {
             findings.append(
                 .warning("fleet", "there is no inventory, so any client can report as a site", remedy))
@@ -24,13 +26,9 @@ enum FleetChecks {
             findings.append(
                 .warning(
                     "fleet",
-                    "nodes outside the inventory report, and get no rollouts: \(names(candidates.map(\.site)))",
+                    "nodes outside the inventory report, and get no rollouts: \(abridged(candidates.map(\.site), to: 5))",
                     "see edgenode fleet, and adopt those that are yours"))
         }
         return findings
-    }
-
-    private static func names(_ all: [String]) -> String {
-        all.prefix(5).joined(separator: ", ") + (all.count > 5 ? " and \(all.count - 5) more" : "")
     }
 }

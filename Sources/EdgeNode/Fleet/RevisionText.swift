@@ -1,6 +1,5 @@
 import FleetHeadOffice
 import FleetModel
-import FoundationEssentials
 import NodeConfig
 import StatusReport
 import Support
@@ -11,7 +10,8 @@ enum RevisionText {
         let rows = history.revisions.map { revision -> [String] in
             let restores = revision.restores.map { "restores \($0): " } ?? ""
             return [
-                "\(revision.revision)", time(revision), revision.author ?? "unknown", revision.outcome.label,
+                "\(revision.revision)", isoTime(revision.created), revision.author ?? "unknown",
+                revision.outcome.label,
                 history.restorable.contains(revision.revision) ? "yes" : "-",
                 restores + (history.diff(of: revision)?.summary ?? "unknown"),
             ]
@@ -20,7 +20,7 @@ enum RevisionText {
     }
 
     static func details(_ name: String, _ revision: RolloutHistory.Revision) -> [String] {
-        var rows = [["created", "\(time(revision)) by \(revision.author ?? "unknown")"]]
+        var rows = [["created", "\(isoTime(revision.created)) by \(revision.author ?? "unknown")"]]
         if let promoter = revision.promotedBy { rows.append(["promoted", "by \(promoter)"]) }
         if let restored = revision.restores { rows.append(["restores", "revision \(restored)"]) }
         for (option, value) in revision.values(of: .option).sorted(by: { $0.key < $1.key }) {
@@ -79,9 +79,5 @@ enum RevisionText {
 
     private static func abbreviated(_ digests: String) -> String {
         digests.split(separator: " ").map { $0.prefix("sha256:".count + 12) }.joined(separator: " ")
-    }
-
-    private static func time(_ revision: RolloutHistory.Revision) -> String {
-        Date(timeIntervalSince1970: Double(revision.created)).ISO8601Format()
     }
 }

@@ -11,13 +11,13 @@ extension SiteText {
         var lines: [String] = []
         if !shared.isEmpty {
             lines += [
-                "", "A stolen node would have the key of its site's CA at: \(abridged(shared))",
+                "", "A stolen node would have the key of its site's CA at: \(abridged(shared, to: 10))",
                 "Upgrade the site's nodes, run `edgenode site set SITE --ca head-office`, and run the clients' command again.",
             ]
         }
         if !uncertified.isEmpty {
             lines += [
-                "", "These nodes have no certificate for their address yet: \(abridged(uncertified))",
+                "", "These nodes have no certificate for their address yet: \(abridged(uncertified, to: 10))",
                 "A node gets one after its next report, unless it runs release 0.4.0 or has moved to another network.",
                 "In that case, upgrade it, or run `edgenode site set SITE --certificate-name ADDRESS`.",
             ]
@@ -37,9 +37,5 @@ extension SiteText {
                 "The nodes switch to this CA after their next report. Clients that trust the other one then cannot",
                 "connect until they run the command that `edgenode tls show` prints on a node.",
             ]
-    }
-
-    private static func abridged(_ names: [String]) -> String {
-        names.prefix(10).joined(separator: ", ") + (names.count > 10 ? " and \(names.count - 10) more" : "")
     }
 }

@@ -1,6 +1,5 @@
 import FleetHeadOffice
 import FleetModel
-import FoundationEssentials
 import Support
 
 /// Formats the site inventory for a terminal.
@@ -22,7 +21,7 @@ enum SiteText {
     static func details(_ listing: SiteListing) -> [String] {
         listing.sites.flatMap { site in
             let rows: [[String]] = [
-                ["site", site.name], ["state", site.state.rawValue], ["created", time(site.created)],
+                ["site", site.name], ["state", site.state.rawValue], ["created", isoTime(site.created)],
                 ["labels", site.labels.joined(separator: ", ")],
                 ["scope", scope(of: site)],
                 ["time zone", site.timeZone ?? "that of each machine"],
@@ -76,7 +75,7 @@ enum SiteText {
             "Name the site with --site instead, or put the token in an image with cluster.join_token_file."
         return [
             "\(place), run:", "  sudo edgenode join \(text)",
-            "The token (ID \(token.id)) is secret, is shown only once and expires at \(time(token.expires)).",
+            "The token (ID \(token.id)) is secret, is shown only once and expires at \(isoTime(token.expires)).",
         ] + (token.imaging ? [hint] : [])
     }
 
@@ -98,7 +97,7 @@ enum SiteText {
 
     private static func table(_ nodes: [SiteListing.Node]) -> [String] {
         let rows = nodes.map {
-            [$0.name, $0.site, $0.address ?? "-", time($0.enrolled), $0.joinedWith ?? "adopted", $0.key]
+            [$0.name, $0.site, $0.address ?? "-", isoTime($0.enrolled), $0.joinedWith ?? "adopted", $0.key]
         }
         return table(["NODE", "SITE", "ADDRESS", "ENROLLED", "TOKEN", "KEY"], rows)
     }
@@ -108,7 +107,7 @@ enum SiteText {
             let kind = token.singleUse ? "single-use" : "reusable"
             return [
                 token.id, token.site, token.imaging ? "imaging, \(kind)" : kind, "\(token.uses)",
-                time(token.expires),
+                isoTime(token.expires),
             ]
         }
         return table(["PENDING TOKEN", "SITE", "KIND", "USES", "EXPIRES"], rows)
@@ -116,9 +115,5 @@ enum SiteText {
 
     private static func table(_ header: [String], _ rows: [[String]]) -> [String] {
         rows.isEmpty ? [] : [""] + TextTable.lines([header] + rows)
-    }
-
-    private static func time(_ seconds: Int64) -> String {
-        Date(timeIntervalSince1970: Double(seconds)).ISO8601Format()
     }
 }

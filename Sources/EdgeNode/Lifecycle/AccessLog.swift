@@ -3,9 +3,7 @@ import Logging
 
 /// Writes finished requests to the log.
 struct AccessLog: Sendable {
-    private let logger: Logger
-
-    init(_ logger: Logger) { self.logger = logger }
+    let logger: Logger
 
     func write(_ record: AccessRecord) {
         logger.info(

@@ -24,9 +24,6 @@ final class ConfigurationReloader: Sendable {
 
     private let parts: NodeComponents
     private let reading: Reading?
-    private let token: String
-    private let key: NodeKey
-    private let output: LogOutput
     private let logger: Logger
     private let lock = AsyncMutex()
     private let fronts = Mutex<Servers?>(nil)
@@ -35,9 +32,10 @@ final class ConfigurationReloader: Sendable {
     private let unappliedAccess = Mutex<AccessSection?>(nil)
 
     /// - Parameter reading: nil if there is no configuration file to reload.
-    init(_ parts: NodeComponents, reading: Reading?, token: String, key: NodeKey, output: LogOutput) {
-        (self.parts, self.reading, self.token, self.key) = (parts, reading, token, key)
-        (self.output, logger) = (output, output.logger("node"))
+    init(_ parts: NodeComponents, reading: Reading?) {
+        self.parts = parts
+        self.reading = reading
+        logger = parts.persistent.output.logger("node")
     }
 
     func responder() -> any Responder {
@@ -50,7 +48,7 @@ final class ConfigurationReloader: Sendable {
     }
 
     func controlResponder() throws(CommandFailure) -> any Responder {
-        let routes = try parts.controlRoutes(token: token, key: key) { [weak self] in
+        let routes = try parts.controlRoutes { [weak self] in
             guard let self else { throw CommandFailure(.unavailable, "the node is stopping") }
             return try await reload()
         }
@@ -87,7 +85,7 @@ final class ConfigurationReloader: Sendable {
                 if last.enrollmentFailure == nil { try read.checkEnrollment() }
                 let (next, known) = read.reloaded(from: last)
                 var report = known
-                let key = self.key.id
+                let key = self.parts.persistent.nodeKey.id
                 if report.taken.contains("cluster.member"),
                     next.mode.cluster.list?.members.first(where: { $0.key == key })
                         != last.mode.cluster.list?.members.first(where: { $0.key == key })
@@ -97,7 +95,7 @@ final class ConfigurationReloader: Sendable {
                 self.unappliedAccess.withLock { $0 = next.access }
                 try await self.apply(next)
                 self.unappliedAccess.withLock { $0 = nil }
-                self.output.level = next.log.level.loggerLevel
+                self.parts.persistent.output.level = next.log.level.loggerLevel
                 self.logger.notice(
                     "reloaded the configuration: \(report.lines.joined(separator: "; "))",
                     metadata: ["level": "\(next.log.level)"])

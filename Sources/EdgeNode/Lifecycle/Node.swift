@@ -19,7 +19,7 @@ import Warming
 /// A running node, which starts and stops all components in order.
 package final class Node: Sendable {
     /// The URLs at which clients on this machine reach the HTTP server.
-    package let front: [String]
+    package var front: [String] { runFile.front }
     let restarts: RestartWatcher
     private let parts: NodeComponents
     private let reloader: ConfigurationReloader
@@ -28,12 +28,10 @@ package final class Node: Sendable {
     private let runFile: RunFile
     private let folder: DataDirectory
     private let maintenance: Task<Void, Never>
-    private let logger: Logger
 
     private init(
         parts: NodeComponents, reloader: ConfigurationReloader, server: HTTPServer, control: HTTPServer,
-        runFile: RunFile,
-        folder: DataDirectory, maintenance: Task<Void, Never>, restarts: RestartWatcher, logger: Logger
+        runFile: RunFile, folder: DataDirectory, maintenance: Task<Void, Never>, restarts: RestartWatcher
     ) {
         self.restarts = restarts
         self.parts = parts
@@ -43,8 +41,6 @@ package final class Node: Sendable {
         self.runFile = runFile
         self.folder = folder
         self.maintenance = maintenance
-        self.logger = logger
-        front = runFile.front
     }
 
     /// Opens the store, starts serving and writes the run file. No upstream has to be reachable.
@@ -94,7 +90,6 @@ package final class Node: Sendable {
         if case .corrupt(let failure) = configuration.mode.site { logger.error("\(failure)") }
         for conflict in configuration.siteConflicts { logger.warning("\(conflict)") }
         let secrets = try NodeSecrets.read(for: configuration)
-        let token = RunFile.newToken()
         let bandwidth = BandwidthLimiter(configuration.effectiveRates)
         let kubernetes = KubernetesMembership(configuration, key: key, logger: output.logger("cluster"))
         await kubernetes?.prepare(applying: change)
@@ -104,7 +99,7 @@ package final class Node: Sendable {
         do {
             parts = try await NodeComponents.open(
                 configuration, folder: folder, secrets: secrets, key: key, records: records,
-                commandSecret: token,
+                commandSecret: RunFile.newToken(),
                 logins: cluster.map { SessionTokenIssuer($0.gossip.credentials.keyring) }
                     ?? SessionTokenIssuer(key: key.derivedKey("edgenode logins v1")),
                 bandwidth: bandwidth,
@@ -116,15 +111,12 @@ package final class Node: Sendable {
         if let trouble { parts.status.setStandalone(because: "\(trouble)") }
         do {
             try await parts.joinCluster()
-            let reloader = ConfigurationReloader(
-                parts, reading: reading, token: token, key: key, output: output)
+            let reloader = ConfigurationReloader(parts, reading: reading)
             let restarts = RestartWatcher(
                 enrollment: EnrollmentWatcher(configuration, logger: logger), kubernetes: kubernetes,
                 cluster: cluster)
             parts.status.follows(restarts)
-            return try await serve(
-                parts, reloader, restarts, configuration, folder: folder, key: key, token: token,
-                repair: repair, output: output)
+            return try await serve(parts, reloader, restarts, configuration, folder: folder, repair: repair)
         } catch {
             await parts.close()
             throw error
@@ -152,17 +144,16 @@ package final class Node: Sendable {
 
     private static func serve(
         _ parts: NodeComponents, _ reloader: ConfigurationReloader, _ restarts: RestartWatcher,
-        _ configuration: NodeConfiguration,
-        folder: DataDirectory,
-        key: NodeKey, token: String, repair: IdentityRepair, output: LogOutput
+        _ configuration: NodeConfiguration, folder: DataDirectory, repair: IdentityRepair
     ) async throws -> Node {
+        let (output, key) = (parts.persistent.output, parts.persistent.nodeKey)
         let logger = output.logger("node")
         let control = try await listen(
             configuration.controlConfiguration, try reloader.controlResponder(), metrics: HTTPServerMetrics(),
             accessLog: nil)
         let server: HTTPServer
         do {
-            let accessLog = configuration.log.requests ? AccessLog(output.logger("http")).write : nil
+            let accessLog = configuration.log.requests ? AccessLog(logger: output.logger("http")).write : nil
             server = try await listen(
                 configuration.frontConfiguration, reloader.responder(), metrics: parts.metrics.front,
                 accessLog: accessLog)
@@ -172,7 +163,7 @@ package final class Node: Sendable {
         }
         let runFile = RunFile(
             version: Version.text, process: getpid(), control: url(of: control, secure: false).first ?? "",
-            front: url(of: server, secure: configuration.refusesHTTP), token: token)
+            front: url(of: server, secure: configuration.refusesHTTP), token: parts.persistent.commandSecret)
         let warming = ScheduledWarming(
             parts.warmingEnvironment, file: folder.warmings, logger: output.logger("warm"))
         parts.status.follows(warming)
@@ -200,9 +191,9 @@ package final class Node: Sendable {
                 group.addTask { await reloader.follow() }
                 group.addTask { await parts.names.run() }
                 group.addTask { await parts.certificates.run() }
-                group.addTask { await parts.followRotations() }
+                group.addTask { await parts.persistent.cluster?.rotation.run() }
                 group.addTask {
-                    await parts.profiles.run(
+                    await parts.persistent.profiles.run(
                         logger: logger, configuration: { parts.configuration },
                         reload: { _ = try await reloader.reload() })
                 }
@@ -221,7 +212,7 @@ package final class Node: Sendable {
         }
         return Node(
             parts: parts, reloader: reloader, server: server, control: control, runFile: runFile,
-            folder: folder, maintenance: maintenance, restarts: restarts, logger: logger)
+            folder: folder, maintenance: maintenance, restarts: restarts)
     }
 
     private static func listen(

@@ -40,7 +40,7 @@ final class NodeComponents: Sendable {
     let status: NodeStatusSource
     let health: HostedHealthMonitor
     private let fleet: FleetComponents
-    private let persistent: PersistentComponents
+    let persistent: PersistentComponents
     private let auditFile: FileAuditLog?
     private let serving: Mutex<ServingComponents>
     private let previous = RetiredComponents()
@@ -200,11 +200,6 @@ final class NodeComponents: Sendable {
         }
     }
 
-    /// Takes part in rotations of the cluster's keys until the task is cancelled.
-    func followRotations() async { await persistent.cluster?.rotation.run() }
-
-    var profiles: ProfileUpdater { persistent.profiles }
-
     var names: NameLearner { persistent.names }
 
     /// Returns the current content endpoints, or nil if they still use `table` as their inherited
@@ -259,15 +254,13 @@ final class NodeComponents: Sendable {
     }
 
     /// Returns the routes that only the node's own commands may use.
-    func controlRoutes(
-        token: String, key: NodeKey, reload: @escaping AdminResponder.Reload
-    ) throws(CommandFailure) -> [Router.Route] {
+    func controlRoutes(reload: @escaping AdminResponder.Reload) throws(CommandFailure) -> [Router.Route] {
         [
             Router.Route(
                 .prefix(AdminProtocol.prefix), about: "administration",
                 AdminResponder(
-                    administration: try serving.withLock { $0 }.administration(key, fleet), token: token,
-                    audit: persistent.audit, cluster: persistent.cluster,
+                    administration: try serving.withLock { $0 }.administration(fleet),
+                    token: persistent.commandSecret, audit: persistent.audit, cluster: persistent.cluster,
                     backup: BackupResponder(
                         LocalBackupNode(persistent.hosting, pins: fleet.pins, audit: persistent.audit)),
                     reload: reload))

@@ -143,10 +143,8 @@ final class NodeStatusSource: StatusSource {
         status.aloneBecause = standaloneReason.withLock { $0 }
         status.alarms = output.alarms
         let checks = asked.withLock { $0 }.checks()
-        if !checks.isEmpty { status.checks = checks }
-        if let guarantee = await guaranteeCheck() { status.checks = checks + [guarantee] }
-        if let full = await hostedSpace.check() { status.checks = (status.checks ?? []) + [full] }
-        if let containerd = await containerdCheck() { status.checks = (status.checks ?? []) + [containerd] }
+        let others = await [guaranteeCheck(), hostedSpace.check(), containerdCheck()].compactMap(\.self)
+        if !checks.isEmpty || !others.isEmpty { status.checks = checks + others }
         await fleet.complete(&status, joinProblems: restarts.withLock { $0 }?.problems ?? [])
         return status
     }

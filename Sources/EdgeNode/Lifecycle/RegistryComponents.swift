@@ -22,10 +22,9 @@ struct RegistryComponents: Sendable {
     /// - Throws: `CommandFailure` naming the configuration key whose files are unusable.
     init(
         _ configuration: NodeConfiguration, secrets: NodeSecrets, accessControls: AccessControls,
-        coordinator: FetchCoordinator,
-        pool: UpstreamPool, metrics: Metrics, audit: any AuditLog, failures: ServingFailures,
-        hosting: HostingService, output: LogOutput
+        pool: UpstreamPool, over persistent: PersistentComponents
     ) throws(CommandFailure) {
+        let (coordinator, metrics) = (persistent.coordinator, persistent.metrics)
         directory = try configuration.registryDirectory(secrets.registries)
         if case .enrolled = configuration.mode.site,
             directory.containerd != nil || configuration.peersContactUnlistedRegistries
@@ -39,7 +38,7 @@ struct RegistryComponents: Sendable {
                     || usedBeforeJoining.contains($0.text) && directory.upstream($0)?.parents.isEmpty == false
             }
         }
-        let logger = output.logger("registry")
+        let logger = persistent.output.logger("registry")
         do throws(UpstreamClientError) {
             client = try RegistryClient(
                 directory.upstreams.filter { $0.hosted == nil }, parents: configuration.parentsForOthers,
@@ -65,18 +64,10 @@ struct RegistryComponents: Sendable {
         responder = RegistryResponder(
             directory: directory, source: client, coordinator: coordinator, access: accessControls.access,
             policy: accessControls.policy, verifiedCredentials: accessControls.verifiedCredentials,
-            settings: settings, audit: audit,
-            failures: failures, hosting: hosting, logger: logger)
+            settings: settings, audit: persistent.audit, failures: persistent.failures,
+            hosting: persistent.hosting, logger: logger)
         coordinator.store.keepPinnedImagesWhole()
     }
-
-    /// Returns the pushes that have not yet been delivered to their upstream registries.
-    var pushes: @Sendable () -> [String: NodeStatus.Registry.Pushes] {
-        { [responder] in responder.pushes }
-    }
-
-    /// Delivers pushes until the task is cancelled.
-    func maintain() async { await responder.maintain() }
 
     func routes(behind gate: NameGate?) -> [Router.Route] {
         let gated: any Responder = gate ?? responder

@@ -172,10 +172,7 @@ struct ServingComponents: Sendable {
             failures: failures, hosting: persistent.hosting, logger: output.logger("go"))
         await modules.prepare()
         registry = try RegistryComponents(
-            configuration, secrets: secrets, accessControls: accessControls,
-            coordinator: persistent.coordinator, pool: pool,
-            metrics: persistent.metrics, audit: audit, failures: failures, hosting: persistent.hosting,
-            output: output)
+            configuration, secrets: secrets, accessControls: accessControls, pool: pool, over: persistent)
         parser = try PinPattern(configuration)
         diagnostics = NodeContentDiagnostics(
             configuration: configuration, rules: accessControls.access, policy: accessControls.policy,
@@ -185,7 +182,8 @@ struct ServingComponents: Sendable {
         upstreams = NodeStatusSource.Upstreams(
             pool: pool, ofModules: configuration.moduleUpstreams.upstreams + databases.flatMap(\.locations),
             registries: registry.client, ofRegistries: configuration.registryEndpoints,
-            parents: configuration.parents, git: clients.git, pushes: registry.pushes,
+            parents: configuration.parents, git: clients.git,
+            pushes: { [responder = registry.responder] in responder.pushes },
             checks: { [policy = persistent.contentPolicy, bucket = persistent.hosting.content.bucket] in
                 accessControls.checks + policy.checks(configuration) + (bucket?.checks ?? [])
             })
@@ -201,7 +199,7 @@ struct ServingComponents: Sendable {
 
     /// Runs background work until the task is cancelled.
     func maintain() async {
-        async let images: Void = registry.maintain()
+        async let images: Void = registry.responder.maintain()
         async let hosting: Void = persistent.hosting.maintain()
         async let deltas: Void = persistent.deltas.maintain()
         async let webhooks: Void = persistent.webhooks.run(
@@ -332,13 +330,11 @@ struct ServingComponents: Sendable {
     }
 
     /// Returns the store administration that the node's own commands use.
-    func administration(_ key: NodeKey, _ fleet: FleetComponents) throws(CommandFailure)
-        -> LocalAdministration
-    {
+    func administration(_ fleet: FleetComponents) throws(CommandFailure) -> LocalAdministration {
         var transfers = try ImportExport(
             configuration, store: persistent.store, sums: sums, unverified: modules.unverified,
-            deltas: persistent.deltas, key: key,
-            audit: persistent.audit, logger: persistent.output.logger("import"))
+            deltas: persistent.deltas, key: persistent.nodeKey, audit: persistent.audit,
+            logger: persistent.output.logger("import"))
         transfers.applyImport = {
             [policy = persistent.contentPolicy, isEnabled = configuration.vulndb.enabled] in
             await policy.applyImport(usesDatabase: isEnabled)

@@ -1,3 +1,4 @@
+import FoundationEssentials
 import Support
 
 /// Formats rows of cells with aligned columns.
@@ -13,4 +14,15 @@ enum TextTable {
                 .joined(separator: "  ").trimmed(of: \.isWhitespace)
         }
     }
+}
+
+/// Formats seconds since 1970 as an ISO 8601 time in UTC.
+func isoTime(_ seconds: some BinaryInteger) -> String {
+    Date(timeIntervalSince1970: Double(seconds)).ISO8601Format()
+}
+
+/// Lists the first names, followed by the number of the others.
+func abridged(_ names: [String], to limit: Int) -> String {
+    names.prefix(limit).joined(separator: ", ")
+        + (names.count > limit ? " and \(names.count - limit) more" : "")
 }

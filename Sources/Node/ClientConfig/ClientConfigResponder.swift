@@ -51,8 +51,7 @@ package struct ClientConfigResponder: Responder {
 
     private func json(_ metadata: ClientSetupInfo) -> Response {
         do {
-            let body = Array(try JSONEncoder().encode(metadata))
-            return .json(body)
+            return .json(Array(try JSONEncoder().encode(metadata)))
         } catch {
             return .text(.internalServerError, "Failed to encode the settings as JSON: \(error)")
         }

@@ -6,7 +6,7 @@ import Upstream
 
 /// The environment variables that make the go command fetch modules from nodes (https://go.dev/ref/mod,
 /// "Environment variables").
-package struct ClientSettings: Sendable, Equatable {
+package struct ClientSettings: Sendable {
     package enum Form: String, Sendable, CaseIterable {
         /// `export NAME='value'` lines.
         case shell
@@ -114,10 +114,6 @@ package struct ClientSettings: Sendable, Equatable {
             variables[index].value = ((name == "GONOSUMDB" ? served : []) + kept).joined(separator: ",")
             if name == "GONOPROXY" { notes.append(Self.directNote + variables[index].value) }
         }
-    }
-
-    package static func == (left: ClientSettings, right: ClientSettings) -> Bool {
-        left.notes == right.notes && left.variables.elementsEqual(right.variables, by: ==)
     }
 
     package func text(_ form: Form) -> String {

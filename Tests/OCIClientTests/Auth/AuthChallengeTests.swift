@@ -1,6 +1,7 @@
-import OCIClient
 import Support
 import Testing
+
+@testable import OCIClient
 
 @Suite struct AuthChallengeTests {
     @Test func parsesRegistryAuthChallenge() {

@@ -8,11 +8,6 @@ package struct AuthChallenge: Sendable, Equatable {
     /// Keyed by lower-case name. The first value of each name wins.
     package let parameters: [String: String]
 
-    package init(scheme: String, parameters: [String: String]) {
-        self.scheme = scheme
-        self.parameters = parameters
-    }
-
     /// The maximum number of bytes read from a header line.
     package static let lineLimit = 8192
 

@@ -6,7 +6,7 @@ struct BearerRealm: Sendable, Hashable {
     let url: UpstreamURL
     let service: String?
     /// The scopes to request, sorted.
-    let scopes: [String]
+    private(set) var scopes: [String]
 
     /// - Throws: `UpstreamFailure.unusable` if the realm is not a URL.
     /// - Parameter scope: the scope to use if the challenge names none. May be empty.
@@ -26,16 +26,11 @@ struct BearerRealm: Sendable, Hashable {
         scopes = (named?.isEmpty == false ? named ?? [] : scope.isEmpty ? [] : [scope]).sorted()
     }
 
-    private init(url: UpstreamURL, service: String?, scopes: [String]) {
-        self.url = url
-        self.service = service
-        self.scopes = scopes
-    }
-
     /// Returns the same service with another scope. Predicting the registry's challenge saves a round trip.
     func asking(for scope: String) -> BearerRealm {
-        BearerRealm(
-            url: url, service: service, scopes: scope.split(separator: " ").map { String($0) }.sorted())
+        var realm = self
+        realm.scopes = scope.split(separator: " ").map { String($0) }.sorted()
+        return realm
     }
 
     /// Names the service in metrics, which anonymous callers read. Some registries put a repository's name into the path,

@@ -21,9 +21,7 @@ extension RegistryClient {
     public var status: [RegistryStatus] {
         connections.sorted { $0.upstream.host.text < $1.upstream.host.text }.map { $0.status }
     }
-}
 
-extension RegistryClient {
     /// Tests the node's credentials at each registry for which it has some, as `docker login` does.
     /// - Returns: the failure for each registry, which is nil if the credentials were accepted.
     package func triedLogins() async -> [(registry: RegistryHost, failure: UpstreamFailure?)] {

@@ -28,21 +28,10 @@ public final class RegistryClient: RegistrySource {
     ///   - pool: its transport must permit redirects between the registries' endpoints
     ///     (`RedirectPolicy.configured`).
     /// - Throws: `UpstreamClientError` naming the unusable file.
-    public convenience init(
-        _ upstreams: [RegistryUpstream], parents: [Upstream] = [], credentials: RegistryCredentials? = nil,
-        directory: RegistryDirectory? = nil, pool: UpstreamPool, metrics: RegistryMetricsFamily,
-        upstreamMetrics: UpstreamMetricsFamily, logger: Logger
-    ) throws(UpstreamClientError) {
-        try self.init(
-            upstreams, parents: parents, credentials: credentials, directory: directory, pool: pool,
-            resolver: SystemHostResolver(), metrics: metrics, upstreamMetrics: upstreamMetrics, logger: logger
-        )
-    }
-
     package init(
         _ upstreams: [RegistryUpstream], parents: [Upstream] = [], credentials: RegistryCredentials? = nil,
         directory: RegistryDirectory? = nil, pool: UpstreamPool,
-        resolver: any HostResolver, metrics: RegistryMetricsFamily,
+        resolver: any HostResolver = SystemHostResolver(), metrics: RegistryMetricsFamily,
         upstreamMetrics: UpstreamMetricsFamily, logger: Logger
     ) throws(UpstreamClientError) {
         let tokens = TokenService(pool: pool)

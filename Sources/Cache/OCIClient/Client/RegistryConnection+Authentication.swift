@@ -89,8 +89,7 @@ extension RegistryConnection {
             open = [location]
         }
         do throws(UpstreamFailure) {
-            let (answer, endpoint, login) = try await sendAsNode(request, own, at: open)
-            return Reply(answer: answer, access: .public, endpoint: endpoint, login: login)
+            return try await sendAsNode(request, own, at: open, access: .public)
         } catch {
             // If the upstream did not respond, an anonymous retry would fail too.
             guard error.isAnswer else { throw error }
@@ -139,29 +138,27 @@ extension RegistryConnection {
         _ request: UpstreamRegistryRequest, _ login: ResolvedCredential?, as identity: UpstreamIdentity,
         at locations: [Endpoint]
     ) async throws(UpstreamFailure) -> Reply {
-        guard identity == .node else {
-            let (answer, endpoint) = try await send(request, login, at: locations)
-            return Reply(answer: answer, access: .private, endpoint: endpoint, login: login)
-        }
-        let (answer, endpoint, used) = try await sendAsNode(request, login, at: locations)
-        return Reply(answer: answer, access: .private, endpoint: endpoint, login: used)
+        if identity == .node { return try await sendAsNode(request, login, at: locations) }
+        let (answer, endpoint) = try await send(request, login, at: locations)
+        return Reply(answer: answer, access: .private, endpoint: endpoint, login: login)
     }
 
     /// Sends a request with the node's credentials. If they are rejected, checks for newer ones, because
     /// tokens in files are rotated and a helper's tokens expire. Amazon ECR reports expired credentials with
     /// 403.
     func sendAsNode(
-        _ request: UpstreamRegistryRequest, _ login: ResolvedCredential?, at locations: [Endpoint]
-    ) async throws(UpstreamFailure) -> (UpstreamResponse, Endpoint, ResolvedCredential?) {
+        _ request: UpstreamRegistryRequest, _ login: ResolvedCredential?, at locations: [Endpoint],
+        access: Visibility = .private
+    ) async throws(UpstreamFailure) -> Reply {
         do throws(UpstreamFailure) {
             let (answer, endpoint) = try await send(request, login, at: locations)
-            return (answer, endpoint, login)
+            return Reply(answer: answer, access: access, endpoint: endpoint, login: login)
         } catch {
             guard error.needsAuthentication, let status = error.status,
                 let other = await logins.login(after: login, status: status, for: request.repository)
             else { throw error }
             let (answer, endpoint) = try await send(request, other, at: locations)
-            return (answer, endpoint, other)
+            return Reply(answer: answer, access: access, endpoint: endpoint, login: other)
         }
     }
 }

@@ -14,7 +14,7 @@ extension RegistryConnection {
         try admit(identity)
         let login = await login(of: identity, for: request.repository)
         guard identity == .node else { return try await send(request, login, to: endpoint) }
-        return try await sendAsNode(request, login, at: [endpoint]).0
+        return try await sendAsNode(request, login, at: [endpoint]).answer
     }
 
     /// Throws unless the registry lets a credential push to a repository and refuses the same request without it.

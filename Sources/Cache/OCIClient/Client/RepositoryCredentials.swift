@@ -25,16 +25,12 @@ package final class RepositoryCredentials: Sendable {
             self.credential = credential
             var (general, narrow) = (credential, [String: RegistryCredential]())
             if case .byPath(let paths, let otherwise) = credential { (general, narrow) = (otherwise, paths) }
-            self.general = RegistryCredentialProvider(
-                general, at: registry, transport: transport, logger: logger)
+            func provider(_ credential: RegistryCredential?) -> RegistryCredentialProvider {
+                RegistryCredentialProvider(credential, at: registry, transport: transport, logger: logger)
+            }
+            self.general = provider(general)
             narrower = narrow.sorted { ($0.key.utf8.count, $0.key) > ($1.key.utf8.count, $1.key) }
-                .map {
-                    (
-                        $0.key,
-                        RegistryCredentialProvider(
-                            $0.value, at: registry, transport: transport, logger: logger)
-                    )
-                }
+                .map { ($0.key, provider($0.value)) }
         }
     }
 

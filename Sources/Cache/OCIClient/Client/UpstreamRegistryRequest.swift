@@ -46,8 +46,7 @@ package struct UpstreamRegistryRequest: Sendable {
     package init(
         kind: Kind, repository: RepositoryName, resource: String, query: String? = nil, limit: Int64,
         digest: Digest? = nil, accept: [String] = [], span: UpstreamRequest.Span? = nil,
-        page: UpstreamURL? = nil, change: UpstreamWriteRequest? = nil, source: RepositoryName? = nil,
-        isOfRegistry: Bool = false
+        page: UpstreamURL? = nil, change: UpstreamWriteRequest? = nil, source: RepositoryName? = nil
     ) {
         self.kind = kind
         self.repository = repository
@@ -60,7 +59,6 @@ package struct UpstreamRegistryRequest: Sendable {
         self.page = page
         self.change = change
         self.source = source
-        self.isOfRegistry = isOfRegistry
     }
 
     /// The token scope, or empty if there is none.

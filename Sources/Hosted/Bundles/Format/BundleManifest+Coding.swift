@@ -79,7 +79,7 @@ private struct ObjectLine: Codable {
     var delta: Int64?
 
     func parsed() throws -> BundleObject {
-        guard absent != false else { throw BadLine("absent must be true or omitted") }
+        guard absent != false else { throw SourceError("absent must be true or omitted") }
         return BundleObject(
             digest: try Digest(parsing: object), size: size, isAbsent: absent == true, deltaSize: delta,
             references: [])
@@ -114,22 +114,22 @@ private struct ReferenceLine: Codable {
 
     func reference(to object: BundleObject) throws -> Reference {
         guard let verified = Verification.allCases.first(where: { $0.manifestValue == verification }) else {
-            throw BadLine("unknown verification \(verification.prefix(40))")
+            throw SourceError("unknown verification \(verification.prefix(40))")
         }
         guard access == "public" || access == "private" else {
-            throw BadLine("unknown visibility \(access.prefix(40))")
+            throw SourceError("unknown visibility \(access.prefix(40))")
         }
         for text in [origin, type, validator, h1].compactMap({ $0 }) {
             guard text.utf8.count <= Self.maximumText, text.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7f })
             else {
-                throw BadLine(
+                throw SourceError(
                     "a value is longer than \(Self.maximumText) bytes or contains control characters")
             }
         }
         // Accept dates from a wrong clock, but none beyond the year 10000.
         let times = 0...(Int64(253_402_300_800_000))
         guard times.contains(learned), times.contains(checked) else {
-            throw BadLine("a timestamp is out of range")
+            throw SourceError("a timestamp is out of range")
         }
         return Reference(
             name: try ReferenceName(reference), digest: object.digest, size: object.size,
@@ -162,11 +162,6 @@ private struct AnyLine: Decodable {
             reference = try ReferenceLine(from: decoder)
         }
     }
-}
-
-private struct BadLine: Error, CustomStringConvertible {
-    let description: String
-    init(_ description: String) { self.description = description }
 }
 
 extension Verification {

@@ -2,6 +2,7 @@ import ChunkStore
 import GoModule
 import GoProxyCore
 import PullThrough
+import Replication
 import Support
 
 /// The records of one checksum database in a bundle.
@@ -47,15 +48,8 @@ struct BundleRecords: SumDBImportData {
         self.indices = indices
         self.bundle = bundle
         self.store = store
-        modules = indices.keys.sorted().compactMap { rest in
-            guard rest.hasPrefix("lookup/"), let at = rest.lastIndex(of: "@") else { return nil }
-            let path = String(rest[..<at].dropFirst("lookup/".count))
-            guard let path = try? ModulePath(path), let version = try? ModuleVersion(rest[at...].dropFirst())
-            else {
-                return nil
-            }
-            return ModuleIdentity(path: path, version: version)
-        }
+        modules = indices.keys.sorted().filter { $0.hasPrefix("lookup/") }
+            .compactMap { ModuleIdentity($0.dropFirst("lookup/".count)) }
         // A line of sizes precedes the tree head (see `SumDBStore`).
         head = indices["served"].flatMap { index in
             guard let bytes = Self.readNow(index, bundle), let end = bytes.firstIndex(of: UInt8(ascii: "\n"))

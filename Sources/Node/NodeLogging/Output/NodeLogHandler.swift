@@ -74,13 +74,8 @@ package final class LogOutput: Sendable {
 package struct NodeLogHandler: LogHandler {
     package let label: String
     package let output: LogOutput
-    private var own: Logger.Level?
+    var own: Logger.Level?
     package var metadata: Logger.Metadata = [:]
-
-    package init(label: String, output: LogOutput) {
-        self.label = label
-        self.output = output
-    }
 
     /// The output's level, unless this logger was given one of its own.
     package var logLevel: Logger.Level {

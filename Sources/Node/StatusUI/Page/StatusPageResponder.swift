@@ -19,15 +19,9 @@ struct StatusPageResponder: Responder {
     let sources: PageSources
 
     func respond(to request: Request) -> Answer {
-        StatusResponders.answer(request, access) { viewer in
+        StatusResponders.answer(request, access) { viewer async throws(AccessDenial) in
             let fields = QueryFields(request.query, isForm: true)
-            do throws(AccessDenial) {
-                if !fields.values("login").isEmpty {
-                    try viewer.admission.demand(.viewer, "to log in", request)
-                }
-            } catch {
-                return .text(error.status, error.reason, headers: error.headers)
-            }
+            if !fields.values("login").isEmpty { try viewer.admission.demand(.viewer, "to log in", request) }
             do throws(NotFound) {
                 return try await page(request, fields, for: viewer).response(for: viewer)
             } catch { return .text(.notFound, error.message) }

@@ -49,11 +49,11 @@ public enum StatusResponders {
     /// Responds with the result of `make` if the caller may see the node's status.
     package static func answer(
         _ request: Request, _ access: AccessRules,
-        _ make: @escaping @Sendable (StatusViewer) async -> Response
+        _ make: @escaping @Sendable (StatusViewer) async throws(AccessDenial) -> Response
     ) -> Answer {
         if let refusal = request.readOnlyRefusal { return refusal }
         return .later {
-            do throws(AccessDenial) { return await make(try await StatusViewer(request, access)) } catch {
+            do throws(AccessDenial) { return try await make(await StatusViewer(request, access)) } catch {
                 return .text(error.status, error.reason, headers: error.headers)
             }
         }
