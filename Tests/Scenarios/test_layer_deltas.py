@@ -389,7 +389,9 @@ class Cluster(FullStores, UpdateScenario):
         self.pull(office, "v1", old)
         self.pull(office, "v2", new)
         source.down = True
-        wait_until(lambda: shop.ask("GET", f"/v2/{APP}/manifests/{new.digest}").status == 200, "gossip has spread")
+        # The layer is stored last, and can be announced in a later round than its manifest.
+        for part in f"manifests/{new.digest}", *(f"blobs/{digest}" for digest in new.blobs):
+            wait_until(lambda part=part: shop.ask("GET", f"/v2/{APP}/{part}").status == 200, "gossip has spread")
         self.pull(shop, new.digest, new)
         self.assert_delta(shop)
 
