@@ -1,6 +1,8 @@
 """A head office with sites, and checks for the scenarios of rollouts."""
 
 import json
+import re
+import shlex
 import time
 
 from harness import wait_until
@@ -32,6 +34,13 @@ def progress(office, name, rollout="till"):
 
 def pins(node):
     return node.command("pins").stdout.split()
+
+
+def advised(message, command):
+    """Returns the arguments of the `edgenode` command in a message that starts with these words."""
+    found = re.search(f"`edgenode ({command}[^`]*)`", message)
+    assert found, message
+    return shlex.split(found[1])
 
 
 class RolloutScenario(UpdateScenario):

@@ -4,7 +4,7 @@ import json
 
 from harness import Node, wait_until
 from layer_updates import APP
-from rollouts import RolloutScenario, key_of
+from rollouts import RolloutScenario, advised, key_of, pins
 from upstreams import INDEX, Image, Index, descriptor, digest_of
 
 ARM = 'platforms = ["linux/arm64"]\n'
@@ -28,14 +28,27 @@ class Prefetch(RolloutScenario):
         reply = 200, {"Content-Type": INDEX}, Index(*referrers).manifest
         self.source.hook = lambda request: reply if f"/referrers/{subject.digest}" in request.path else None
 
-    def scheduled(self) -> Node:
+    def scheduled(self, more: str = ARM) -> Node:
         """Starts a node that has missed a run of its `[[warm]]` list."""
-        node = self.node(self.upstream(self.source) + f'[[warm]]\nname = "a"\nat = "00:00"\nwhat = ["{APP}:v1"]\n{ARM}')
+        node = self.node(self.upstream(self.source) + f'[[warm]]\nname = "a"\nat = "00:00"\nwhat = ["{APP}:v1"]\n{more}')
         node.stop()
         record = {"known": "2020-01-01T00:00:00Z", "files": 0, "bytes": 0, "failed": 0}
         next(node.folder.rglob("warm.json")).write_text(json.dumps({"a": record}))
         node.start()
         return node
+
+    def test_a_list_owns_its_pins_until_they_are_removed(self) -> None:
+        self.source = self.registry(Image("a"))
+        node = self.scheduled("pin = true\n")
+        wait_until(lambda: "[[warm]] a" in node.command("pins").stderr, "the list has run")
+        node.stop()
+        node.configure(self.upstream(self.source))
+        node.start()
+        self.assertEqual(pins(node), [f"oci/{APP}:v1"])
+        refusal = node.command("rm", f"{APP}:v1", check=False).stderr
+        self.assertIn("held by [[warm]] a", refusal)
+        self.assertIn("pins it again, unless", node.command(*advised(refusal, "unpin")).stderr)
+        node.command("rm", f"{APP}:v1")
 
     def test_every_way_to_prefetch_an_image_stores_the_same_content(self) -> None:
         arm, intel, signature = with_foreign_layer(), Image("intel"), Image("signature")

@@ -8,7 +8,7 @@ from pathlib import Path
 from harness import token, token_table, wait_until
 from hosted_images import APP, DeletionScenario, hosted, referrer, rule, signature_tag
 from layer_updates import below
-from rollouts import FAST, key_of, pins, site_of
+from rollouts import FAST, advised, key_of, pins, site_of
 from upstreams import Image, Index, module_zip
 
 REPLICATED = hosted("replicas = 2")
@@ -84,6 +84,14 @@ class Pins(DeletionScenario):
         for number in range(4):
             self.push(node, f"b{number}", Image(number))
         self.assertIn("deleted 4 tags", node.command("retention").stdout)
+
+    def test_the_released_name_sets_and_owners_are_read(self):
+        node = self.node()
+        with tarfile.open(Path(__file__).parents[1] / "Data/releases/holds/data.tar.gz") as archive:
+            archive.extractall(node.folder / "data")
+        node.configure(f'[node]\ndata_dir = "{node.folder}/data"\n{hosted()}')
+        for tag, owner in [("1", "[keep] on north, south"), ("2", "[keep] on south"), ("3", "warm --pin")]:
+            self.assertIn(owner, self.refused(node, 1, "rm", "--yes", f"{APP}:{tag}"))
 
 
 class Merges(DeletionScenario):
@@ -162,9 +170,9 @@ class Settings(DeletionScenario):
 
 
 class InUse(DeletionScenario):
-    def shop(self, office, *names):
-        images = ", ".join(f'"{name}"' for name in names)
-        return self.node(f'[node]\nname = "shop"\n{below(office.url)}{FAST}[keep]\nimages = [{images}]\ninterval = "1s"\n')
+    def shop(self, office, *names, name="shop"):
+        images = ", ".join(f'"{image}"' for image in names)
+        return self.node(f'[node]\nname = "{name}"\n{below(office.url)}{FAST}[keep]\nimages = [{images}]\ninterval = "1s"\n')
 
     def test_rollouts_and_keep_protect_their_tags_on_all_replicas(self):
         table = REPLICATED + rule("keep_last = 1")
@@ -177,15 +185,55 @@ class InUse(DeletionScenario):
         shop.stop()
         replica.command("retention")
         self.assertEqual(self.tags(replica), ["keep", "last", "rollout", "shop"])
-        self.assertIn("rollout till on n1", self.refused(replica, 1, "rm", "--yes", f"{APP}:rollout"))
+        for node in office, replica:
+            for name in f"{APP}:rollout", f"{APP}@{images['rollout'].digest}":
+                self.assertIn("rollout till on n1", self.refused(node, 1, "unpin", name))
+        rollout = self.refused(replica, 1, "rm", "--yes", f"{APP}:rollout")
+        self.assertIn("rollout till on n1", rollout)
+        self.assertNotIn("unpin", rollout)
         self.push(office, "shop", Image("moved"))
-        self.assertIn(b"[keep] on shop", self.delete(replica, images["shop"].digest, 409).body)
+        site = self.delete(replica, images["shop"].digest, 409).body.decode()
+        self.assertIn("[keep] on shop", site)
 
-        office.command("fleet", "forget", "shop")
-        office.command("rollout", "remove", "till")
+        office.command(*advised(site, "fleet"))
+        office.command(*advised(rollout, "rollout"))
         reload(office, table)
         wait_until(lambda: not uses(replica), "the uses end")
         replica.command("rm", "--yes", APP)
+
+    def test_the_holds_of_a_node_are_released_only_once_it_is_gone(self):
+        office, replica = self.cluster(2, REPLICATED)
+        self.push(office, "1", Image("1"))
+        office.command("rollout", "create", "till", "--from", f"{APP}:1", "--to", "none")
+        wait_until(lambda: uses(replica), "the use is recorded")
+        forget = advised(self.refused(replica, 1, "rm", "--yes", APP), "retention")
+        replica.command(*forget)
+        self.delete(replica, "1", 409)
+        office.stop()
+        replica.stop()
+        replica.start()
+        # The status depends on whether the replica has noted its peer again since it forgot it.
+        replica.command("retention", "--forget", "n1", check=False)
+        self.delete(replica, "1", 409)
+        replica.command(*forget)
+        replica.command("rm", "--yes", APP)
+
+    def test_sites_with_the_same_images_share_their_protection(self):
+        office = self.node(hosted())
+        self.push(office, "1", Image("1"))
+        shops = [self.shop(office, f"{APP}:1", name=name) for name in ("north", "south")]
+        wait_until(lambda: "on north, south" in office.command("why", f"{APP}:1").stdout, "both sites report")
+        for node in *shops, office:
+            node.stop()
+        office.start()
+        office.command("fleet", "forget", "north")
+        self.assertIn(b"[keep] on south;", self.delete(office, "1", 409).body)
+        office.stop()
+        next(office.folder.rglob("reports")).unlink()
+        office.start()
+        self.delete(office, "1", 409)
+        office.command("fleet", "forget", "south")
+        self.delete(office, "1")
 
     def test_a_sites_active_revision_is_protected_after_the_office_forgot_it(self):
         office = self.node(hosted())

@@ -7,11 +7,12 @@ import shutil
 import time
 
 from full_stores import FullStores
-from harness import ROOT, token, token_table, wait_until
+from harness import ROOT, Node, token, token_table, wait_until
 from layer_updates import APP, below, builds, layers
 from rollouts import (
     FAST,
     RolloutScenario,
+    advised,
     fleet,
     hours,
     key_of,
@@ -213,9 +214,39 @@ class Delivery(FullStores, RolloutScenario):
         self.create()
         self.reaches("shop-a", "failed", f"the pin oci/{APP}:v1")
         self.assertEqual(self.digest(shop, "v1"), old.digest)
-        shop.command("unpin", f"{APP}:v1")
+        why = shop.command("why", f"{APP}:v1").stdout
+        self.assertRegex(why, "pinned by +warm --pin")
+        shop.command(*advised(why, "unpin"))
         self.reaches("shop-a", "complete")
         self.assert_runs(shop, "v1", new)
+
+        for step in self.restart, Node.stop:
+            step(shop)
+            self.assertRegex(shop.command("why", f"{APP}:v1").stdout, "(?s)from +rollout till\n.*pinned by +rollout till")
+            self.assertEqual(pins(shop), [f"oci/{APP}:v1", f"oci/{APP}@{new.digest}"])
+            self.assertIn(f"rollout till\n  oci/{APP}:v1\n", shop.command("pins", "--owners").stdout)
+            shop.command("pin", f"{APP}:v1")
+            self.assertIn("still held by rollout till", shop.command("unpin", f"{APP}:v1").stderr)
+            for command in "unpin", "rm":
+                refusal = shop.command(command, f"{APP}:v1", check=False)
+                self.assertEqual((refusal.returncode, refusal.stdout), (1, ""))
+                self.assertIn("held by rollout till", refusal.stderr)
+        shop.start()
+        self.hq.command(*advised(refusal.stderr, "rollout"))
+        wait_until(lambda: not pins(shop), "the rollout is released")
+        shop.command("rm", f"{APP}:v1")
+
+    def test_a_rollout_whose_list_is_lost_can_be_released(self):
+        self.office(Image("a"))
+        shop = self.shop("shop-a")
+        self.create()
+        self.reaches("shop-a", "complete")
+        self.cut(shop)
+        shop.stop()
+        next(shop.folder.rglob("till.rollout")).unlink()
+        shop.start()
+        shop.command(*advised(shop.command("unpin", f"{APP}:v1", check=False).stderr, "rollout"))
+        self.assertEqual(pins(shop), [])
 
     def test_through_a_regional_parent(self):
         image = Image("a")
@@ -541,6 +572,9 @@ class Keep(FullStores, RolloutScenario):
         node.start()
         wait_until(lambda: "1 of 1 images in use" in node.command("status").stdout, "the image is stored")
         self.assertEqual(pins(node), [f"oci/{APP}@{old.digest}"])
+
+        self.assertRegex(node.command("why", f"{APP}:v1").stdout, r"pinned by +\[keep\]")
+        self.assertIn("keep.after_last_use", node.command("unpin", *pins(node), check=False).stderr)
 
         node.write("compose.yaml", "services: [")
         wait_until(lambda: "invalid YAML" in node.command("status").stdout, "the broken file shows")

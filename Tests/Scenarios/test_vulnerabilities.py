@@ -51,7 +51,8 @@ class Mirror(VulnerabilityScenario):
         self.expect(node.ask("PUT", "/vulndb/vulndb.zip", body=b"x"), 405)
         wait_until(lambda: source.count("index/db.json") > 2, "the node checks for updates")
         self.assertEqual(source.count("vulndb.zip"), 1)
-        self.reload(node, "")
+        self.assertIn("vulnerability database\n  vulndb/go\n", node.command("pins", "--owners").stdout)
+        self.reload(node, "[vulndb]\nenabled = false\n")
         wait_until(lambda: node.ask("GET", "/vulndb/index/db.json").status == 404, "the mirror is off")
         self.assertNotIn("vulndb", node.command("pins").stdout)
 
