@@ -106,6 +106,8 @@ class ParentByURL(FullStores, UpdateScenario):
         self.start(old, new)
         self.link.node = self.node(self.upstream(self.source))
         self.office.stop()
+        # The link may not have closed the connections to the first parent yet.
+        wait_until(lambda: self.shop.ask("GET", f"/v2/{APP}/manifests/v2").status == 200, "the shop reaches its new parent")
         self.assertLess(self.update(self.shop, self.link, new), 0.03)
 
     def test_a_deduplicated_base_is_used(self):
@@ -267,6 +269,8 @@ class Faults(FullStores, UpdateScenario):
         self.source.hook = stall
         self.link.node = self.node(self.upstream(self.source))
         self.office.stop()
+        # The link may not have closed the connections to the first parent yet.
+        wait_until(lambda: self.shop.ask("GET", f"/v2/{APP}/manifests/v2").status == 200, "the shop reaches its new parent")
         self.expect(self.shop.ask("GET", f"/v2/{APP}/manifests/v2"), 200)
         connection = http.client.HTTPConnection("127.0.0.1", self.shop.port, timeout=20)
         self.addCleanup(connection.close)
