@@ -8,7 +8,7 @@ import uuid
 from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import parse_qs, urlsplit
 
-from full_stores import FullStores
+from full_stores import FullStores, leave_room
 from harness import wait_until
 from upstreams import Image, Registry, digest_of, error
 
@@ -131,6 +131,9 @@ class PushUploads(FullStores):
             return error(416, "BLOB_UPLOAD_INVALID") if size and size > 4 * MIB else None
 
         self.start(breaks=[None, MIB], refuse=refuse)
+        if self.fills_stores:
+            # Evicting nearly all of the 48 MiB also grows the logs of the store's databases.
+            leave_room(self.site, 12 * MIB)
         self.deliver(image_of(44 * MIB))
         self.assertEqual(self.registry.sizes("refused"), [44])
         self.assertEqual(self.registry.sizes("accepted"), [2] * 4 + [4] * 9)
