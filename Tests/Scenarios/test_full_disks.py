@@ -149,7 +149,8 @@ class SmallSite(RolloutScenario):
         self.limit(shop, 6 * MIB)
         self.assertEqual(self.install(2)["whole_layers"], NO_SPACE)
         self.restart(shop)
-        self.assertIn("1 layer without a delta (no_space)", self.hq.command("rollout", "status", "till").stdout)
+        reason = "1 layer without a delta (no_space)"
+        wait_until(lambda: reason in self.hq.command("rollout", "status", "till").stdout, "the site reports the reason again")
         problem = "rollout till gets whole layers instead of deltas (no_space)"
         wait_until(lambda: problem in shop.command("status").stdout, "the site has the problem")
         self.assertIn(problem, " ".join(shop.command("doctor", check=False).stdout.split()))
