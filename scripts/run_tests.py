@@ -43,7 +43,7 @@ def arguments():
     parser.add_argument("--scenarios", metavar="EDGENODE", help="run the Python scenarios with this binary")
     parser.add_argument("--scenario-directory", default=SCENARIOS)
     parser.add_argument("--jobs", type=int, default=1, help="suites at a time")
-    parser.add_argument("--batch", type=int, default=30, help="the most tests in a process that suites share")
+    parser.add_argument("--batch", type=int, default=100, help="the most tests in a process that suites share")
     parser.add_argument("--seconds", type=int, default=900, help="the longest that one suite may take")
     parser.add_argument("--only", default="", help="suites or tests whose name this matches")
     parser.add_argument("--skip", default="$^", help="suites or tests whose name this matches are left out")
