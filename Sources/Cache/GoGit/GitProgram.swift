@@ -109,7 +109,7 @@ final class GitProgram: Sendable {
     ) throws(GitFailure) -> ChildProcess.Ending {
         do throws(ChildProcess.Failure) {
             return try ChildProcess.run(
-                invocation(command, in: folder, within: time, silence: nil), taking: consume)
+                invocation(command, in: folder, within: time, silence: nil), streamingTo: consume)
         } catch {
             throw failure(error, command)
         }

@@ -102,10 +102,10 @@ package enum ChildProcess {
         return (output, ending)
     }
 
-    /// - Parameter take: Receives the output in pieces. Returning false kills the program and throws
+    /// - Parameter consume: Receives the output in pieces. Returning false kills the program and throws
     ///   `stopped`.
     package static func run(
-        _ invocation: Invocation, taking consume: (UnsafeRawBufferPointer) -> Bool
+        _ invocation: Invocation, streamingTo consume: (UnsafeRawBufferPointer) -> Bool
     ) throws(Failure) -> Ending {
         precondition(invocation.input.count <= 4096, "more might not fit into the pipe")
         // Spawn under a lock, because a concurrent child would inherit a pipe before FD_CLOEXEC is set on it.
