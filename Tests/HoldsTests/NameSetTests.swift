@@ -77,14 +77,20 @@ struct NameSetTests {
         #expect(one.protected == ["1", "2"] && two.protected == ["1", "2"])
     }
 
-    @Test func aSetWhoseSitesLeftAtDifferentNodesEndsWithTheNextChange() {
+    @Test(arguments: [false, true])
+    func aSetWhoseSitesLeftAtDifferentNodesEndsWithTheNextChangeOrOnRequest(isRequested: Bool) {
         var (one, two) = (Office(writer: 1), Office(writer: 2))
         for site in ["a", "b"] { one.report(site, ["1"]) }
         two.merge(one.state.records)
         one.report("a", ["2"])
         two.report("b", ["2"])
         one.merge(two.state.records)
-        one.report("a", [])
+        #expect(one.protected == ["1", "2"])
+        if isRequested {
+            one.write(one.state.protections.addingUnusedSets(to: []), .released)
+        } else {
+            one.report("a", [])
+        }
         #expect(one.protected == ["2"] && one.plain == ["2"])
     }
 

@@ -45,11 +45,16 @@ extension ReplicatedContent {
         }
     }
 
-    /// Releases the holds of all nodes of a site, and returns their number.
+    /// Releases the holds of all nodes of a site, and those that no site has any more. Returns the number of nodes,
+    /// or 1 if there were only the latter.
     package func releaseHolds(ofSite name: String) async throws -> Int {
         let uses = hosted.read { $0.protections.all(.use) }
         let keys = Set(
             uses.filter { $0.label == ($0.joinedSet == nil ? Self.legacyPrefix + name : name) }.map(\.node))
+        if keys.isEmpty {
+            let unused = try await write(removal: .released) { ([], $0.protections.addingUnusedSets(to: [])) }
+            return min(1, unused.count)
+        }
         let writer = tables.node?.key
         for key in keys {
             try await write(removal: .released) { state in

@@ -33,17 +33,23 @@ extension Protections {
             }
         }
         let copies = Set(joined.flatMap(\.plainCopies))
-        if !removed.isEmpty {
-            // These sweeps also find the records that sites stopped using at different nodes.
-            for part in setIDs.flatMap(of(node:)) where !joined.contains(part) {
-                if members(of: part).isSubset(of: removed) { removed.insert(part) }
-            }
-            for copy in of(node: NameSet.copyNode).subtracting(copies) where !isInSet(copy, without: removed)
-            {
-                removed.insert(copy)
-            }
-        }
+        if !removed.isEmpty { removed = addingUnusedSets(to: removed, except: joined) }
         return (added.union(missing(copies, writer: writer, without: removed)), removed)
+    }
+
+    /// Adds the sets that are left without a member, and their plain copies. That includes a set whose last sites have
+    /// left at different nodes.
+    package func addingUnusedSets(
+        to removed: Set<HostedProtection>, except joined: Set<HostedProtection> = []
+    )
+        -> Set<HostedProtection>
+    {
+        var removed = removed
+        for part in setIDs.flatMap(of(node:)) where !joined.contains(part) {
+            if members(of: part).isSubset(of: removed) { removed.insert(part) }
+        }
+        let copies = of(node: NameSet.copyNode).subtracting(joined.flatMap(\.plainCopies))
+        return removed.union(copies.filter { !isInSet($0, without: removed) })
     }
 
     /// Adds the plain copies that sites need once the changes have removed a node's own uses of their patterns.
