@@ -68,8 +68,7 @@ class Pulls(FullStores, UpdateScenario):
     def test_a_parent_fetches_the_layer_below_a_fix(self):
         new = image(FILES[:10], fixed(FILES[3:8]))
         self.start(image(FILES[:10]), new)
-        self.link.node = self.node(self.upstream(self.source))
-        self.office.stop()
+        self.replace_office()
         self.assertLess(self.update(self.shop, self.link, new), 0.03)
 
     def test_a_split_layer(self):

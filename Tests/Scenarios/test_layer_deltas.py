@@ -104,10 +104,7 @@ class ParentByURL(FullStores, UpdateScenario):
     def test_the_parent_fetches_a_base_that_it_lacks(self):
         old, new = builds()
         self.start(old, new)
-        self.link.node = self.node(self.upstream(self.source))
-        self.office.stop()
-        # The link may not have closed the connections to the first parent yet.
-        wait_until(lambda: self.shop.ask("GET", f"/v2/{APP}/manifests/v2").status == 200, "the shop reaches its new parent")
+        self.replace_office()
         self.assertLess(self.update(self.shop, self.link, new), 0.03)
 
     def test_a_deduplicated_base_is_used(self):
@@ -138,8 +135,7 @@ class ParentByURL(FullStores, UpdateScenario):
                 self.start(old, image)
                 if reason == "base_unavailable":
                     del self.source.blobs["app", old.layer_digest]
-                    self.link.node = self.node(self.upstream(self.source))
-                    self.office.stop()
+                    self.replace_office()
                 self.assertLess(self.update(self.shop, self.link, image), 1.03)
                 self.assertEqual(layers(self.shop)["whole"], {"no_base": 1, reason: 1})
                 self.assertIn(f"{reason}: 1", self.shop.command("status").stdout)
@@ -267,10 +263,7 @@ class Faults(FullStores, UpdateScenario):
                 raise ConnectionError
 
         self.source.hook = stall
-        self.link.node = self.node(self.upstream(self.source))
-        self.office.stop()
-        # The link may not have closed the connections to the first parent yet.
-        wait_until(lambda: self.shop.ask("GET", f"/v2/{APP}/manifests/v2").status == 200, "the shop reaches its new parent")
+        self.replace_office()
         self.expect(self.shop.ask("GET", f"/v2/{APP}/manifests/v2"), 200)
         connection = http.client.HTTPConnection("127.0.0.1", self.shop.port, timeout=20)
         self.addCleanup(connection.close)
