@@ -1,4 +1,4 @@
-"""Switched networks and NAT routers for the machines of machines.py, in namespaces with no route to any other host."""
+"""Switched networks and NAT routers for machines.py and wan.py, in namespaces with no route to any other host."""
 
 import ctypes
 import itertools
@@ -18,19 +18,27 @@ def isolate(case, *networks):
     subprocess.run(["sh", "-ec", script], env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}, check=True)
 
 
-class Network:
-    """The network PREFIX.0/24, whose router has the address PREFIX.254."""
+class Namespace:
+    """A network namespace that ends with the test, or with its process."""
 
-    def __init__(self, case, prefix):
-        self.prefix, self.numbers = prefix, itertools.count(10)
+    def __init__(self, case):
         holder = subprocess.Popen(["unshare", "--net", "sh", "-c", "echo; exec cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         case.enterContext(holder)
         assert holder.stdout.readline(), "no network namespace was created"
         self.pid = str(holder.pid)
-        self.run(f"ip link add lan type bridge && ip address add {prefix}.254/24 dev lan && ip link set lan up")
+        self.path = f"/proc/{self.pid}/ns/net"
 
     def run(self, script):
         subprocess.run(["nsenter", "-t", self.pid, "-n", "sh", "-ec", script], env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}, check=True, timeout=60)
+
+
+class Network(Namespace):
+    """The network PREFIX.0/24, whose router has the address PREFIX.254."""
+
+    def __init__(self, case, prefix):
+        super().__init__(case)
+        self.prefix, self.numbers = prefix, itertools.count(10)
+        self.run(f"ip link add lan type bridge && ip address add {prefix}.254/24 dev lan && ip link set lan up")
 
     def attach(self, host):
         """Connects a machine, or another network's router, and gives it the next address."""

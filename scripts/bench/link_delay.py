@@ -22,10 +22,16 @@ IFF_TUN, IFF_NO_PI, IFF_VNET_HDR = 0x1, 0x1000, 0x4000
 TUN_F_CSUM, TUN_F_TSO4 = 0x1, 0x2
 
 
+def open_tun(name: str, flags: int = 0) -> int:
+    """Creates a device in the current namespace, and returns the descriptor of its IP packets."""
+    device = os.open("/dev/net/tun", os.O_RDWR)
+    fcntl.ioctl(device, TUNSETIFF, struct.pack("16sH22x", name.encode(), IFF_TUN | IFF_NO_PI | flags))
+    return device
+
+
 def create_device(namespace: str) -> int:
     with inside(namespace):
-        device = os.open("/dev/net/tun", os.O_RDWR)
-        fcntl.ioctl(device, TUNSETIFF, struct.pack("16sH22x", b"wan", IFF_TUN | IFF_NO_PI | IFF_VNET_HDR))
+        device = open_tun("wan", IFF_VNET_HDR)
         # With segmentation offload, 1 Gbit/s is about 2,000 packets a second. The token bucket splits any that exceed its burst.
         fcntl.ioctl(device, TUNSETOFFLOAD, TUN_F_CSUM | TUN_F_TSO4)
         run(["ip", "link", "set", "wan", "gso_max_size", "60000", "txqueuelen", "10000"])

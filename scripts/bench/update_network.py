@@ -29,9 +29,9 @@ REGISTRY = '[[registry.upstream]]\nname = "registry.test"\n'
 
 @contextlib.contextmanager
 def inside(namespace: str) -> Iterator[None]:
-    """Moves this thread, and the processes that it starts, into a network namespace."""
+    """Moves this thread, and the processes that it starts, into a network namespace, given by name or by path."""
     setns = ctypes.CDLL(None, use_errno=True).setns
-    with open("/proc/thread-self/ns/net") as before, open(f"/run/netns/{namespace}") as target:
+    with open("/proc/thread-self/ns/net") as before, open(Path("/run/netns", namespace)) as target:
         if setns(target.fileno(), CLONE_NEWNET):
             raise Failed(f"cannot enter {namespace}: {os.strerror(ctypes.get_errno())}")
         try:
