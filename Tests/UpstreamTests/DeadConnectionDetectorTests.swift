@@ -13,7 +13,10 @@ struct DeadConnectionDetectorTests {
         } _: { upstream in
             let channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
                 .connect(host: "127.0.0.1", port: upstream.port).get()
-            try await DeadConnectionDetector.end(channel, after: .seconds(9)).get()
+            try await channel.eventLoop.submit {
+                try DeadConnectionDetector.end(channel, after: .seconds(9))
+                DeadConnectionDetector.setProbing(true, on: channel)
+            }.get()
             let isAsked = try await channel.getOption(.socketOption(.so_keepalive)).get()
             let timeout = try await channel.getOption(.tcpOption(.init(rawValue: TCP_USER_TIMEOUT))).get()
             #expect(isAsked == 1)

@@ -26,6 +26,7 @@ public final class BandwidthLimiter: Sendable {
     /// Received bytes by source. Bytes from peers in the same zone did not use the WAN link.
     public let received = ReceivedBytes(
         "edgenode_received_bytes_total", "Content bytes received, by source.", label: "from")
+    public let link = LinkBytes()
     private let state: Mutex<State>
     private let uploads = Mutex(UploadPacer())
 

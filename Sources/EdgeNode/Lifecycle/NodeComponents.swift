@@ -72,7 +72,8 @@ final class NodeComponents: Sendable {
         let clients: ServingClients
         do {
             clients = try await ServingClients(
-                configuration, secrets: secrets, commandSecret: commandSecret, logins: logins, output: output)
+                configuration, secrets: secrets, commandSecret: commandSecret, logins: logins, output: output,
+                link: bandwidth.link)
         } catch {
             await abandon(opening)
             throw error
@@ -279,7 +280,7 @@ final class NodeComponents: Sendable {
         let clients = try await ServingClients(
             configuration, secrets: secrets, commandSecret: persistent.commandSecret,
             logins: persistent.logins,
-            output: persistent.output,
+            output: persistent.output, link: persistent.bandwidth.link,
             verifiedCredentials: isSame
                 ? verified
                 : VerifiedCredentialCache(configuration.access.verifiedCredentials, store: verified.store))

@@ -79,7 +79,7 @@ struct ServingClients: Sendable {
     init(
         _ configuration: NodeConfiguration, secrets: NodeSecrets, commandSecret: String,
         logins: SessionTokenIssuer,
-        output: LogOutput,
+        output: LogOutput, link: LinkBytes,
         verifiedCredentials: VerifiedCredentialCache? = nil
     ) async throws {
         accessControls = try AccessControls(
@@ -88,6 +88,8 @@ struct ServingClients: Sendable {
             output: output)
         let logger = output.logger("upstream")
         var settings = configuration.upstreamConfiguration(secrets, version: Version.text)
+        settings.link = link
+        settings.parents = Set(configuration.parents.map(\.base.origin))
         settings.rereadCredentials = { await NodeSecrets.credentialsAgain(configuration, logger: logger) }
         settings.rereadProxies = { await NodeSecrets.proxiesAgain(configuration, logger: logger) }
         do {

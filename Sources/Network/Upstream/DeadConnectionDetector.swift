@@ -1,6 +1,7 @@
 import AsyncHTTPClient
 import Glibc
 import NIOCore
+import NIOSSL
 
 /// Detects connections whose packets no longer arrive, because the machine changed networks or a router
 /// dropped its state. By default, the kernel takes about 15 minutes to close them.
@@ -10,17 +11,44 @@ package enum DeadConnectionDetector {
     /// The idle seconds before the first keepalive probe, and between probes. See TCP_KEEPIDLE and
     /// TCP_KEEPINTVL in tcp(7).
     private static let (silence, pause) = (4, 1)
+    /// The minimum time that a request on a long-idle connection may remain unacknowledged.
+    private static let reuseTimeout = Duration.seconds(3)
 
-    /// Configures the kernel to close `channel` once it is dead, even while it is idle, so that no request is
-    /// sent on it.
-    package static func end(_ channel: any Channel, after timeout: Duration) -> EventLoopFuture<Void> {
-        channel.eventLoop.submit {
-            guard let options = channel.syncOptions else { return }
-            try options.setOption(.socketOption(.so_keepalive), value: 1)
-            try options.setOption(.tcpOption(.init(rawValue: TCP_KEEPIDLE)), value: silence)
-            try options.setOption(.tcpOption(.init(rawValue: TCP_KEEPINTVL)), value: pause)
-            try options.setOption(
-                .tcpOption(.init(rawValue: TCP_USER_TIMEOUT)), value: Int(timeout / .milliseconds(1)))
+    /// Configures the kernel to close `channel` when data or probes remain unacknowledged for `timeout`. Call
+    /// this and the following methods on the channel's event loop.
+    package static func end(_ channel: any Channel, after timeout: Duration) throws {
+        guard let options = channel.syncOptions else { return }
+        try options.setOption(.tcpOption(.init(rawValue: TCP_KEEPIDLE)), value: silence)
+        try options.setOption(.tcpOption(.init(rawValue: TCP_KEEPINTVL)), value: pause)
+        try options.setOption(
+            .tcpOption(.init(rawValue: TCP_USER_TIMEOUT)), value: Int(timeout / .milliseconds(1)))
+    }
+
+    /// Switches keepalive probes on or off. They cost about 100 bytes each, so idle connections send none.
+    package static func setProbing(_ isOn: Bool, on channel: any Channel) {
+        // This fails only if the connection is already closed.
+        try? channel.syncOptions?.setOption(.socketOption(.so_keepalive), value: isOn ? 1 : 0)
+    }
+
+    /// Aborts a pooled connection unless the request that is about to be sent is acknowledged soon. The
+    /// connection may have died unnoticed, and a new one costs less than waiting for the full timeout.
+    /// - Returns: The timer, or nil if the connection was in use a moment ago.
+    static func expectAcknowledgment(on channel: any Channel, idleFor idle: Duration) -> Scheduled<Void>? {
+        guard idle >= .seconds(silence), let before = TCPStatistics(of: channel) else { return nil }
+        let timeout = max(reuseTimeout, before.retransmissionTimeout * 4)
+        return channel.eventLoop.scheduleTask(in: TimeAmount(timeout)) {
+            if TCPStatistics(of: channel)?.segmentsReceived == before.segmentsReceived { abort(channel) }
+        }
+    }
+
+    /// Closes a connection without waiting for the remote end, and discards its unsent data.
+    static func abort(_ channel: any Channel) {
+        _ = (channel as? any SocketOptionProvider)?.setSoLinger(linger(l_onoff: 1, l_linger: 0))
+        // Closing from the TLS handler's position skips its closing handshake.
+        if let tls = try? channel.pipeline.syncOperations.context(handlerType: NIOSSLClientHandler.self) {
+            tls.close(promise: nil)
+        } else {
+            channel.close(promise: nil)
         }
     }
 
@@ -28,6 +56,9 @@ package enum DeadConnectionDetector {
     /// connection may succeed.
     package static func isReason(_ error: any Error) -> Bool {
         if error as? HTTPClientError == .remoteConnectionClosed { return true }
+        if let error = error as? NIOSSLError {
+            return [.uncleanShutdown, .writeDuringTLSShutdown].contains(error)
+        }
         // The server closed a pooled connection just before the request was written.
         if let error = error as? ChannelError {
             return [.ioOnClosedChannel, .alreadyClosed, .outputClosed, .inputClosed, .eof].contains(error)

@@ -40,6 +40,10 @@ public final class HTTPUpstreamClient: UpstreamTransport {
         /// buffers are kept small so that little data arrives before it is scheduled.
         public var rate: @Sendable () -> Int64 = { 0 }
         public var userAgent = "edgenode"
+        /// The counters for the IP bytes of all connections.
+        public var link = LinkBytes()
+        /// The origins whose bytes count as `TrafficSource.parent`.
+        public var parents: Set<UpstreamOrigin> = []
 
         public init(redirects: RedirectPolicy, credentials: UpstreamCredentials = UpstreamCredentials()) {
             self.redirects = redirects
@@ -53,6 +57,7 @@ public final class HTTPUpstreamClient: UpstreamTransport {
     private let credentials: Reloadable<UpstreamCredentials>
     private let tls: TLSConfiguration
     private let room: SocketReceiveBuffer
+    private let connections: ConnectionTable
     private let group: any EventLoopGroup
     let direct: HTTPClient
     let proxied: OutboundProxies
@@ -77,10 +82,13 @@ public final class HTTPUpstreamClient: UpstreamTransport {
         let timeout = max(configuration.connectTimeout, DeadConnectionDetector.timeout)
         let room = SocketReceiveBuffer(rate: configuration.rate)
         self.room = room
+        let connections = ConnectionTable(link: configuration.link, parents: configuration.parents)
+        self.connections = connections
         client.http1_1ConnectionDebugInitializer = { channel in
             room.follow(channel)
-            return ReceiveBuffer.set(on: channel, atMost: configuration.rate()).flatMap {
-                DeadConnectionDetector.end(channel, after: timeout)
+            return ReceiveBuffer.set(on: channel, atMost: configuration.rate()).flatMapThrowing {
+                try DeadConnectionDetector.end(channel, after: timeout)
+                try ConnectionMonitor.add(to: channel, table: connections)
             }
         }
         direct = HTTPClient(eventLoopGroupProvider: .shared(group), configuration: client)
@@ -189,12 +197,15 @@ public final class HTTPUpstreamClient: UpstreamTransport {
         _ request: UpstreamRequest, _ credentials: UpstreamCredentials, to url: UpstreamURL, isOwn: Bool,
         deadline: NIODeadline
     ) async throws(UpstreamFailure) -> (HTTPClientResponse, authenticated: Bool) {
-        let (message, authenticated) = HTTPClientRequest.asking(
+        var (message, authenticated) = HTTPClientRequest.asking(
             request, credentials, to: url, isOwn: isOwn, as: configuration.userAgent, tls: tls)
         var way = proxied.proxyClient(to: url.origin)
-        // A chunk of an upload is not retried, because it could be appended twice.
-        var isRepeated = request.isPart
+        var repeats = 0
         while true {
+            let tracked = TrackedRequest(request, to: url.origin)
+            message.headers.replaceOrAdd(name: TrackedRequest.header, value: tracked.id)
+            connections.add(tracked)
+            defer { connections.remove(tracked) }
             do {
                 guard let way else {
                     return (try await direct.execute(message, deadline: deadline), authenticated)
@@ -214,9 +225,11 @@ public final class HTTPUpstreamClient: UpstreamTransport {
                     way = other
                     continue
                 }
-                if !isRepeated, DeadConnectionDetector.isReason(error) {
-                    isRepeated = true
-                    continue
+                if DeadConnectionDetector.isReason(error) {
+                    let wasReused = tracked.isOnReusedConnection.load(ordering: .relaxed)
+                    if wasReused { await connections.closeIdle(to: url.origin) }
+                    repeats += 1
+                    if tracked.isRepeatable, repeats <= (wasReused ? 2 : 1) { continue }
                 }
                 var configuration = configuration
                 configuration.firstByteTimeout = timeout(of: request)
@@ -270,7 +283,7 @@ public final class HTTPUpstreamClient: UpstreamTransport {
         let body = pump(
             response, upstream: upstream, expected: request.method == .head ? nil : metadata.length,
             total: isSuccess ? request.limit : Int64(UpstreamErrorResponse.bodyLimit),
-            bandwidth: request.bandwidth)
+            bandwidth: request.bandwidth, longPoll: request.longPoll)
         request.bandwidth?.recordReceived(
             response.headers.reduce(32) { $0 + $1.name.utf8.count + $1.value.utf8.count + 4 })
         if isSuccess {
@@ -317,14 +330,14 @@ public final class HTTPUpstreamClient: UpstreamTransport {
 
     private func pump(
         _ response: HTTPClientResponse, upstream: String, expected: Int64?, total: Int64,
-        bandwidth: ThrottledStream?
+        bandwidth: ThrottledStream?, longPoll: Duration?
     ) -> BodyBuffer {
         let configuration = configuration
         let handover = BodyBuffer(
             upstream: upstream, expected: expected,
             limits: .init(
-                stall: configuration.stallTimeout, minimumProgress: configuration.minimumProgress,
-                total: total),
+                stall: longPoll ?? configuration.stallTimeout,
+                minimumProgress: longPoll == nil ? configuration.minimumProgress : 0, total: total),
             eventLoop: group.next())
         // The reference is weak so that the transfer ends when the consumer releases the body.
         handover.started(

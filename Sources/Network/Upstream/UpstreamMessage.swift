@@ -16,8 +16,10 @@ extension HTTPClientRequest {
         as userAgent: String, tls: TLSConfiguration
     ) -> (HTTPClientRequest, authenticated: Bool) {
         var message = HTTPClientRequest(url: url.description)
-        message.headers.add(name: "User-Agent", value: userAgent)
-        message.headers.add(name: "Accept-Encoding", value: "identity")
+        if request.longPoll == nil || request.authorization != .none {
+            message.headers.add(name: "User-Agent", value: userAgent)
+            message.headers.add(name: "Accept-Encoding", value: "identity")
+        }
         if let via = request.via, isOwn { message.headers.add(name: "Via", value: via) }
         if isOwn { message.headers.add(contentsOf: request.ownHeaders.map { ($0, $1) }) }
         if !request.accept.isEmpty {

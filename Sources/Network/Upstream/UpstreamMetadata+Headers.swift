@@ -100,6 +100,9 @@ extension UpstreamFailure {
         switch error {
         case let error as UpstreamFailure: self = error
         case is CancellationError: self = .cancelled
+        case NIOSSLError.uncleanShutdown:
+            self = Self.failure(
+                .remoteConnectionClosed, upstream: upstream, phase: phase, configuration: configuration)
         case let error as HTTPClientError:
             self = Self.failure(error, upstream: upstream, phase: phase, configuration: configuration)
         case ChannelError.connectTimeout:

@@ -143,6 +143,12 @@ public final class UpstreamPool: Sendable {
     public func get(
         _ request: UpstreamRequest, from upstream: Upstream
     ) async throws(UpstreamFailure) -> UpstreamResponse {
+        if request.longPoll != nil {
+            // Its silence says nothing about the upstream's health or latency.
+            var request = request
+            request.tls = upstream.tls
+            return try await transport.get(request)
+        }
         let asked = ContinuousClock.now
         let slot = request.mayBeLong ? try await slots.acquire(at: request.url.origin) : nil
         try await admit(to: upstream, until: request.restDeadline.map { $0 + (.now - asked) })

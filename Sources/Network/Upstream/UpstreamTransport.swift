@@ -63,6 +63,13 @@ public struct UpstreamRequest: Sendable {
     public var via: String?
     /// The timeout for the response headers, or nil for the client's default.
     public var timeout: Duration?
+    /// Makes the request a long poll whose body may be silent for this long. A long poll sends no keepalive
+    /// probes, takes no share of the bandwidth and is never retried. Without `authorization`, it also omits the
+    /// optional headers.
+    ///
+    /// Silence fails with `UpstreamFailure.timeout`. A closed connection fails with `unreachable` before the
+    /// response headers, and with `cutShort` after them.
+    package var longPoll: Duration?
     /// Headers of the node's own, such as a signature. They are sent only to the origin of `url`.
     package var ownHeaders: [String: String] = [:]
     /// Whether the request is a health probe, which uses a short timeout.

@@ -28,6 +28,8 @@ public final class Metrics: MetricGroup {
 
     package let bandwidth: BandwidthLimiter
     public let received: ReceivedBytes
+    public let linkReceived: LabeledCounter<TrafficSource>
+    public let linkSent: LabeledCounter<TrafficSource>
 
     public let warming = WarmingMetricsFamily()
     public let fleet = FleetMetricsFamily()
@@ -71,6 +73,8 @@ public final class Metrics: MetricGroup {
     public init(bandwidth: BandwidthLimiter = BandwidthLimiter()) {
         self.bandwidth = bandwidth
         received = bandwidth.received
+        linkReceived = bandwidth.link.received
+        linkSent = bandwidth.link.sent
     }
 
     /// Returns all metrics in the Prometheus text format, version 0.0.4.

@@ -1,0 +1,43 @@
+import Glibc
+import NIOCore
+
+/// The kernel's statistics of one TCP connection since it was opened. See TCP_INFO in tcp(7).
+struct TCPStatistics {
+    /// Payload bytes, without duplicates.
+    var bytesReceived = 0
+    /// Payload bytes, including retransmissions.
+    var bytesSent = 0
+    var segmentsReceived = 0
+    var segmentsSent = 0
+    /// The size of a segment's IP and TCP headers in bytes.
+    var headerSize = 0
+    var retransmissionTimeout = Duration.zero
+
+    var ipBytesReceived: Int { bytesReceived + segmentsReceived * headerSize }
+    var ipBytesSent: Int { bytesSent + segmentsSent * headerSize }
+}
+
+extension TCPStatistics {
+    /// Returns nil if the channel is closed. Call it on the channel's event loop.
+    init?(of channel: any Channel) {
+        // The C library's `tcp_info` lacks the newer fields, so these are the offsets in linux/tcp.h. An older
+        // kernel leaves the fields that it lacks at zero.
+        var info = [UInt8](repeating: 0, count: 208)
+        var size = socklen_t(info.count)
+        let status = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: CInt.self) {
+            getsockopt($0, CInt(IPPROTO_TCP), TCP_INFO, &info, &size)
+        }
+        guard status == 0 else { return nil }
+        func field<Value: FixedWidthInteger & BitwiseCopyable>(_ offset: Int, _: Value.Type) -> Int {
+            Int(clamping: info.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: offset, as: Value.self) })
+        }
+        let hasTimestamps = info[5] & UInt8(TCPI_OPT_TIMESTAMPS) != 0
+        self.init(
+            bytesReceived: field(128, UInt64.self),
+            bytesSent: max(field(200, UInt64.self), field(120, UInt64.self)),
+            segmentsReceived: field(140, UInt32.self),
+            segmentsSent: field(136, UInt32.self),
+            headerSize: (channel.remoteAddress?.protocol == .inet6 ? 60 : 40) + (hasTimestamps ? 12 : 0),
+            retransmissionTimeout: .microseconds(field(8, UInt32.self)))
+    }
+}

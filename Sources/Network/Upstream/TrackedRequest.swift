@@ -1,0 +1,25 @@
+import Synchronization
+
+/// What the `ConnectionMonitor` of a connection needs to know about one attempt of a request.
+///
+/// AsyncHTTPClient does not reveal which connection carries a request. The request therefore has a header with
+/// its ID, which the monitor removes before the request is sent.
+final class TrackedRequest: Sendable {
+    static let header = "edgenode-tracked-request"
+    private static let count = Atomic<UInt64>(0)
+
+    let id = String(TrackedRequest.count.wrappingAdd(1, ordering: .relaxed).newValue)
+    let origin: UpstreamOrigin
+    let isLongPoll: Bool
+    /// Whether the request may be sent again if its connection turns out to be dead.
+    let isRepeatable: Bool
+    /// Whether the request was sent on a connection that had carried an earlier one.
+    let isOnReusedConnection = Atomic(false)
+
+    init(_ request: UpstreamRequest, to origin: UpstreamOrigin) {
+        self.origin = origin
+        isLongPoll = request.longPoll != nil
+        // A chunk of an upload could be appended twice, and the ticket of a long poll is valid only once.
+        isRepeatable = !request.isPart && request.longPoll == nil
+    }
+}
