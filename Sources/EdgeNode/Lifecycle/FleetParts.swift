@@ -29,6 +29,10 @@ extension ClusterRuntime: FleetCluster {
         await holders(of: part.digest.map { .blob($0) } ?? .reference(part.name))
     }
 
+    package func waitForNeighbors() async { await neighbors?.waitUntilChecked() }
+
+    package func recheckNeighbors() { neighbors?.recheck() }
+
     package func savedRevocations() async -> RevocationList? {
         try? await FileBytes.onThread { [files] in try files.readRevocations() }
     }

@@ -297,10 +297,11 @@ final class NodeComponents: Sendable {
         }
         persistent.webhooks.configure(configuration.webhooks)
         await removeShadowedModules(last, next)
-        serve(by: next)
+        // This comes first, so that the fetches that the new configuration starts wait for new neighbors.
         if configuration.mode.cluster.list != last.configuration.mode.cluster.list {
             persistent.cluster?.setStaticMembers(of: configuration)
         }
+        serve(by: next)
         persistent.bandwidth.setSchedule(configuration.effectiveRates)
         persistent.deltas.configure(configuration.deltaSettings)
         previous.retire(last.clients)

@@ -301,7 +301,9 @@ struct ServingComponents: Sendable {
     }
 
     var content: LocalContentService {
-        LocalContentService(images: registry.responder, imageGate, modules: modules, moduleGate)
+        var content = LocalContentService(images: registry.responder, imageGate, modules: modules, moduleGate)
+        content.beforePrefetch = { [cluster = persistent.cluster] in await cluster?.waitForNeighbors() }
+        return content
     }
 
     private var imageGate: NameGate? { gated(registry.responder, .images(registry.directory)) }

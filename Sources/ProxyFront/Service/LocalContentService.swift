@@ -21,6 +21,8 @@ package struct LocalContentService: ContentService {
 
     /// Registry credentials to try before the node's own. A service that has them must not serve clients.
     package var pullSecrets: (@Sendable (Repository) -> [UpstreamCredential])?
+    /// Delays a fetch for which no client is waiting.
+    package var beforePrefetch: (@Sendable () async -> Void)?
     private let images: ImageLookup
     let modules: GoModuleResponder
     private let imageGate, moduleGate: NameGate?
@@ -93,6 +95,7 @@ package struct LocalContentService: ContentService {
     /// The first half of `ensure`: finds the content or starts its download.
     /// - Throws: `RegistryError` or `GoProxyError`.
     func open(_ target: Target, as caller: Caller, revalidates: Bool = false) async throws -> OpenedContent {
+        if Flow.isPrefetch { await beforePrefetch?() }
         switch target {
         case .image(let asked):
             return try await lookup(for: asked).open(asked, as: caller, revalidates: revalidates)

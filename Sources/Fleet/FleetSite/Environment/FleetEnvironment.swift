@@ -27,6 +27,10 @@ package protocol FleetCluster: Sendable {
 
     /// Returns the peers whose inventories list a part.
     func holders(of part: Prefetcher.Part) async -> [NodeID]
+    /// Returns when the content of an enrolled site's other nodes is known, or they have had their time.
+    func waitForNeighbors() async
+    /// Makes `waitForNeighbors` try the nodes that were unreachable once more, after this node was offline.
+    func recheckNeighbors()
     func savedRevocations() async -> RevocationList?
 }
 

@@ -57,7 +57,11 @@ struct RolloutInstaller {
         switch step {
         case .check(let check, let content): try await run(check, on: content)
         case .hold(let installed, let pending): try await hold(installed, pending: pending)
-        case .survey(let revision): return .survey(try await survey(revision))
+        case .survey(let revision):
+            if revision.content != records.records.value[rollout.name]?.active.content {
+                await environment.node.cluster?.waitForNeighbors()
+            }
+            return .survey(try await survey(revision))
         case .measureSpace: return .space(try await space())
         case .countTransfer(let revision, let bytes):
             await records.transfers.begin(revision, plainBytes: bytes)

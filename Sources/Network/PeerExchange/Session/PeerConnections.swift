@@ -92,9 +92,12 @@ package final class PeerConnections: PeerCaller, ExchangeTransport {
     }
 
     /// Opens a new connection to a member, even if one exists, and pings the member.
+    /// - Parameter address: where to find a node that gossip may not know yet.
     /// - Returns: the elapsed time.
-    package func probeConnection(_ peer: NodeID) async throws(PeerFailure) -> Duration {
-        guard let endpoint = endpoint(peer) else { throw .unknown }
+    package func probeConnection(_ peer: NodeID, at address: Endpoint? = nil) async throws(PeerFailure)
+        -> Duration
+    {
+        guard let endpoint = address ?? endpoint(peer) else { throw .unknown }
         let start = ContinuousClock.now
         let session = try await dial(endpoint, expecting: peer)
         defer { session.channel.close(promise: nil) }

@@ -70,6 +70,11 @@ package struct ClusterAddresses: Sendable {
         }
     }
 
+    /// The addresses of the seeds that have a key.
+    var knownByNode: [NodeID: Endpoint] {
+        Dictionary(known.compactMap { seed in seed.node.map { ($0, seed.endpoint) } }) { first, _ in first }
+    }
+
     /// Reports address changes to the gossip service until the task is cancelled.
     package mutating func follow(_ gossip: GossipService, logger: Logger) async {
         // The seeds may have been replaced since the gossip service was bound.

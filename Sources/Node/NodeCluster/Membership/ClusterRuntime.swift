@@ -22,6 +22,8 @@ package final class ClusterRuntime: Sendable {
     package let network: PeerNetwork
     package let connectivityProbes: PeerProber
     package let rotation: RotationService
+    /// Nil unless the members are the nodes of an enrolled site.
+    package let neighbors: SiteNeighbors?
     /// Whether the node knew any peer addresses at startup.
     let hasSeeds: Bool
     /// Empty outside Kubernetes.
@@ -85,6 +87,11 @@ package final class ClusterRuntime: Sendable {
         rotation = RotationService(
             gossip: gossip, network: network, connections: connections, files: files, logger: logger)
         connectivityProbes = PeerProber(gossip: gossip, connections: connections)
+        if case .site = configuration.mode.cluster {
+            neighbors = SiteNeighbors(gossip: gossip, connections: connections, logger: logger)
+        } else {
+            neighbors = nil
+        }
     }
 
     /// The salt of the names that members announce.
@@ -268,6 +275,7 @@ package final class ClusterRuntime: Sendable {
             await addresses.follow(gossip, logger: logger)
         }
         gossip.begin(with: connections)
+        neighbors?.setListed(addresses.knownByNode)
     }
 
     /// Returns the inventory that announces this node's content under the IDs that peers look up.
@@ -289,6 +297,7 @@ package final class ClusterRuntime: Sendable {
         guard let list = configuration.mode.cluster.list else { return }
         gossip.setStaticMembers(list.members)
         addresses.replaceSeeds(Self.seeds(configuration, own: credentials.key.id))
+        neighbors?.setListed(addresses.knownByNode)
     }
 
     /// Records the IP addresses of the installation's pods, and uses them as seeds.
