@@ -238,7 +238,7 @@ let fleet: [Target] = [
         [
             "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange", "OCI",
             "GoModule", "PullThrough", "Access", "Routing", "DeltaTransfer", "Prefetch", "Workloads",
-            "NodeConfig", "FleetModel", "FleetPlan", "Logging",
+            "NodeConfig", "FleetModel", "FleetPlan", "Logging", "NIOCore",
         ], compact),
     library(
         "FleetHeadOffice",

@@ -88,9 +88,11 @@ struct RolloutCommand: AsyncParsableCommand {
                 return status.rollout.revision == revision && complete > 0
                     && (isShare ? complete * 100 >= number * sites : complete >= number)
             }
+            // A small revision arrives within a second or two.
+            let start = ContinuousClock.now
             while !isReached, status.rollout.revision == revision, .now < deadline {
                 line.show(FleetText.headline(status))
-                try await Task.sleep(for: .seconds(1))
+                try await Task.sleep(for: min(.seconds(1), .milliseconds(100) + (.now - start) / 20))
                 // The node may restart during the night.
                 guard let fleet = try? await client.fleet() else { continue }
                 guard let next = RolloutStatus(name, in: fleet) else { throw unknown(name) }

@@ -6,6 +6,7 @@ import NodeCluster
 import Prefetch
 import PullThrough
 import Support
+import Upstream
 import Workloads
 
 /// Gives the fleet the components that last for the node's whole run.
@@ -22,6 +23,10 @@ struct FleetParts: FleetNode {
     var received: ReceivedBytes { persistent.metrics.received }
 
     func profileOffered(_ hash: [UInt8]) { persistent.profiles.offer(hash) }
+
+    func namesAnnounced(by parent: Upstream, version: String?) async {
+        await persistent.names.follow(parent, version: version)
+    }
 }
 
 extension ClusterRuntime: FleetCluster {

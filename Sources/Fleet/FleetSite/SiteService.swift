@@ -38,8 +38,13 @@ package final class SiteService: Sendable {
     package func configure(_ next: FleetEnvironment) {
         environment.update { $0 = next }
         agent.wake()
-        Task { await reporter.forgetRejections() }
+        reportNow()
     }
+
+    /// Reports to every uplink without waiting for a change.
+    package func reportNow() { Task { await reporter.restart() } }
+
+    package var neighborhood: Neighborhood { reporter.neighborhood }
 
     /// Runs until the task is cancelled.
     package func run(
@@ -84,7 +89,7 @@ package final class SiteService: Sendable {
     var awaitsReleasedTags: Bool {
         if records.initialRollouts.value?.isEmpty == true { return false }
         // This is read first, because a report stores its lists before it counts as attempted.
-        let attempted = reporter.attempted.value
+        let attempted = Set(reporter.contacts.value.keys)
         let (initial, lists, current) = (
             records.initialRollouts.value, library.lists.value, environment.value
         )
@@ -119,7 +124,7 @@ package final class SiteService: Sendable {
     /// The problems of this node as a site, apart from failed rollouts.
     package var problems: [String] {
         get async {
-            var problems = reporter.contacts.value.compactMap { parent, contact in
+            var problems = parentContacts.compactMap { parent, contact in
                 contact.refusal.map { "the parent \(parent.name) refuses this node's reports: \($0)" }
             }
             if let zone = environment.value.timeZone, FleetClock.rules(of: zone) == nil {
@@ -132,9 +137,13 @@ package final class SiteService: Sendable {
         }
     }
 
+    private var parentContacts: [(Upstream, Reporter.Contact)] {
+        reporter.contacts.value.compactMap { if case .parent(let parent) = $0 { (parent, $1) } else { nil } }
+    }
+
     /// The outcome of the last report to each parent: why it was unreachable, or nil if it responded.
     package var parentOutages: [String: String?] {
-        Dictionary(reporter.contacts.value.map { ($0.name, $1.outage) }) { $1 }
+        Dictionary(parentContacts.map { ($0.name, $1.outage) }) { $1 }
     }
 
     // MARK: bundles

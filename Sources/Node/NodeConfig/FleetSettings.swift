@@ -36,8 +36,9 @@ extension FleetSettings: KeyedSection {
         ]
     }
 
-    init(_ section: SectionReader) {
+    init(_ section: SectionReader, isMetered: Bool) {
         self.init()
+        if isMetered { interval = .seconds(145) }
         read(section)
         if !site.isEmpty, !MemberRecord.isName(site) {
             section.refuse(

@@ -140,7 +140,7 @@ extension NodeConfiguration {
         bandwidth = BandwidthSettings(reader.section(BandwidthSettings.self))
         warm = WarmSettings.read(reader.list(WarmSettings.self))
         keep = KeepSettings(reader.section(KeepSettings.self), environment: environment)
-        fleet = FleetSettings(reader.section(FleetSettings.self))
+        fleet = FleetSettings(reader.section(FleetSettings.self), isMetered: bandwidth.isMetered)
         sumdbs = SumDBSettings.read(reader.list(SumDBSettings.self))
         go = GoSettings(reader.section(GoSettings.self), parents: upstream.parents, sumdbs: sumdbs)
         registry = RegistrySettings(

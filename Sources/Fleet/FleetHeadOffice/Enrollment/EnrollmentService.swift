@@ -63,6 +63,15 @@ package final class EnrollmentService: Sendable {
 
     static var now: Int64 { Int64(time(nil)) }
 
+    /// Changes whenever a profile may have, under one version of the configuration.
+    var profileVersion: Int {
+        var hasher = Hasher()
+        hasher.combine(store.generation)
+        hasher.combine(Set(replicas.value?.urls() ?? []))
+        hasher.combine(Set(office.signers()))
+        return hasher.finalize()
+    }
+
     /// Records the address of a node that has joined, and returns the hash of its profile.
     package func checkIn(_ node: NodeID, address: String?) async -> [UInt8]? {
         let key = "\(node)"

@@ -41,6 +41,9 @@ package final class InventoryStore: SiteLogins, InventorySource {
 
     package var isEmpty: Bool { read(\.inventory.isEmpty) }
 
+    /// Counts the changes.
+    var generation: Int { state.withLock { $0.generation } }
+
     package var directory: SiteDirectory {
         var directory = cached(\.directory) { $0.directory }
         directory.failure = failure

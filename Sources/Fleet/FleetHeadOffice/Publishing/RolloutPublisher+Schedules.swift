@@ -32,7 +32,7 @@ extension RolloutPublisher {
         // The first refresh waits until each known site has reported since the start, or has had time to.
         return table.value.rows.values.allSatisfy {
             $0.received >= started.milliseconds
-                || now - started.instant > min($0.signed.report.interval, .seconds(600)) + .seconds(15)
+                || now - started.instant > min($0.signed.report.interval * 2, .seconds(600)) + .seconds(15)
         }
     }
 

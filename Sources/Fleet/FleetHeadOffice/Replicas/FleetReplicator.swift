@@ -14,6 +14,10 @@ actor FleetReplicator {
     private static let byteLimit = 256 << 20
     private static let changeTimeout = Duration.seconds(120)
 
+    /// Changes with this node's configuration.
+    nonisolated let configuration = Watched(UInt32.random(in: 0...UInt32.max))
+    /// The same for the peers that are synchronized, and that pull the presence of sites.
+    nonisolated let peerConfigurations = Watched<[NodeID: UInt32]>([:])
     private let publisher: RolloutPublisher
     private let office: Watched<HeadOffice>
     private let logger: Logger
@@ -25,6 +29,8 @@ actor FleetReplicator {
     private var isChanging = false
     /// The peers whose last pull succeeded.
     private var synchronized: Set<NodeID> = []
+    /// When the presence of sites was last requested from each peer.
+    private var presencePulls: [NodeID: ContinuousClock.Instant] = [:]
     private var failures: [NodeID: String] = [:]
     private var failoverObstacles: [NodeID: String] = [:]
     private var mergedInventories: [NodeID: String] = [:]
@@ -121,6 +127,9 @@ actor FleetReplicator {
     private func pullFromAll() async -> Bool {
         let peers = reachablePeers
         synchronized.formIntersection(peers)
+        defer {
+            peerConfigurations.update { [synchronized] in $0 = $0.filter { synchronized.contains($0.key) } }
+        }
         var isIdle = true
         for peer in peers {
             do {
@@ -164,6 +173,7 @@ actor FleetReplicator {
         }
         // Without the reports of all canaries, this node could promote a candidate too early.
         if !synchronized.contains(peer) { try await pullReports(from: peer) }
+        if summary.configuration != nil { try await pullPresence(from: peer) }
         let own = await publisher.versions
         var failure: (any Error)?
         for (name, version) in summary.rollouts where own[name].map({ $0 < version }) ?? true {
@@ -181,6 +191,7 @@ actor FleetReplicator {
             table.update { $0.remove(peer) }
         }
         synchronized.insert(peer)
+        peerConfigurations.update { $0[peer] = summary.configuration }
     }
 
     /// Only new reports are forwarded, so those of sites that are offline now would be missing.
@@ -189,6 +200,16 @@ actor FleetReplicator {
         reports.remove(node)
         let sites = environment.inventory
         table.update { [reports] in $0.merge(reports, of: sites) }
+    }
+
+    private func pullPresence(from peer: NodeID) async throws {
+        let start = clock.now
+        let period = presencePulls[peer].map { start - $0 } ?? .zero
+        // The margin covers the time that a forwarded report takes, without which a poll is not counted.
+        let bytes = try await get("part=presence&seconds=\(period.components.seconds + 4)", from: peer)
+        presencePulls[peer] = start
+        let now = environment.clock.milliseconds
+        try table.update { table in Result { try table.merge(presence: bytes, now: now) } }.get()
     }
 
     private func get(_ query: String, from peer: NodeID) async throws -> [UInt8] {
@@ -227,9 +248,14 @@ actor FleetReplicator {
                 ReplicaSummary(
                     inventory: Base64URL.encode(current.inventory.digest),
                     rollouts: await publisher.versions,
-                    changing: flag, failover: try await current.failoverOffer()))
+                    changing: flag, failover: try await current.failoverOffer(),
+                    configuration: configuration.value))
         case "inventory": return current.inventory.exported
         case "reports": return table.value.encoded
+        case "presence":
+            let seconds = fields.values("seconds").first.flatMap { UInt32($0) } ?? 0
+            let now = environment.clock.milliseconds
+            return table.value.presence(since: now - Int64(seconds) * 1000, now: now)
         case "rollout":
             return try JSONCoding.encode(try await publisher.replica(of: fields.values("name").first ?? ""))
         case "changed":

@@ -6,4 +6,6 @@ struct ReplicaSummary: Codable, Sendable {
     /// Whether the node is changing a rollout, or is about to.
     var changing: Bool
     var failover: FailoverOffer
+    /// Changes with the node's configuration. Nil from release 0.4.0, which does not pull the presence of sites.
+    var configuration: UInt32?
 }

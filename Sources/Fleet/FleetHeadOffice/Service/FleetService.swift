@@ -18,6 +18,7 @@ package final class FleetService: Sendable {
     let revocations = Watched(RevocationList?.none)
     let publisher: RolloutPublisher
     let replicator: FleetReplicator
+    let sessions: PollSessions
     let logger: Logger
     private let tableFile: StateFile
 
@@ -39,6 +40,7 @@ package final class FleetService: Sendable {
         publisher = RolloutPublisher(directory: directory, site: site, table: table, logger: logger)
         replicator = FleetReplicator(
             directory: directory, publisher: publisher, office: office, logger: logger)
+        sessions = PollSessions(site: site, table: table, office: office, replicator: replicator)
         connect()
     }
 
@@ -51,6 +53,7 @@ package final class FleetService: Sendable {
         office.update { $0 = next }
         site.configure(environment)
         connect()
+        replicator.configuration.update { $0 = .random(in: 0...UInt32.max) }
     }
 
     private func connect() {
@@ -80,6 +83,7 @@ package final class FleetService: Sendable {
             group.addTask { await self.dropRevokedNodes() }
             group.addTask { await self.replicator.run() }
             group.addTask { await self.keepTableSaved() }
+            group.addTask { await self.sessions.run() }
         }
         await publisher.cancelDeltas()
     }

@@ -10,7 +10,7 @@ import OCI
 import Support
 import Upstream
 
-/// Serves `/api/v1/fleet/sync`, where sites hand in reports, and fetch or return signed lists.
+/// Serves `/api/v1/fleet/sync`, where sites hand in reports, wait for news, and fetch or return signed lists.
 package struct SyncResponder: Responder {
     package static let path = Uplink.path
 
@@ -36,6 +36,14 @@ package struct SyncResponder: Responder {
         return .later {
             let (fields, environment) = (QueryFields(request.query), fleet.environment)
             do {
+                if isForMembers, let answer = try fleet.site.neighborhood.answer(fields.values) {
+                    return Self.binary(answer)
+                }
+                // The ticket stands for the login of the report that it was issued for.
+                if !isForMembers, !fields.values("w").isEmpty {
+                    let poll = try PollRequest { fields.values($0).first }
+                    return await PollResponse.make(fleet.sessions.begin(poll), for: request)
+                }
                 if !isForMembers {
                     _ = try await environment.access.scope(of: request).get()
                     if environment.settings.requiresLogin, environment.access.site(of: request) == nil {
@@ -50,8 +58,7 @@ package struct SyncResponder: Responder {
                     }
                     return try await list(name, request, environment.access)
                 }
-                return try await recordReport(
-                    Base64URL.decode(fields.values("report").first ?? "") ?? [], request)
+                return try await recordReport(fields, request)
             } catch let denial as AccessDenial {
                 return .text(denial.status, denial.reason, headers: denial.headers)
             } catch {
@@ -76,8 +83,9 @@ package struct SyncResponder: Responder {
         return fleet.reportingAddresses.value.value(for: request.client ?? "", now: fleet.clock.now) != nil
     }
 
-    private func recordReport(_ bytes: [UInt8], _ request: Request) async throws -> Response {
-        let signed = try SignedReport(parsing: bytes)
+    private func recordReport(_ fields: QueryFields, _ request: Request) async throws -> Response {
+        let signed = try SignedReport(parsing: Base64URL.decode(fields.values("report").first ?? "") ?? [])
+        let neighbors = try PollRequest.neighbors(in: fields.values("for").first ?? "")
         let (environment, key) = (fleet.environment, "\(signed.node)")
         // Another head office node is no site. It connects only to forward the reports of sites.
         if environment.isHeadOfficePeer(signed.node) {
@@ -114,18 +122,25 @@ package struct SyncResponder: Responder {
                 $0.set(true, for: request.client ?? "", until: fleet.clock.now + Self.listPeriod)
             }
         }
-        if outcome == .recorded { await protectImages(of: signed, request) }
+        var isProtected = true
+        if outcome == .recorded { isProtected = await protectImages(of: signed, request) }
         environment.node.deltas.expectRequests()
         var report = signed.report
         report.site = record?.identity ?? report.site
+        // This is taken first, so that any later change ends the session.
+        let snapshot = fleet.sessions.snapshot
         var reply = SyncReply(
-            to: report, sequence: row?.signed.report.sequence ?? 0, rollouts: fleet.library.rollouts)
+            to: report, sequence: row?.signed.report.sequence ?? 0, rollouts: snapshot.rollouts)
+        let isCurrent = outcome == .recorded && row?.isCloned == false
         if record != nil {
             reply.wanted = fleet.lostLists(in: report)
             // Clones would change the address back and forth.
-            let isCurrent = outcome == .recorded && row?.isCloned == false
             reply.profileHash = await fleet.office.value.enrollment.checkIn(
                 signed.node, address: isCurrent ? report.origin?.address : nil)
+        }
+        if isCurrent, isProtected, reply.wanted.isEmpty, !isForMembers, !fields.values("watch").isEmpty {
+            reply.session = fleet.sessions.open(
+                for: signed, profileHash: reply.profileHash, neighbors: neighbors, in: snapshot)
         }
         reply.time = environment.clock.undisputedTime
         return Self.binary(reply.encoded)
@@ -139,8 +154,9 @@ package struct SyncResponder: Responder {
     }
 
     /// A caller protects only images that it may pull.
-    private func protectImages(of signed: SignedReport, _ request: Request) async {
-        guard let names = signed.report.namesInUse else { return }
+    /// - Returns: false if the node has to report its names again.
+    private func protectImages(of signed: SignedReport, _ request: Request) async -> Bool {
+        guard let names = signed.report.namesInUse else { return true }
         let environment = fleet.environment
         var (allowed, denied) = ([String](), Set<String>())
         let hosted = names.patterns.isEmpty ? [] : fleet.office.value.hostedRepositories
@@ -155,7 +171,9 @@ package struct SyncResponder: Responder {
         }
         do { try await fleet.office.value.protect(allowed, except: denied, for: signed) } catch {
             fleet.logger.error("failed to protect the images that \(signed.report.name) uses: \(error)")
+            return false
         }
+        return true
     }
 
     /// A list names its content, so the caller must be allowed to pull all of it.

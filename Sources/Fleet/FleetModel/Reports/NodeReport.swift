@@ -1,7 +1,7 @@
 import Gossip
 import Support
 
-/// What a node regularly tells the head office about itself (docs/internals/wire-formats.md).
+/// What a node tells the head office about itself (docs/internals/wire-formats.md).
 package struct NodeReport: Sendable, Equatable {
     /// The byte counts since the node started, and its problems.
     package struct Health: Codable, Sendable, Equatable {
@@ -33,7 +33,7 @@ package struct NodeReport: Sendable, Equatable {
     package var sequence: UInt64 = 0
     package var name: String
     package var site: SiteIdentity
-    /// The time until the next report, at most.
+    /// The node counts as offline after four of these without a report or a poll.
     package var interval: Duration
     /// Whether other nodes report to this one, so that it needs the lists of all rollouts.
     package var isRelay = false

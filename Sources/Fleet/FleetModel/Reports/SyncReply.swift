@@ -12,6 +12,8 @@ package struct SyncReply: Sendable, Equatable {
     package var profileHash: [UInt8]?
     /// The rollouts whose lists the node should return, because the sender has lost them.
     package var wanted: [String] = []
+    /// Nil if the node has to repeat its report at every interval, as with release 0.4.0.
+    package var session: PollSession?
 
     package init(to report: NodeReport, sequence: UInt64, rollouts: some Sequence<Rollout>) {
         self.sequence = sequence
@@ -33,8 +35,9 @@ package struct SyncReply: Sendable, Equatable {
         }
         writer.writeOptional(time)
         writer.writeBlock(profileHash ?? [])
-        if !wanted.isEmpty { writer.writeNumber(wanted.count) }
+        if !wanted.isEmpty || session != nil { writer.writeNumber(wanted.count) }
         for name in wanted { writer.writeText(name) }
+        session?.write(to: &writer)
         return writer.bytes
     }
 
@@ -56,5 +59,6 @@ package struct SyncReply: Sendable, Equatable {
         for _ in 0..<(try reader.readCount(limit: 4 * Rollout.countLimit)) {
             wanted.append(try reader.readText(limit: 63))
         }
+        if !reader.isAtEnd { session = try PollSession(from: &reader) }
     }
 }

@@ -8,10 +8,13 @@ struct ReceivedReport: Sendable {
     let since: Int64
     /// Whether a different machine has reported with the key since. Otherwise the site may only have been renamed.
     var isClone = false
+    /// The time from `received` to the last poll that confirmed the report.
+    var confirmed: Int64 = 0
 
     var report: NodeReport { signed.report }
+    var seen: Int64 { received + confirmed }
 
-    func isOffline(now: Int64) -> Bool { .milliseconds(now - received) > report.interval * 4 + .seconds(3) }
+    func isOffline(now: Int64) -> Bool { .milliseconds(now - seen) > report.interval * 4 + .seconds(3) }
 
     /// Nil if either report does not identify its machine.
     func sharesMachine(with other: NodeReport) -> Bool? {
@@ -55,6 +58,8 @@ package struct FleetRow: Sendable {
     var reportCount: Int { displaced.count + 1 }
     var reports: [ReceivedReport] { displaced + [latest] }
 
+    mutating func markSeen(at time: Int64) { latest.confirmed = time - latest.received }
+
     mutating func record(_ signed: SignedReport, now: Int64) {
         let (next, process) = (signed.report, signed.report.origin?.process)
         let since = reports.last { $0.report.site.name == next.site.name }?.since ?? now
@@ -79,8 +84,10 @@ package struct FleetRow: Sendable {
     /// Combines the newer report of both rows with the longer history, so that no clone or former site is lost.
     mutating func merge(_ other: FleetRow) {
         let newest = other.signed.report.sequence > signed.report.sequence ? other.latest : latest
+        let seen = max(latest.seen, other.latest.seen)
         if (other.displaced.count, latest.since) > (displaced.count, other.latest.since) { self = other }
         if newest.report.sequence > signed.report.sequence { record(newest.signed, now: newest.received) }
+        markSeen(at: seen)
     }
 
     /// Drops the report of a clone that has sent `first` with a key of its own.

@@ -22,6 +22,8 @@ package struct FleetTable: Sendable {
     package private(set) var rows: [NodeID: FleetRow] = [:]
     /// The number of nodes, counting each clone and each former site name of a key.
     package private(set) var reportCount = 0
+    /// Counts the changes of the reports.
+    package private(set) var revision = 0
     private var clonedKeys: Set<NodeID> = []
     private var oldRelays: Set<NodeID> = []
 
@@ -34,6 +36,7 @@ package struct FleetTable: Sendable {
     private mutating func set(_ row: FleetRow?, for node: NodeID) {
         reportCount += (row?.reportCount ?? 0) - (rows[node]?.reportCount ?? 0)
         rows[node] = row
+        revision += 1
         if row?.isCloned == true { clonedKeys.insert(node) } else { clonedKeys.remove(node) }
         if row?.isOldRelay == true { oldRelays.insert(node) } else { oldRelays.remove(node) }
     }
@@ -58,6 +61,9 @@ package struct FleetTable: Sendable {
         set(FleetRow([ReceivedReport(signed: signed, received: now, since: now)]), for: signed.node)
         return .recorded
     }
+
+    /// Records that a node's latest report still holds.
+    package mutating func markSeen(_ node: NodeID, at time: Int64) { rows[node]?.markSeen(at: time) }
 
     /// Removes the nodes of a site, or a node by its name or key, and returns how many there were.
     package mutating func forget(_ name: String) -> Int {
@@ -162,7 +168,7 @@ extension FleetTable {
             writer.writeNumber(UInt64(clamping: entry.received))
             writer.writeBlock(entry.signed.bytes)
             writer.writeNumber(UInt64(clamping: entry.since))
-            writer.writeNumber(entry.isClone ? 1 : 0)
+            writer.writeNumber(UInt64(clamping: entry.confirmed) << 1 | (entry.isClone ? 1 : 0))
         }
         return writer.bytes
     }
@@ -176,7 +182,9 @@ extension FleetTable {
             let signed = try SignedReport(parsing: Array(try reader.readBlock(limit: 1 << 16)))
             let since = isVersion1 ? 0 : Int64(try reader.readNumber(limit: 1 << 53))
             var entry = ReceivedReport(signed: signed, received: received, since: since)
-            if !isVersion1 { entry.isClone = try reader.readNumber() & 1 != 0 }
+            let flags = isVersion1 ? 0 : try reader.readNumber(limit: 1 << 54)
+            entry.isClone = flags & 1 != 0
+            entry.confirmed = Int64(flags >> 1)
             set(FleetRow((rows[signed.node]?.reports ?? []) + [entry]), for: signed.node)
         }
     }

@@ -37,7 +37,7 @@ struct SiteReports {
         guard let last = reports.last else { return }
         let report = last.report
         var node = FleetStatus.Node(
-            key: key, name: report.name, state: .ok, lastSeenSeconds: Int(max(0, now - last.received) / 1000),
+            key: key, name: report.name, state: .ok, lastSeenSeconds: Int(max(0, now - last.seen) / 1000),
             health: report.health)
         node.clockSkewSeconds = report.origin.map { Int($0.time - last.received / 1000) }
         node.timeZone = report.origin?.timeZone
@@ -92,7 +92,7 @@ struct SiteReports {
         // Outside the inventory, any key can claim the site. Only one that reported alongside a node may stand in for it.
         let onlineSince = online.map(\.last.since).min() ?? .min
         let superseded = sources.filter {
-            record == nil && $0.node.state == .offline && onlineSince > $0.last.received
+            record == nil && $0.node.state == .offline && onlineSince > $0.last.seen
         }
         let nodes = sources.map(\.node) + silent
         var site = FleetStatus.Site(

@@ -3,10 +3,12 @@ import Support
 
 /// What a node reports about its rollouts, and when it tries each of them again.
 package struct SiteProgress: Sendable {
-    private var entries: [String: NodeReport.Entry] = [:]
+    private var entries: [String: NodeReport.Entry] = [:] { didSet { changes += 1 } }
     private var failures: [String: Int] = [:]
     /// The rollouts whose installation has got past the manifests, or keeps failing.
     package private(set) var started: Set<String> = []
+    /// Counts the changes of the entries.
+    package private(set) var changes = 0
 
     package init() {}
 

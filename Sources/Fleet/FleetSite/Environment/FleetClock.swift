@@ -9,6 +9,7 @@ import struct FoundationEssentials.Date
 package struct FleetClock: Sendable {
     package let monotonic: any MonotonicClock
     private let date: @Sendable () -> Date
+    private let created: ContinuousClock.Instant
     private let windows = Watched(WindowTime())
 
     package init(
@@ -16,12 +17,15 @@ package struct FleetClock: Sendable {
     ) {
         self.monotonic = monotonic
         self.date = date
+        created = monotonic.now
     }
 
     package var now: ContinuousClock.Instant { monotonic.now }
     /// Since 1970, by this machine's clock.
     package var milliseconds: Int64 { Int64(date().timeIntervalSince1970 * 1000) }
     package var seconds: Int64 { milliseconds / 1000 }
+    /// In seconds. It changes only when this machine's clock is set.
+    var offset: Int64 { seconds - (now - created).components.seconds }
 
     /// The time for replies. A corrected time is not passed on, because nodes that report to each other would keep it forever.
     package var undisputedTime: Int64? {

@@ -47,6 +47,8 @@ package protocol FleetNode: Sendable {
 
     /// Receives the hash of this node's current profile from each reply that has one.
     func profileOffered(_ hash: [UInt8])
+    /// Fetches a parent's names if their version is new. Without a version, the names are polled.
+    func namesAnnounced(by parent: Upstream, version: String?) async
 }
 
 /// What the fleet needs from one version of the node's configuration.
@@ -57,6 +59,7 @@ package struct FleetEnvironment: Sendable {
     package let settings: FleetSettings
     /// Whether members may have this node as their parent.
     package let isClusterParent: Bool
+    let isMetered: Bool
     let name: String
     let site: SiteIdentity
     let policy: any PolicyControl
@@ -72,7 +75,7 @@ package struct FleetEnvironment: Sendable {
     /// The registries that the parents may host; nil until they have said so.
     let parentRegistries: Set<String>?
     /// At an enrolled site: the keys of its nodes.
-    private let siteKeys: Set<String>?
+    let siteKeys: Set<String>?
 
     package init(
         _ configuration: NodeConfiguration, name: String, node: any FleetNode, prefetcher: Prefetcher,
@@ -85,6 +88,7 @@ package struct FleetEnvironment: Sendable {
         self.policy = policy
         self.transport = transport
         settings = configuration.fleet
+        isMetered = configuration.bandwidth.isMetered
         let defaultSite = Self.defaultSite(zone: node.cluster?.gossip.credentials.zone, node: name)
         site = SiteIdentity(
             name: settings.site.isEmpty ? defaultSite : settings.site, labels: settings.labels)

@@ -1,6 +1,7 @@
 import FleetModel
 import Gossip
 import PeerExchange
+import Support
 import Upstream
 
 /// A node to which this one reports, and from which it gets rollouts.
@@ -38,7 +39,7 @@ package enum Uplink: Hashable, Sendable {
     private static let memberLimit = 3
 
     /// The parents with a URL, and the members that are up and may sign rollouts or are parents.
-    static func all(in environment: FleetEnvironment) -> [Uplink] {
+    package static func all(in environment: FleetEnvironment) -> [Uplink] {
         guard environment.settings.reports else { return [] }
         let ordered = environment.members.filter {
             $0.isUp && ($0.roles.contains(.rollout) || environment.usesClusterParents && $0.isParent)
@@ -48,6 +49,25 @@ package enum Uplink: Hashable, Sendable {
             )
         }
         return environment.parents.map(Uplink.parent) + ordered.prefix(memberLimit).map { .member($0.node) }
+    }
+
+    /// Nil for a member.
+    var parentURL: String? { if case .parent(let parent) = self { parent.base.description } else { nil } }
+
+    static func url(of parent: Upstream, path: String = Uplink.path, query: String) -> UpstreamURL {
+        let location = parent.base.appending(path)
+        return UpstreamURL(origin: location.origin, path: location.path, query: query)
+    }
+
+    /// - Parameter neighbors: the processes that this node polls for, or nil if the report is another node's.
+    func send(_ signed: SignedReport, pollingFor neighbors: [UInt32]?, _ environment: FleetEnvironment)
+        async throws -> SyncReply
+    {
+        var query = "report=\(Base64URL.encode(signed.bytes))"
+        if let neighbors, case .parent = self {
+            query += "&watch=1" + (neighbors.isEmpty ? "" : "&for=\(PollRequest.text(of: neighbors))")
+        }
+        return try SyncReply(parsing: try await get(query, limit: 64 << 10, environment))
     }
 
     /// Returns a signed list to a head office that has lost it. The tunnel to a member cannot carry a request body.
@@ -66,9 +86,7 @@ package enum Uplink: Hashable, Sendable {
     {
         switch self {
         case .parent(let parent):
-            let location = parent.base.appending(path)
-            var request = UpstreamRequest(
-                UpstreamURL(origin: location.origin, path: location.path, query: query), limit: Int64(limit))
+            var request = UpstreamRequest(Self.url(of: parent, path: path, query: query), limit: Int64(limit))
             request.timeout = .seconds(20)
             do throws(UpstreamFailure) {
                 return try await environment.transport.get(request).body.whole()

@@ -27,7 +27,7 @@ package final class NameLearner: NameChecker {
         }
     }
 
-    /// The intervals between polls of a parent: while no names are known, while clients are active, and
+    /// The intervals between polls of a parent that announces no changes: while no names are known, while clients are active, and
     /// otherwise.
     private static let intervals = (
         cold: Duration.seconds(2), busy: Duration.seconds(10), idle: Duration.seconds(60)
@@ -119,6 +119,11 @@ package final class NameLearner: NameChecker {
 
     /// - Parameter server: nil when the node is stopping.
     package func serve(_ server: Server?) { state.withLock { $0.server = server } }
+
+    /// Fetches a parent's names if their version is new. Without a version, the parent is polled.
+    package func follow(_ parent: Upstream, version: String?) async {
+        await state.withLock { $0.pollers }.first { $0.parent == parent }?.follow(version: version)
+    }
 
     /// Polls until the task is cancelled.
     package func run() async {

@@ -30,6 +30,10 @@ final class ParentNamePoller: Sendable {
         var isSlow = false
         /// Whether the parent serves no name table and must be probed name by name.
         var hasNoTable = false
+        /// The version of the table that the parent has announced. Nil if it announces no changes.
+        var version: String?
+        /// Whether the last request for the whole table succeeded.
+        var isCurrent = false
     }
 
     let parent: Upstream
@@ -59,11 +63,27 @@ final class ParentNamePoller: Sendable {
     }
 
     /// Switches to the connections and credentials of a new configuration.
-    func use(_ client: ParentNameClient) { state.withLock { ($0.client, $0.lastPoll) = (client, nil) } }
+    func use(_ client: ParentNameClient) {
+        state.withLock { ($0.client, $0.lastPoll, $0.isCurrent) = (client, nil, false) }
+    }
 
-    /// Starts a poll if the last one is older than `interval`, and does not wait for it.
+    /// Fetches the table if the announced version is new.
+    func follow(version: String?) async {
+        guard state.withLock({ exchange(&$0.version, with: version) }) != version, version != nil else {
+            return
+        }
+        // A request in flight may be older than the change.
+        _ = await ask(Query(segments: [], isPartial: false), via: RequestChain().via(localHop))
+    }
+
+    /// Starts a poll if the last one is older than `interval`, and does not wait for it. A parent that announces its
+    /// changes is polled only until it has sent a whole table.
     func poll(every interval: Duration) {
-        guard state.withLock({ $0.lastPoll.map { .now - $0 >= interval } ?? true }) else { return }
+        let isDue = state.withLock { state in
+            if state.version != nil, state.isCurrent, state.table?.isComplete == true { return false }
+            return state.lastPoll.map { .now - $0 >= interval } ?? true
+        }
+        guard isDue else { return }
         let question = Query(segments: [], isPartial: false)
         inFlight.start(question) { await self.ask(question, via: RequestChain().via(self.localHop)) }
     }
@@ -99,6 +119,7 @@ final class ParentNamePoller: Sendable {
             defer { state.failure = failure }
             state.isSlow = .now - start > Self.shortWait
             state.lastStart = max(state.lastStart ?? start, start)
+            if !question.isPartial { state.isCurrent = failure == nil }
             if !question.isPartial || !state.hasNoTable { state.lastPoll = .now }
             // A parent that restarts with TLS is unreachable first.
             return state.failure == nil || needsHTTPS && state.failure != failure
