@@ -68,6 +68,7 @@ package struct PollRequest: Sendable, Equatable {
     }
 
     package static func neighbors(in text: String) throws(WireError) -> [UInt32] {
+        if text.isEmpty { return [] }
         guard let bytes = Base64URL.decode(text), bytes.count <= 4 * neighborLimit else {
             throw .malformed("the list of neighbors is invalid")
         }

@@ -121,7 +121,10 @@ struct UplinkSession: Sendable {
         schedule.record(signed.report, hasOffers: !reply.offers.isEmpty, at: clock.now)
         if let session = reply.session { poller.begin(session) }
         publish(isSpokenFor ? .shared : .polling)
-        if contact.outage != nil { reporter.agent.wake() }
+        if contact.outage != nil {
+            environment.node.cluster?.recheckNeighbors()
+            reporter.agent.wake()
+        }
         await reporter.returnLists(for: reply, to: uplink, &returned)
         try await reporter.fetchLists(in: reply, from: uplink)
         return true
