@@ -56,6 +56,16 @@ struct BaseFinderTests {
         #expect(found.map(\.name.digest) == expected.map { Digest(of: [$0]) })
     }
 
+    @Test func aSmallLayerHasNoBasesInOtherRepositories() throws {
+        let other = try #require(RepositoryKey("oci/registry.test/other@")?.value)
+        let images = [image(at: 0, (2, 200_000))]
+        let counts = [repository, other].map { repository in
+            let target = TargetLayer(name: LayerName(repository, Digest(of: [9])), size: 200_000)
+            return BaseFinder.candidates(for: target, among: images, includesPrivate: false).count
+        }
+        #expect(counts == [1, 0])
+    }
+
     @Test func aPeerIsAskedOnlyForALayerThatThisNodeLacks() {
         #expect(
             choose(image(at: 0, (1, 1000), (2, 1000)), image(at: 9000, (1, 1000), (3, 1000), on: "b")).map(

@@ -37,6 +37,29 @@ struct DeltaMessageTests {
         }
     }
 
+    @Test func aPollIsReadBackAndItsHoldIsLimited() throws {
+        var request = self.request
+        for poll in [StatusPoll(), .long, StatusPoll(briefFor: .background), StatusPoll(briefFor: .peer)] {
+            request.poll = poll
+            #expect(try route(DeltaRoute.query(request, .status(after: 0)) { _ in "app" }).poll == poll)
+        }
+        #expect(try route("wait=999999").poll.hold == .seconds(25))
+        #expect(try route("wait=0").poll.hold == .seconds(2))
+    }
+
+    @Test func releasedStatusesAreRead() throws {
+        let tests = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
+        func status(_ name: String) throws -> DeltaStatus {
+            let file = tests.appending(path: "Data/releases/delta-status/\(name)")
+            return try DeltaStatus(parsing: Array(try Data(contentsOf: file)))
+        }
+        guard case .available(let size, true, let bases, let tail) = try status("inline"),
+            case .queued(let queuedBases) = try status("queued")
+        else { throw WireError.malformed("unexpected status") }
+        #expect(size > 0 && tail.count == Int(size))
+        #expect(bases.count == 1 && !queuedBases.isEmpty)
+    }
+
     @Test func parsedMessagesRoundTrip() throws {
         var request = self.request
         request.format = .v2
@@ -51,6 +74,8 @@ struct DeltaMessageTests {
         ]
         let statuses: [DeltaStatus] = [
             .fetching, .refused(.busy), .available(size: 9, isComplete: true, bases: [Digest(of: [])]),
+            .queued(bases: [Digest(of: [])]),
+            .available(size: 9, isComplete: false, bases: [], tail: [1, 2, 3]),
         ]
         let messages =
             actions.map { PeerDeltaMessage.delta(request, $0) } + [

@@ -22,8 +22,12 @@ struct ZipDeltaMessageTests {
     }
 
     @Test func messagesRoundTrip() throws {
+        var offer = request
+        offer.target = LayerName(zip, ZipDeltaRoute.unknownDigest)
+        offer.poll = StatusPoll(briefFor: .background)
         for route in [
-            ZipDeltaRoute.describe, .delta(request, .status(after: 7)), .delta(request, .bytes(0..<9)),
+            ZipDeltaRoute.describe, .describeWithStatus(offer), .delta(request, .status(after: 7)),
+            .delta(request, .bytes(0..<9)),
         ] {
             #expect(try ZipDeltaRoute(zip, query: route.query) == route)
         }

@@ -27,7 +27,8 @@ extension DeltaService {
         let target = TargetLayer(
             name: LayerName(repository, layer.digest), size: layer.size, siblings: manifest.layers)
         let settings = context.settings.withLock { $0 }
-        guard target.size >= TargetLayer.smallest else { return .failure(.small) }
+        // Pushing a delta takes several more round trips than pushing the layer.
+        guard !target.isSmall else { return .failure(.small) }
         guard let source = source as? RegistryBlobSource else { return .failure(.sourceHasNoDeltas) }
         guard settings.isEnabled else { return .failure(.disabled) }
         var request = DeltaRequest(target: target.name, bases: [], effort: settings.effort)

@@ -34,15 +34,18 @@ package final class DeltaService: LayerDeltas {
     /// Removes expired deltas until the task is canceled.
     package func maintain() async {
         await PeriodicTask.run(every: .seconds(600), clock: context.clock) { await context.cache.trim() }
+        // Otherwise they would delay the node's shutdown.
+        sender.endHolds()
     }
 
     /// Removes all deltas that are not in use.
     package func clear() async { await context.cache.trim(all: true) }
 
-    package func transfer(for request: FetchRequest) -> (any LayerTransfer)? {
+    package func transfer(for request: FetchRequest, demand: Watched<DownloadDemand>) -> (any LayerTransfer)?
+    {
         // A replica is fetched under a temporary name.
         if let zip = ModuleFile(zip: request.peers?.ask.under ?? request.name) {
-            return sender.isEnabled ? ZipFetch(zip, request, context) : nil
+            return sender.isEnabled ? ZipFetch(zip, request, demand: demand, context) : nil
         }
         guard let digest = request.expected, let repository = RepositoryKey(request.name.text)?.value else {
             return nil
@@ -53,7 +56,8 @@ package final class DeltaService: LayerDeltas {
         }
         let name = LayerName(repository, digest)
         return LayerFetch(
-            name, size: request.size, isPublic: request.access == .public, from: sources, context)
+            name, size: request.size, isPublic: request.access == .public, from: sources, demand: demand,
+            context)
     }
 
     /// Answers a cluster member.

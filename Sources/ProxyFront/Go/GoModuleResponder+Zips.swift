@@ -44,7 +44,11 @@ extension GoModuleResponder {
             let requester: DeltaRequester =
                 admission.user == nil ? .anonymous(address: request.client) : .authenticated
             // A client can read a delta without having asked for the description.
-            let isAudited = if case .delta(_, .bytes) = route { true } else { route == .describe }
+            let isAudited =
+                switch route {
+                case .describe, .describeWithStatus, .delta(_, .bytes): true
+                case .delta(let asked, _): asked.poll.includesBytes
+                }
             return later(request) {
                 await deltas.answer(route, about: zip, for: requester) { file throws(GoProxyError) in
                     try await self.open(

@@ -34,14 +34,10 @@ final class ZipDeltaEndpoint: Sendable {
             return Response(status: .ok, headers: headers, body: body)
         }
         guard case .delta(let request, let action) = route else {
-            return response(.array(await describe(zip, target).encoded))
+            return response(.array(await describe(zip, target, route, for: requester, open)))
         }
         if case .padding(let count) = action { return response(.array(Array(repeating: 0, count: count))) }
-        let resolution = await sender.resolve(
-            request, for: requester, target: target.availability(of: request.target)
-        ) {
-            base, fetches in await StoreUse.unrecorded { await find(base, fetches: fetches, open) }
-        }
+        let resolution = await resolve(request, target.availability(of: request.target), for: requester, open)
         switch (resolution, action) {
         case (.pending(let status), .status): return response(.array(status.encoded))
         case (.ready(let delta), .status(let after)):
@@ -53,6 +49,31 @@ final class ZipDeltaEndpoint: Sendable {
             return response(.file(FileSlice(file: file.file, range: range)))
         default:
             return .text(.serviceUnavailable, "this part of the delta is not available; request its status")
+        }
+    }
+
+    private func resolve(
+        _ request: DeltaRequest, _ target: DeltaSender.Availability, for requester: DeltaRequester,
+        _ open: @escaping Lookup
+    ) async -> DeltaSender.Resolution {
+        await sender.resolve(request, for: requester, target: target) { base, fetches in
+            await StoreUse.unrecorded { await find(base, fetches: fetches, open) }
+        }
+    }
+
+    /// Returns the encoded description, and the status of the delta if the route asks for it.
+    private func describe(
+        _ zip: ModuleFile, _ content: OpenedContent, _ route: ZipDeltaRoute, for requester: DeltaRequester,
+        _ open: @escaping Lookup
+    ) async -> [UInt8] {
+        let description = await describe(zip, content)
+        guard case .describeWithStatus(var request) = route, case .stored(let digest, let size) = description,
+            ZipDeltaRoute.sizesWithStatus.contains(size)
+        else { return description.encoded }
+        request.target = LayerName(zip, digest)
+        switch await resolve(request, .stored, for: requester, open) {
+        case .pending(let status): return description.encoded + status.encoded
+        case .ready(let delta): return await description.encoded + sender.status(of: delta, after: 0).encoded
         }
     }
 
@@ -88,7 +109,7 @@ final class ZipDeltaEndpoint: Sendable {
     private func follow(_ zip: ModuleFile, _ open: @escaping @Sendable () async -> OpenedContent?) async
         -> Bool?
     {
-        try? await downloads.run(zip.name, within: DeltaSender.longPoll) {
+        try? await downloads.run(zip.name, within: StatusPoll.briefHold) {
             (try? await open()?.complete())?.isStored == true
         }.0
     }

@@ -47,6 +47,7 @@ final class DeltaEndpoint: Sendable {
             delta.bases.append(LayerName(found.repository, digest))
             paths[found.repository] = path
         }
+        delta.poll = route.poll
         delta.held.acceptsNone = route.acceptsNone
         for (path, prefix, isRelated) in route.held {
             guard let found = try? lookup.directory.resolve(path: path, namespace: route.namespace) else {
@@ -62,7 +63,7 @@ final class DeltaEndpoint: Sendable {
                 namespace: route.namespace)
             return try await lookup.open(blob, as: .client(request))
         }
-        let deadline = ContinuousClock.now + DeltaSender.longPoll
+        let hold = sender.hold(route.poll)
         while true {
             let (access, size, state): (Visibility, Int64, DeltaSender.Availability)
             do throws(RegistryError) {
@@ -89,13 +90,16 @@ final class DeltaEndpoint: Sendable {
                 return found
             }
             switch (resolution, route.action) {
-            case (.pending(.fetching), .status) where .now < deadline && !Task.isCancelled:
+            case (.pending(.fetching), .status) where sender.remaining(of: hold) > .zero && !Task.isCancelled:
                 for digest in pending {
-                    _ = try? await downloads.run(digest, within: max(.zero, deadline - .now)) {}
+                    // The wait for a base has a limit of its own, which the next lookup checks.
+                    let timeout = min(sender.remaining(of: hold), StatusPoll.briefHold)
+                    _ = try? await downloads.run(digest, within: timeout) {}
                 }
             case (.pending(let status), .status): return Self.response(.array(status.encoded), access)
             case (.ready(let readable), .status(let after)):
-                return Self.response(.array(await sender.status(of: readable, after: after).encoded), access)
+                let status = await sender.status(of: readable, after: after, hold: hold)
+                return Self.response(.array(status.encoded), access)
             case (.ready(let readable), .bytes(let range)):
                 guard let file = try? await sender.file(of: readable), range.upperBound <= file.size else {
                     fallthrough
@@ -126,7 +130,7 @@ final class DeltaEndpoint: Sendable {
             return result.fulfil(follow(digest, base))
         }
         let isStored = (try? await store.access(of: digest)) != nil
-        return (try? await result.value(within: isStored ? .seconds(30) : DeltaSender.longPoll)) ?? .fetching
+        return (try? await result.value(within: isStored ? .seconds(30) : StatusPoll.briefHold)) ?? .fetching
     }
 
     /// A base is worth 30 s, and half of the time that the layer itself would take at 10 Mbit/s. After that, its

@@ -4,8 +4,6 @@ import Support
 
 /// Finds the cached versions of a module that probably resemble a new one.
 enum ZipBases {
-    /// Below this size, in bytes, a zip is neither a base nor worth a delta.
-    static let smallest: Int64 = 64 << 10
     /// Both nodes decompress every base, so further ones are named only within this total size, in bytes.
     private static let sizeLimit: Int64 = 8 << 20
     private static let page = 2000
@@ -18,7 +16,7 @@ enum ZipBases {
             let references = try? await store.references(
                 prefix: "go/\(target.module.path.text)@", after: after, limit: page)
         {
-            for reference in references where reference.size >= smallest {
+            for reference in references where reference.size >= TargetLayer.smallest {
                 guard let zip = ModuleFile(zip: reference.name), zip != target else { continue }
                 let base = BaseCandidate(
                     name: LayerName(zip, reference.digest), size: reference.size,

@@ -10,7 +10,8 @@ import Upstream
 /// verifies the rebuilt bytes as it does those of any source.
 final class ZipFetch: LayerTransfer {
     private enum Reply {
-        case stored(Digest, size: Int64, isPrivate: Bool)
+        /// - Parameter status: the encoded status of the delta, or empty if the parent sent none.
+        case stored(Digest, size: Int64, isPrivate: Bool, status: [UInt8])
         /// A parent of an earlier release sends the zip instead of describing it.
         case zip(UpstreamResponse)
         case unavailable
@@ -21,12 +22,15 @@ final class ZipFetch: LayerTransfer {
 
     private let zip: ModuleFile
     private let request: FetchRequest
+    private let demand: Watched<DownloadDemand>
     private let context: DeltaContext
     private let current = Mutex<(digest: Digest, isPrivate: Bool, fetch: LayerFetch)?>(nil)
 
-    init(_ zip: ModuleFile, _ request: FetchRequest, _ context: DeltaContext) {
+    init(_ zip: ModuleFile, _ request: FetchRequest, demand: Watched<DownloadDemand>, _ context: DeltaContext)
+    {
         self.zip = zip
         self.request = request
+        self.demand = demand
         self.context = context
     }
 
@@ -45,7 +49,7 @@ final class ZipFetch: LayerTransfer {
     var firstByteTimeout: Duration { hasParent ? Self.fetchTimeout + .seconds(5) : .zero }
 
     func waitsForCommit(of name: ReferenceName, size: Int64) -> Bool {
-        size >= ZipBases.smallest && ModuleFile(zip: name)?.module.path == zip.module.path
+        size >= TargetLayer.smallest && ModuleFile(zip: name)?.module.path == zip.module.path
             && (hasParent || context.peers?.members.contains { !$0.isNear } == true)
     }
 
@@ -57,7 +61,7 @@ final class ZipFetch: LayerTransfer {
     func fill(_ ingest: Ingest, digest: Digest?, size: Int64, isPublic: Bool, from peer: PeerName)
         async throws
     {
-        guard size >= ZipBases.smallest else { return }
+        guard size >= TargetLayer.smallest else { return }
         let bases = await ZipBases.find(for: zip, in: context.store)
         guard !bases.isEmpty else { return }
         let parent = request.sources.first.flatMap { Self.parent($0.member) }
@@ -65,7 +69,7 @@ final class ZipFetch: LayerTransfer {
         // The peer is still downloading the zip.
         if digest == nil, ingest.presentCount == 0, let parent {
             switch try? await describe(at: parent) {
-            case .stored(let found, size, _): digest = found
+            case .stored(let found, size, _, _): digest = found
             case .zip(let response): response.body.cancel()
             default: break
             }
@@ -83,9 +87,11 @@ final class ZipFetch: LayerTransfer {
         -> UpstreamResponse
     {
         let bases = await ZipBases.find(for: zip, in: context.store)
-        switch bases.isEmpty ? .unavailable : try await describe(at: parent) {
-        case .stored(let digest, let size, let isPrivate)
-        where size >= ZipBases.smallest && size <= request.limit && offset < size:
+        // A resumed transfer has its delta already.
+        let offered = offset == 0 && current.withLock { $0 == nil } ? bases.map(\.name) : []
+        switch bases.isEmpty ? .unavailable : try await describe(at: parent, offering: offered) {
+        case .stored(let digest, let size, let isPrivate, let status)
+        where size >= TargetLayer.smallest && size <= request.limit && offset < size:
             let source = ZipSource(parent: parent, digest: digest, isPrivate: request.access == .private)
             if offset > 0, let validator, validator != source.entityTag {
                 // Only the parent can tell whether its zip begins with the bytes that have arrived.
@@ -93,8 +99,11 @@ final class ZipFetch: LayerTransfer {
                 probe.body.cancel()
                 guard probe.metadata.offset == offset else { break }
             }
+            let reply = DeltaCandidate.EarlyReply(
+                bases: offered, bytes: status, isPrivate: isPrivate || source.isPrivate)
             let response = try await fetch(
-                digest, size: size, isPrivate: isPrivate || source.isPrivate, bases, from: source
+                digest, size: size, isPrivate: reply.isPrivate, bases, from: source,
+                earlyReply: status.isEmpty ? nil : reply
             )
             .open(LayerSource(plain: source, sender: source), from: offset)
             var metadata = response.metadata
@@ -112,7 +121,8 @@ final class ZipFetch: LayerTransfer {
 
     /// Returns the running transfer if it is for the same bytes, or else a new one.
     private func fetch(
-        _ digest: Digest, size: Int64, isPrivate: Bool, _ bases: [BaseCandidate], from source: ZipSource?
+        _ digest: Digest, size: Int64, isPrivate: Bool, _ bases: [BaseCandidate], from source: ZipSource?,
+        earlyReply: DeltaCandidate.EarlyReply? = nil
     ) async
         -> LayerFetch
     {
@@ -122,17 +132,25 @@ final class ZipFetch: LayerTransfer {
         await end()
         let fetch = LayerFetch(
             LayerName(zip, digest), size: size, isPublic: request.access == .public,
-            from: source.map { [Fallback(LayerSource(plain: $0, sender: $0))] } ?? [], context,
-            bases: bases.filter { $0.isPublic || isPrivate })
+            from: source.map { [Fallback(LayerSource(plain: $0, sender: $0))] } ?? [], demand: demand,
+            context,
+            bases: bases.filter { $0.isPublic || isPrivate }, earlyReply: earlyReply)
         current.withLock { $0 = (digest, isPrivate, fetch) }
         return fetch
     }
 
     /// Makes the parent fetch the zip, and waits until it is stored there.
+    /// - Parameter bases: the bases of a delta whose status the parent may send too.
     /// - Throws: the failure that a request for the zip itself would have.
-    private func describe(at parent: UpstreamSource) async throws(UpstreamFailure) -> Reply {
+    private func describe(at parent: UpstreamSource, offering bases: [LayerName] = [])
+        async throws(UpstreamFailure) -> Reply
+    {
+        var offer = DeltaRequest(
+            target: LayerName(zip, ZipDeltaRoute.unknownDigest), bases: bases,
+            effort: context.settings.withLock { $0.effort }, format: .newest)
+        offer.poll = StatusPoll(briefFor: demand.value)
         var source = parent
-        source.query = ZipDeltaRoute.describe.query
+        source.query = (bases.isEmpty ? ZipDeltaRoute.describe : .describeWithStatus(offer)).query
         let deadline =
             context.clock.now + (context.prefersFewerBytes ? Self.meteredFetchTimeout : Self.fetchTimeout)
         var poll = LongPoll(clock: context.clock)
@@ -142,12 +160,14 @@ final class ZipFetch: LayerTransfer {
             guard response.metadata.contentType == ZipDeltaRoute.contentType else { return .zip(response) }
             defer { response.body.cancel() }
             var bytes: [UInt8] = []
-            while bytes.count < 1024, let part = try await response.body.next() {
+            while bytes.count < 2 * StatusPoll.inlineLimit, let part = try await response.body.next() {
                 bytes += part.readableBytesView
             }
             switch try? ZipDescription(parsing: bytes) {
             case .stored(let digest, let size):
-                return .stored(digest, size: size, isPrivate: response.metadata.authenticated)
+                let status = bytes.dropFirst(ZipDescription.stored(digest, size: size).encoded.count)
+                return .stored(
+                    digest, size: size, isPrivate: response.metadata.authenticated, status: Array(status))
             case .unavailable, nil: return .unavailable
             case .fetching: continue
             }

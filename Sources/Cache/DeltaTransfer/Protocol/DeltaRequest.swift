@@ -25,7 +25,7 @@ package struct LayerName: Hashable, Sendable, CustomStringConvertible {
 
 /// Identifies a delta.
 package struct DeltaRequest: Hashable, Sendable {
-    package let target: LayerName
+    package var target: LayerName
     /// The best base comes first. Without any, the delta is the layer in a denser compression.
     package var bases: [LayerName]
     package let effort: DeltaEncoder.Effort
@@ -33,11 +33,16 @@ package struct DeltaRequest: Hashable, Sendable {
     package var format: DeltaFormat
     /// Empty once the sender has chosen the bases.
     package var held = BaseOffer()
+    /// Applies only to status requests over HTTP.
+    package var poll = StatusPoll()
 
     package init(
         target: LayerName, bases: [LayerName], effort: DeltaEncoder.Effort, format: DeltaFormat = .v1
     ) {
-        (self.target, self.bases, self.effort, self.format) = (target, bases, effort, format)
+        self.target = target
+        self.bases = bases
+        self.effort = effort
+        self.format = format
     }
 
     /// The name of the delta in the cache. It begins with `keyPrefix` of the target.
@@ -53,7 +58,7 @@ package struct DeltaRequest: Hashable, Sendable {
 
 /// What a receiver wants from the sender of a delta.
 package enum DeltaAction: Hashable, Sendable {
-    /// A `DeltaStatus`, once the delta is longer than this or after a short wait.
+    /// A `DeltaStatus`, once the delta is longer than this or after the hold time of the `StatusPoll`.
     case status(after: Int64)
     case bytes(Range<Int64>)
     /// Bytes of the layer itself.
@@ -68,8 +73,12 @@ package enum DeltaAction: Hashable, Sendable {
 package enum DeltaStatus: Hashable, Sendable {
     /// The sender is fetching the layer or a base, or choosing the bases.
     case fetching
-    /// - Parameter bases: those of the requested or offered bases that the delta is computed for.
-    case available(size: Int64, isComplete: Bool, bases: [Digest])
+    /// The delta waits for an encoder. A node up to 0.4.0 reads this as an empty, incomplete delta.
+    case queued(bases: [Digest])
+    /// - Parameters:
+    ///   - bases: those of the requested or offered bases that the delta is computed for.
+    ///   - tail: the last bytes of the delta so far, if the receiver asked for them and they are few.
+    case available(size: Int64, isComplete: Bool, bases: [Digest], tail: [UInt8] = [])
     case refused(WholeLayerReason)
 
     /// A refusal is encoded as its index in this list.
@@ -77,15 +86,26 @@ package enum DeltaStatus: Hashable, Sendable {
         .failed, .baseUnavailable, .noSpace, .busy, .sourceHasNoDeltas, .noBase,
     ]
 
+    /// The bases of the delta; nil until the sender has chosen them.
+    var bases: [Digest]? {
+        switch self {
+        case .queued(let bases), .available(_, _, let bases, _): bases
+        case .fetching, .refused: nil
+        }
+    }
+
     package var encoded: [UInt8] {
         var writer = WireWriter()
         switch self {
         case .fetching: writer.write(UInt8(1))
-        case .available(let size, let isComplete, let bases):
+        case .queued(let bases):
+            return DeltaStatus.available(size: 0, isComplete: false, bases: bases).encoded + [1]
+        case .available(let size, let isComplete, let bases, let tail):
             writer.write([2, isComplete ? 1 : 0])
             writer.writeNumber(UInt64(size))
             writer.writeNumber(bases.count)
             for base in bases { base.write(to: &writer) }
+            if !tail.isEmpty { return writer.bytes + [2] + tail }
         case .refused(let reason): writer.write([3, UInt8(Self.refusals.firstIndex(of: reason) ?? 0)])
         }
         return writer.bytes
@@ -96,14 +116,18 @@ package enum DeltaStatus: Hashable, Sendable {
         switch try reader.read(UInt8.self) {
         case 1: self = .fetching
         case 2:
-            let (isComplete, size) = (
-                try reader.read(UInt8.self) == 1, Int64(try reader.readNumber(limit: 1 << 50))
-            )
+            let isComplete = try reader.read(UInt8.self) == 1
+            let size = Int64(try reader.readNumber(limit: 1 << 50))
             var bases: [Digest] = []
             for _ in 0..<(try reader.readCount(limit: DeltaFormat.newest.baseLimit)) {
                 bases.append(try Digest(from: &reader))
             }
-            self = .available(size: size, isComplete: isComplete, bases: bases)
+            let tail = reader.rest.first == 2 ? Array(reader.rest.dropFirst()) : []
+            guard tail.count <= size else { throw .malformed("the status has more bytes than its delta") }
+            self =
+                reader.rest.first == 1
+                ? .queued(bases: bases)
+                : .available(size: size, isComplete: isComplete, bases: bases, tail: tail)
         case 3: self = .refused(Self.refusals.dropFirst(Int(try reader.read(UInt8.self))).first ?? .failed)
         default: throw .malformed("unknown delta status")
         }

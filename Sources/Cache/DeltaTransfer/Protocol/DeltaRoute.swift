@@ -23,6 +23,7 @@ package struct DeltaRoute: Sendable {
     package var asksForFormat: Bool { action == .padding(0) && format != .v1 }
     package private(set) var effort = DeltaEncoder.Effort.normal
     package private(set) var action = DeltaAction.status(after: 0)
+    package private(set) var poll = StatusPoll()
     /// For a push, the blob that contains the delta.
     package private(set) var upload: Digest?
 
@@ -80,6 +81,10 @@ package struct DeltaRoute: Sendable {
             case "format": format = DeltaFormat(atMost: try number())
             case "effort": effort = value == "high" ? .high : .normal
             case "after": action = .status(after: try number())
+            case "background": poll.isBackground = value == "1"
+            case "wait":
+                poll.hold = max(StatusPoll.briefHold, min(.seconds(try number()), StatusPoll.longestHold))
+            case "inline": poll.includesBytes = value == "1"
             case "end": action = .bytes(0..<(try number()))
             case "padding": action = .padding(Int(try number(upTo: Int64(DeltaAction.paddingLimit))))
             case "upload": upload = try digest()
@@ -112,7 +117,7 @@ package struct DeltaRoute: Sendable {
         if request.format != .v1 { fields.append("format=\(request.format.rawValue)") }
         if request.effort == .high { fields.append("effort=high") }
         switch action {
-        case .status(let after): fields.append("after=\(after)")
+        case .status(let after): fields += ["after=\(after)"] + request.poll.queryFields
         case .bytes(let range), .layerBytes(let range): fields.append("end=\(range.upperBound)")
         case .padding(let count): fields = ["padding=\(count)"]
         }

@@ -8,26 +8,36 @@ import Support
 package enum ZipDeltaRoute: Equatable, Sendable {
     /// Asks for the `ZipDescription`.
     case describe
+    /// Asks for the `ZipDescription`, followed by the `DeltaStatus` if the zip is small. This saves a round trip. The
+    /// digest of the request's target is a placeholder.
+    case describeWithStatus(DeltaRequest)
     case delta(DeltaRequest, DeltaAction)
 
     /// Distinguishes the responses from a zip.
     package static let contentType = "application/vnd.edgenode.delta"
+
+    /// The sizes, in bytes, of the zips whose status follows their description. A larger zip may be faster without a
+    /// delta, which the receiver decides.
+    package static let sizesWithStatus: ClosedRange<Int64> = (8 << 10)...(1 << 20)
+    /// Stands for the digest of a zip that has not been described yet.
+    static let unknownDigest = Digest(of: [UInt8]())
 
     /// Returns nil if the query is not about a delta.
     package init?(_ zip: ModuleFile, query: String) throws(WireError) {
         guard let fields = try? RegistryRequest.all(of: query),
             let subject = fields.first(where: { $0.0 == "delta" })?.1
         else { return nil }
-        if subject == "describe" {
+        if subject == "describe", !fields.contains(where: { $0.0 == "base" }) {
             self = .describe
             return
         }
-        guard let digest = try? Digest(parsing: subject) else {
+        guard let digest = subject == "describe" ? Self.unknownDigest : try? Digest(parsing: subject) else {
             throw .malformed("delta must be \"describe\" or a digest")
         }
         let route = try DeltaRoute(path: "", target: digest, fields: fields.filter { $0.0 != "base" })
         var request = DeltaRequest(
             target: LayerName(zip, digest), bases: [], effort: route.effort, format: route.format)
+        if case .status = route.action { request.poll = route.poll }
         for (name, value) in fields where name == "base" {
             let parts = value.split(separator: "@")
             guard request.bases.count < DeltaFormat.v1.baseLimit else {
@@ -39,18 +49,25 @@ package enum ZipDeltaRoute: Equatable, Sendable {
             else { throw .malformed("base must have the form VERSION@DIGEST") }
             request.bases.append(LayerName(base, digest))
         }
-        self = .delta(request, route.action)
+        self = subject == "describe" ? .describeWithStatus(request) : .delta(request, route.action)
     }
 
     var query: String {
-        guard case .delta(var request, let action) = self else { return "delta=describe" }
+        switch self {
+        case .describe: "delta=describe"
+        case .describeWithStatus(let request): "delta=describe" + Self.fields(request, .status(after: 0))
+        case .delta(let request, let action): "delta=\(request.target.digest)" + Self.fields(request, action)
+        }
+    }
+
+    private static func fields(_ request: DeltaRequest, _ action: DeltaAction) -> String {
+        var request = request
         let bases = exchange(&request.bases, with: []).compactMap { base in
             base.zip.map {
                 "&base=\($0.module.version.text.split(separator: "+").joined(separator: "%2B"))@\(base.digest)"
             }
         }
-        return "delta=\(request.target.digest)\(bases.joined())&"
-            + DeltaRoute.query(request, action) { _ in "" }
+        return bases.joined() + "&" + DeltaRoute.query(request, action) { _ in "" }
     }
 }
 

@@ -83,6 +83,11 @@ extension DeltaChannel {
         return bytes?.count == range.count ? bytes : nil
     }
 
+    /// Returns whether the sender serves the layer itself, which tells a faulty delta from an outage.
+    func servesLayer(_ request: DeltaRequest) async -> Bool {
+        (try? await call(.layerBytes(0..<1), request)) != nil
+    }
+
     /// Returns a short reply.
     func call(_ action: DeltaAction, _ request: DeltaRequest) async throws -> (
         bytes: [UInt8], isPrivate: Bool
@@ -108,7 +113,8 @@ extension RegistryBlobSource: HTTPDeltaSource {
     {
         let query = DeltaRoute.query(request, action) { $0.repository.map { path(of: $0.name) } ?? "" }
         return try await get(
-            "\(DeltaRoute.segment)/\(request.target.digest)", query: query, from: offset, limit: limit)
+            "\(DeltaRoute.segment)/\(request.target.digest)", query: query, from: offset, limit: limit,
+            longPoll: request.poll.longPollTimeout)
     }
 }
 

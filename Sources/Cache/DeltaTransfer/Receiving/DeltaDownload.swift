@@ -27,12 +27,8 @@ final class DeltaDownload: Sendable {
         var interruption: UpstreamFailure?
     }
 
-    /// On resuming, this many bytes are received again, to check that the sender still has the same delta.
-    private static let overlap: Int64 = 32
-    /// How long the sender may make no progress.
-    private static let stallLimit = Duration.seconds(3600)
-
     let delta: DeltaCandidate.Accepted
+    private let demand: Watched<DownloadDemand>
     private let report: @Sendable (DeltaPlan.Event) -> Void
     private let context: DeltaContext
     private let state = Watched(State())
@@ -40,10 +36,11 @@ final class DeltaDownload: Sendable {
 
     /// - Parameter report: receives the events `basesChosen` and `completed`.
     init(
-        _ delta: DeltaCandidate.Accepted, _ context: DeltaContext,
+        _ delta: DeltaCandidate.Accepted, demand: Watched<DownloadDemand>, _ context: DeltaContext,
         report: @escaping @Sendable (DeltaPlan.Event) -> Void
     ) {
         self.delta = delta
+        self.demand = demand
         self.context = context
         self.report = report
         let running = Task {
@@ -104,14 +101,15 @@ final class DeltaDownload: Sendable {
             if delta.status == .fetching { await prepareLikelyBase(delta.request.format) }
         }
         defer { preparing.cancel() }
-        let deadline = clock.now + Self.stallLimit
+        var wait = SenderWait(for: target, isLinkLimited: context.isLinkLimited, now: clock.now)
         var poll = LongPoll(clock: clock)
-        while status == .fetching {
-            guard clock.now < deadline else { throw WholeLayerReason.busy }
-            try await poll.waitForTurn()
-            status = try await retrying { [request] in try await self.status(of: request, after: 0) }
+        while status.bases == nil {
+            try await pause(after: status, &wait, &poll)
+            status = try await retrying { [request] in
+                try await self.status(of: request, after: 0, isRetry: $0)
+            }
         }
-        guard case .available(_, _, let used) = status else { throw WholeLayerReason.failed }
+        let used = status.bases ?? []
         try request.accept(used, among: bases)
         report(.basesChosen)
         let lease = context.store.lease(bases: used)
@@ -126,9 +124,9 @@ final class DeltaDownload: Sendable {
         guard let file = try await cache.begin(key, .receiving, for: target.name.digest) else {
             throw WholeLayerReason.busy
         }
-        let receiving = Task { [request, status] in
+        let receiving = Task { [request, status, wait] in
             do {
-                try await receive(request, status, into: file)
+                try await receive(request, status, wait, into: file)
                 file.state.update { $0.isComplete = true }
             } catch { file.state.update { $0.failure = error } }
         }
@@ -150,60 +148,102 @@ final class DeltaDownload: Sendable {
 
     // MARK: receiving
 
-    private func status(of request: DeltaRequest, after size: Int64) async throws -> DeltaStatus {
-        let status = try DeltaStatus(parsing: try await channel.call(.status(after: size), request).bytes)
-        if case .refused(let reason) = status { throw reason }
-        return status
+    /// While no client waits, the sender holds the request for a long time. A client that joins interrupts it.
+    /// - Parameter isRetry: whether the link may be down. Only a brief request respects the circuit breaker.
+    private func status(of request: DeltaRequest, after size: Int64, isRetry: Bool) async throws
+        -> DeltaStatus
+    {
+        let ask = { @Sendable [channel] (poll: StatusPoll) in
+            var request = request
+            request.poll = poll
+            return try DeltaStatus(parsing: try await channel.call(.status(after: size), request).bytes)
+        }
+        if !isRetry, demand.value == .background,
+            let status = try await demand.interrupting(when: { $0 != .background }, { try await ask(.long) })
+        {
+            return status
+        }
+        return try await ask(StatusPoll(briefFor: demand.value))
+    }
+
+    /// Waits until the next request is due, after a status without new bytes.
+    /// - Throws: `WholeLayerReason` if the delta is not worth waiting for.
+    private func pause(after status: DeltaStatus, _ wait: inout SenderWait, _ poll: inout LongPoll)
+        async throws
+    {
+        switch wait.next(after: status, demand: demand.value, now: clock.now) {
+        case .giveUp(let reason): throw reason
+        case .ask(let backoff):
+            // Sites that were refused together must not return together.
+            try await demand.wait(within: backoff * Double.random(in: 0.5...1), clock: clock) {
+                $0 == .client
+            }
+            try await poll.waitForTurn()
+        }
     }
 
     /// Repeats `body` after each interruption, once the reader has asked to resume.
-    private func retrying<Value>(_ body: () async throws -> Value) async throws -> Value {
+    private func retrying<Value>(_ body: (_ isRetry: Bool) async throws -> Value) async throws -> Value {
         var refusals = 0
+        var isRetry = false
         while true {
-            do { return try await body() } catch let failure as UpstreamFailure {
+            do { return try await body(isRetry) } catch let failure as UpstreamFailure {
                 switch SenderFailure(failure) {
                 case .unsupported: throw failure
+                case .overloaded where demand.value != .client:
+                    if await channel.servesLayer(delta.request) { refusals += 1 }
                 case .unable, .overloaded: refusals += 1
                 case .unreachable: break
                 }
                 try Task.checkCancellation()
                 // The sender is there, but keeps failing.
                 guard refusals <= 2 else { throw failure }
+                isRetry = true
                 state.update { $0.interruption = failure }
                 try await state.wait { $0.interruption == nil }
             }
         }
     }
 
-    private func receive(_ request: DeltaRequest, _ first: DeltaStatus, into file: DeltaFile) async throws {
-        var (known, progress) = (DeltaStatus?.some(first), clock.now)
+    private func receive(
+        _ request: DeltaRequest, _ first: DeltaStatus, _ wait: SenderWait, into file: DeltaFile
+    )
+        async throws
+    {
+        var known: DeltaStatus? = first
+        var wait = wait
         var poll = LongPoll(clock: clock)
         var isComplete = false
         while !isComplete {
-            guard clock.now - progress < Self.stallLimit else { throw WholeLayerReason.busy }
-            isComplete = try await retrying {
-                var status = known.take()
-                if status == nil { status = try await self.status(of: request, after: file.size) }
-                guard case .available(let size, let isComplete, _)? = status, size > file.size || isComplete
+            isComplete = try await retrying { isRetry in
+                let status =
+                    if let status = known.take() { status } else {
+                        try await self.status(of: request, after: file.size, isRetry: isRetry)
+                    }
+                guard case .available(let size, let isComplete, _, let tail) = status,
+                    size > file.size || isComplete
                 else {
-                    try await poll.waitForTurn()
+                    try await pause(after: status, &wait, &poll)
                     return false
                 }
                 guard size <= target.size + target.size / 8 + 1 << 20 else { throw DeltaError.tooLarge }
                 guard size >= file.size else {
                     throw DeltaError.failed("the sender now has a different delta")
                 }
-                if size > file.size { try await append(upTo: size, request, to: file) }
-                progress = clock.now
+                if size > file.size { try await append(upTo: size, tail: tail, request, to: file) }
+                wait.recordProgress(at: clock.now)
                 return isComplete
             }
         }
     }
 
-    private func append(upTo end: Int64, _ request: DeltaRequest, to file: DeltaFile) async throws {
-        let start = max(0, file.size - Self.overlap)
-        var repeated = try await file.read(start..<file.size)[...]
-        try await channel.send(.bytes(start..<end), request) { bytes in
+    /// - Parameter tail: the bytes before `end` that came with the status.
+    private func append(upTo end: Int64, tail: [UInt8], _ request: DeltaRequest, to file: DeltaFile)
+        async throws
+    {
+        let range = max(0, file.size - StatusPoll.overlap)..<end
+        var repeated = try await file.read(range.lowerBound..<file.size)[...]
+        func receive(_ bytes: [UInt8]) async throws {
             let count = min(repeated.count, bytes.count)
             guard bytes.prefix(count) == repeated.prefix(count) else {
                 throw DeltaError.failed("the sender now has a different delta")
@@ -212,6 +252,11 @@ final class DeltaDownload: Sendable {
             context.link(to: channel.name).record(bytes.count)
             state.update { $0.received += Int64(bytes.count) }
             try await file.append(count == 0 ? bytes : Array(bytes[count...]))
+        }
+        if tail.count >= range.count {
+            try await receive(Array(tail.suffix(range.count)))
+        } else {
+            try await channel.send(.bytes(range), request, receive: receive)
         }
         guard file.size == end else {
             throw UpstreamFailure.cutShort(upstream: channel.name, received: file.size, expected: end)
@@ -238,7 +283,7 @@ final class DeltaDownload: Sendable {
         guard header.size == target.size else { throw DeltaError.wrongSubject }
         let used = header.bases.compactMap { digest in bases.first { $0.name.digest == digest } }
         try await withBases(used[...], []) { bases in
-            try await context.decoders.withPermit {
+            try await context.decoders(for: target).withPermit {
                 var decoder = try DeltaDecoder(
                     header, bases: bases,
                     try await context.resources(for: target.name.digest, isUrgent: context.isClientWaiting))

@@ -33,6 +33,8 @@ struct DeltaPlan: Sendable {
         case receivedRebuilt(at: ContinuousClock.Instant)
         /// The delta has yielded the layer's last byte, and has been counted.
         case completed
+        /// The sender is unreachable, and another one may continue the delta.
+        case changeSender
         case deltaFailed(WholeLayerReason)
         /// The rest is fetched whole. The reason applies unless there is an earlier one.
         case abandon(WholeLayerReason)
@@ -49,7 +51,7 @@ struct DeltaPlan: Sendable {
     }
 
     /// While no rebuilt bytes are ready, a few bytes of the layer itself are fetched at this interval. They keep clients
-    /// and waiting peers from timing out.
+    /// and waiting peers from timing out, so a background transfer fetches none.
     static let keepAliveInterval = Duration.seconds(4)
     private static let keepAliveSize: Int64 = 256
 
@@ -104,6 +106,9 @@ struct DeltaPlan: Sendable {
             if range.upperBound == pacedSize { return handle(.abandon(.fastLink)) }
         case (_, .receivedRebuilt(let now)): lastDelivery = now
         case (.delta, .completed): isComplete = true
+        case (.delta, .changeSender) where !isComplete && pacedSize == nil:
+            phase = .undecided
+            return [.stopDownload]
         case (.delta, .deltaFailed(let reason)):
             return (reason == .failed ? [.rememberFailure] : []) + finish(counting: reason)
         case (.whole(let reason), .abandon), (.whole(let reason), .filled): return finish(counting: reason)

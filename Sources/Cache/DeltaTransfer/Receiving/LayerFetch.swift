@@ -21,6 +21,8 @@ actor LayerFetch: LayerTransfer {
     private let isPublic: Bool
     /// The bases of a module zip; nil for a layer.
     private let zipBases: [BaseCandidate]?
+    private let earlyReply: DeltaCandidate.EarlyReply?
+    private let demand: Watched<DownloadDemand>
     private let plan: Watched<DeltaPlan>
 
     // What the plan's effects work with.
@@ -29,12 +31,15 @@ actor LayerFetch: LayerTransfer {
     /// Set exactly while the plan's phase is `delta`.
     private var download: DeltaDownload?
     private var use: SenderLink.Use?
+    /// Whether the plain layer is long enough to measure the link.
+    private var measuresLink = false
     /// Keeps the likely bases while the first bytes of the layer need space.
     private var lease: BaseLease?
 
     init(
         _ name: LayerName, size: Int64?, isPublic: Bool, from sources: [Fallback<LayerSource>],
-        _ context: DeltaContext, bases: [BaseCandidate]? = nil
+        demand: Watched<DownloadDemand>, _ context: DeltaContext, bases: [BaseCandidate]? = nil,
+        earlyReply: DeltaCandidate.EarlyReply? = nil
     ) {
         self.name = name
         self.size = size
@@ -42,6 +47,8 @@ actor LayerFetch: LayerTransfer {
         self.context = context
         layerSources = sources
         zipBases = bases
+        self.earlyReply = earlyReply
+        self.demand = demand
         plan = Watched(DeltaPlan(now: context.clock.now))
     }
 
@@ -78,7 +85,9 @@ actor LayerFetch: LayerTransfer {
             case .startDownload:
                 // The events of a download have no effects.
                 download = accepted.map {
-                    DeltaDownload($0, context) { [plan] event in plan.update { _ = $0.handle(event) } }
+                    DeltaDownload($0, demand: demand, context) { [plan] event in
+                        plan.update { _ = $0.handle(event) }
+                    }
                 }
             case .stopDownload: download.take()?.stop()
             case .rememberFailure:
@@ -118,7 +127,9 @@ actor LayerFetch: LayerTransfer {
             context.wholeLayers.begin(target, hasBase: zipBases.map { !$0.isEmpty })
             guard let channel = channels.first else { throw WholeLayerReason.sourceHasNoDeltas }
             let link = context.link(to: channel.name)
-            use = SenderLink.Use(link, size: target.size)
+            measuresLink = !target.isSmall
+            // Background transfers yield to clients, so they do not count toward a client's share of the link.
+            if measuresLink, context.isClientWaiting { use = SenderLink.Use(link, size: target.size) }
             let settings = context.settings.withLock { $0 }
             guard settings.isEnabled else { throw WholeLayerReason.disabled }
             let now = clock.now
@@ -136,9 +147,11 @@ actor LayerFetch: LayerTransfer {
                 }
             context.wholeLayers.begin(target, hasBase: bases.contains { $0.rank != .other })
             lease = context.store.lease(bases: bases.filter { $0.rank == .likely }.map(\.name.digest))
-            let found = DeltaCandidate(target: target, bases: bases, settings: settings, channels: channels)
+            let found = DeltaCandidate(
+                target: target, bases: bases, settings: settings, channels: channels, earlyReply: earlyReply)
             candidate = found
-            let mayPace = !context.prefersFewerBytes && (!bases.isEmpty || target.isUncompressed)
+            let mayPace =
+                !target.isSmall && !context.prefersFewerBytes && (!bases.isEmpty || target.isUncompressed)
             let areUnlikely = mayPace && !target.isUncompressed && bases.allSatisfy { $0.rank == .other }
             if mayPace, await channel.needsPacing(found.probe, over: link) {
                 handle(.pace(size: target.size, hasOnlyUnlikelyBases: areUnlikely))
@@ -157,6 +170,7 @@ actor LayerFetch: LayerTransfer {
     }
 
     private func requestDelta() async throws {
+        candidate?.demand = demand.value
         guard let accepted = try await candidate?.request(isServedAsPublic: plan.value.isServedAsPublic)
         else { return }
         handle(.accepted(isPrivate: accepted.isPrivate), accepted)
@@ -197,6 +211,7 @@ actor LayerFetch: LayerTransfer {
                 handle(.receivedRebuilt(at: clock.now))
                 return ByteBuffer(bytes: bytes)
             }
+            guard demand.value != .background else { return nil }
             let now = clock.now
             guard let range = plan.update({ $0.keepAlive(from: offset, size: delta.target.size, now: now) })
             else { return nil }
@@ -223,6 +238,13 @@ actor LayerFetch: LayerTransfer {
     func open(_ source: LayerSource, from offset: Int64) async throws(UpstreamFailure) -> UpstreamResponse {
         let start = clock.now
         let (plain, channels) = (source.plain, source.channels)
+        if let last = download, last.delta.channel.name != plain.name, !channels.isEmpty,
+            demand.value != .client
+        {
+            handle(.changeSender)
+            // The next download continues its file.
+            if download == nil { await last.waitUntilStopped() }
+        }
         try await decide(size: size, from: offset, isPublic: isPublic, over: channels)
         if let range = pacedRange(from: offset), candidate?.channels.first?.name == plain.name {
             return try await openPaced(plain, range, since: start)
@@ -242,7 +264,7 @@ actor LayerFetch: LayerTransfer {
         let response = try await plain.open(from: offset, to: nil, validator: nil)
         // If there is a delta, another source answers while its sender does not.
         handle(.abandon(.failed))
-        guard use != nil, !channels.isEmpty else { return response }
+        guard measuresLink, !channels.isEmpty else { return response }
         return UpstreamResponse(
             metadata: response.metadata, body: MeasuredBody(response.body, over: context.link(to: plain.name))
         )

@@ -24,10 +24,17 @@ enum SenderFailure {
     }
 }
 
+/// A temporary error with which the sender also answers requests for the layer itself, as a load balancer does while the
+/// sender restarts. It says nothing about the delta.
+struct SenderOutage: Error {
+    let failure: UpstreamFailure
+}
+
 extension WholeLayerReason {
     /// Creates the reason for a failure of the first request for a delta.
     /// - Throws: the error, if the sender could not be reached.
     init(ofRequest error: any Error) throws(UpstreamFailure) {
+        if let outage = error as? SenderOutage { throw outage.failure }
         guard let failure = error as? UpstreamFailure else {
             self = WholeLayerReason(error)
             return

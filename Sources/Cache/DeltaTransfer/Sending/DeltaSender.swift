@@ -18,20 +18,40 @@ package final class DeltaSender: Sendable {
     /// - Parameter fetches: whether to fetch the layer if it is missing.
     package typealias Lookup = (_ layer: LayerName, _ fetches: Bool) async -> Availability
 
-    /// How long a status request waits for news.
-    package static let longPoll = Duration.seconds(2)
+    /// The time for which a status request may wait for news.
+    package struct Hold: Sendable {
+        fileprivate let deadline: ContinuousClock.Instant
+        fileprivate let generation: Int
+    }
 
     let chooser: BaseChooser
     let jobs: DeltaJobs
     /// The efforts that other nodes have requested; nil as long as no site is known.
     let efforts = Mutex<[DeltaEncoder.Effort]?>(nil)
     private let context: DeltaContext
+    /// Incremented to end all holds.
+    private let holdGeneration = Watched(0)
 
     init(_ context: DeltaContext) {
-        (self.context, chooser, jobs) = (context, BaseChooser(context), DeltaJobs(context))
+        self.context = context
+        chooser = BaseChooser(context)
+        jobs = DeltaJobs(context)
     }
 
     package var isEnabled: Bool { context.settings.withLock { $0.isEnabled } }
+
+    /// Starts the hold of a request that has just arrived.
+    package func hold(_ poll: StatusPoll) -> Hold {
+        Hold(deadline: context.clock.now + poll.hold, generation: holdGeneration.value)
+    }
+
+    /// Returns the rest of a hold, which is zero once it has ended.
+    package func remaining(of hold: Hold) -> Duration {
+        hold.generation == holdGeneration.value ? max(.zero, hold.deadline - context.clock.now) : .zero
+    }
+
+    /// Answers all held requests now. The receivers ask again.
+    func endHolds() { holdGeneration.update { $0 += 1 } }
 
     /// Returns the request with the bases that can be used, or the status to report instead.
     /// - Parameter target: the availability of the target to the requester.
@@ -58,7 +78,7 @@ package final class DeltaSender: Sendable {
             }
             let chosen = await chooser.choose(
                 for: request, among: candidates(resolved, request.held, lookup),
-                queueLimit: requester == .authenticated ? 64 : 16, within: Self.longPoll)
+                queueLimit: requester == .authenticated ? 64 : 16, within: StatusPoll.briefHold)
             guard let chosen else { return .pending(.fetching) }
             guard !chosen.isEmpty || request.held.acceptsNone else {
                 return .pending(
@@ -101,25 +121,70 @@ package final class DeltaSender: Sendable {
         fileprivate let requester: DeltaRequester
     }
 
-    package func status(of delta: ReadableDelta, after size: Int64) async -> DeltaStatus {
+    /// Returns the status of a delta once it is longer than `size`, or at the end of the hold.
+    /// - Parameter hold: the hold, if it began before `resolve`.
+    package func status(of delta: ReadableDelta, after size: Int64, hold: Hold? = nil) async -> DeltaStatus {
+        let hold = hold ?? self.hold(delta.request.poll)
+        let deadline = context.clock.now + max(remaining(of: hold), StatusPoll.briefHold)
         do {
-            let file = try await file(of: delta)
-            let state = try await file.state.wait(within: Self.longPoll, clock: context.clock) {
-                $0.size > size || $0.isComplete || $0.failure != nil
+            let status = try await holdGeneration.interrupting(when: { $0 != hold.generation }) {
+                try await self.status(of: delta, after: size, until: deadline)
             }
-            if let failure = state.failure { throw failure }
-            return .available(
-                size: state.size, isComplete: state.isComplete, bases: delta.request.bases.map(\.digest))
+            return status ?? .fetching
         } catch {
-            return .refused(WholeLayerReason(error))
+            // A refusal would make the receiver fetch the whole layer.
+            return error is CancellationError ? .fetching : .refused(WholeLayerReason(error))
         }
+    }
+
+    private func status(of delta: ReadableDelta, after size: Int64, until deadline: ContinuousClock.Instant)
+        async throws -> DeltaStatus
+    {
+        let (request, clock) = (delta.request, context.clock)
+        let bases = request.bases.map(\.digest)
+        guard let file = try await file(of: delta, until: deadline) else { return .queued(bases: bases) }
+        var state = try await file.state.wait(within: deadline - clock.now, clock: clock) {
+            $0.size > size || $0.hasEnded
+        }
+        if !state.hasEnded {
+            let linger = await lingerTime(for: request)
+            state = try await file.state.wait(within: min(linger, deadline - clock.now), clock: clock) {
+                $0.hasEnded
+            }
+        }
+        if let failure = state.failure { throw failure }
+        let start = max(0, size - StatusPoll.overlap)
+        let hasTail =
+            request.poll.includesBytes && state.size > size && state.size - start <= StatusPoll.inlineLimit
+        let tail = hasTail ? try await file.read(start..<state.size) : []
+        return .available(size: state.size, isComplete: state.isComplete, bases: bases, tail: tail)
+    }
+
+    /// Returns how long news waits for the rest of the delta, because each reply costs further requests.
+    private func lingerTime(for request: DeltaRequest) async -> Duration {
+        if await context.size(of: request.target.digest) ?? 0 < TargetLayer.smallLimit {
+            return request.poll.hold
+        }
+        return request.poll.isBackground ? .seconds(1) : .zero
     }
 
     /// Returns the cached delta, or the one that is being computed.
     /// - Throws: `WholeLayerReason`.
     package func file(of delta: ReadableDelta) async throws -> DeltaFile {
-        let effort = delta.request.effort
-        efforts.withLock { if $0?.contains(effort) != true { $0 = ($0 ?? []) + [effort] } }
-        return try await jobs.file(of: delta.request, for: delta.requester)
+        guard let file = try await file(of: delta, until: context.clock.now + StatusPoll.briefHold) else {
+            throw WholeLayerReason.busy
+        }
+        return file
+    }
+
+    private func file(of delta: ReadableDelta, until deadline: ContinuousClock.Instant) async throws
+        -> DeltaFile?
+    {
+        let request = delta.request
+        efforts.withLock { if $0?.contains(request.effort) != true { $0 = ($0 ?? []) + [request.effort] } }
+        // A receiver that still waits has asked again by then, also over a slow link.
+        let demand = EncoderQueue.Demand(
+            requester: delta.requester, isUrgent: !request.poll.isBackground, expiry: deadline + .seconds(10))
+        return try await jobs.file(of: request, demand, until: deadline)
     }
 }

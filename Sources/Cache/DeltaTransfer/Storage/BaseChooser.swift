@@ -51,6 +51,7 @@ final class BaseChooser: Sendable {
     }
 
     /// - Parameter queueLimit: with this many choices in progress, the likely bases are taken without a comparison.
+    ///   If there are none, the choice is postponed.
     /// - Returns: nil if the choice is not made in time. It continues for the next call.
     func choose(
         for request: DeltaRequest, among candidates: [Candidate], queueLimit: Int, within timeout: Duration?
@@ -63,7 +64,11 @@ final class BaseChooser: Sendable {
             target: request.target.digest, candidates: candidates, effort: request.effort,
             limit: request.format.baseLimit)
         if let known = choices.withLock({ $0.value(for: key, now: context.clock.now) }) { return known }
-        guard choosing.count < queueLimit else { return likely }
+        guard choosing.count < queueLimit else {
+            guard likely.isEmpty, let timeout else { return likely }
+            try? await context.clock.sleep(for: timeout)
+            return nil
+        }
         let result = try? await choosing.run(key, within: timeout) { [self] in
             // Only a receiver waits with a timeout.
             let found = await compare(key, isUrgent: timeout != nil)
@@ -79,7 +84,7 @@ final class BaseChooser: Sendable {
         if let first = key.candidates.first, first.rank == .likely {
             prepare(first.name.digest, isUrgent: isUrgent)
         }
-        guard let targetSize = await size(of: key.target),
+        guard let targetSize = await context.size(of: key.target),
             let target = await sketch(of: key.target, isUrgent: isUrgent)
         else {
             return []
@@ -88,17 +93,13 @@ final class BaseChooser: Sendable {
         for (number, candidate) in key.candidates.enumerated() {
             let digest = candidate.name.digest
             let isCached = sketches.withLock { $0.use(digest) != nil }
-            guard let size = await size(of: digest),
+            guard let size = await context.size(of: digest),
                 isCached || cover.isWorthReading(size: size, rank: candidate.rank),
                 let sketch = await sketch(of: digest, isUrgent: isUrgent)
             else { continue }
             cover.add(number, sketch, size: size, rank: candidate.rank, wasRead: !isCached)
         }
         return cover.choose(limit: key.limit).map { key.candidates[$0].name }
-    }
-
-    private func size(of digest: Digest) async -> Int64? {
-        try? await context.store.look { try $0.size(of: digest) }
     }
 
     private func sketch(of digest: Digest, isUrgent: Bool) async -> LayerSketch? {

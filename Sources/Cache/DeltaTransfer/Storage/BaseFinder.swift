@@ -48,8 +48,13 @@ struct TargetLayer: Sendable {
     /// The layers of the image that it belongs to; empty if that is unknown.
     var siblings: [Descriptor] = []
 
-    /// Below this size, in bytes, a delta saves less than its requests take.
-    static let smallest: Int64 = 256 << 10
+    /// Below this size, in bytes, a refused request for a delta would add over 15% to the layer's cost.
+    static let smallest: Int64 = 8 << 10
+    /// A layer below this size, in bytes, is *small*: it is not worth a search for bases, a probe of the link or a long
+    /// wait, and its delta does not queue behind those of large layers.
+    static let smallLimit: Int64 = 256 << 10
+
+    var isSmall: Bool { size < Self.smallLimit }
 
     func isSaved(byDeltaOf delta: Int64) -> Bool { delta < size - size / 20 }
 
@@ -80,7 +85,9 @@ final class BaseFinder: Sendable {
     {
         guard let repository = target.name.repository else { return [] }
         var images: [HeldImage] = await images(of: repository).map { ($0, nil) }
-        if searchesWidely {
+        if searchesWidely, target.isSmall {
+            images += await imagesOfPeers(.images(repository), of: repository)
+        } else if searchesWidely {
             async let own = imagesOfPeers(.images(repository), of: repository)
             async let others = imagesOfPeers(.otherImages(repository), of: nil)
             images += await self.images(besides: repository).map { ($0, nil) }
@@ -100,6 +107,7 @@ final class BaseFinder: Sendable {
         }
         let own = images.filter { $0.image.repository == repository }
         var likely = choose(for: target, among: own, spread: 4)
+        if target.isSmall { return likely }
         if likely.isEmpty {
             // A layer that replaces none may update the files of one below it.
             likely = choose(for: TargetLayer(name: target.name, size: target.size), among: own, spread: 4)

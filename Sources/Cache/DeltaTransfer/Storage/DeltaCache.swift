@@ -21,7 +21,10 @@ final class DeltaCache: EvictableDeltas {
     private static let grace: Int64 = 600
     private static let sizeLimit: Int64 = 4 << 30
     private static let recipeLimit: Int64 = 4 << 20
+    /// Trimming lists the whole directory, so it waits until this many bytes have been added.
+    private static let trimInterval: Int64 = 1 << 20
 
+    private let addedBytes = Mutex<Int64>(0)
     private let directory: String
     private let store: ChunkStore
     /// The files that are being written.
@@ -129,7 +132,13 @@ final class DeltaCache: EvictableDeltas {
             }
         }
         writing.withLock { _ = $0.remove(path) }
-        await trim()
+        let isDue = addedBytes.withLock { added in
+            added += delta.size
+            guard added >= Self.trimInterval else { return false }
+            added = 0
+            return true
+        }
+        if isDue { await trim() }
     }
 
     func remove(_ key: String) async { _ = try? await io.run { self.delete(self.path(key, .complete)) } }

@@ -31,8 +31,11 @@ final class DeltaContext: Sendable {
     let logger: Logger
     let clock: any MonotonicClock
     let settings: Mutex<DeltaSettings>
-    /// Bounds the memory of all deltas that are being applied.
+    /// These bound the memory of the deltas that are being applied. A decoder stays occupied while its link is slow or
+    /// down, so clients have their own, for large and for small layers.
     let decoders = AsyncSemaphore(DeltaContext.decoderCount)
+    private let clientDecoders = AsyncSemaphore(DeltaContext.decoderCount)
+    private let smallDecoders = AsyncSemaphore(DeltaContext.decoderCount)
     /// The layers for which a delta failed. They are fetched whole for a while.
     let failures = Mutex(ExpiringCache<Digest, Void>(limit: 1024))
     let wholeLayers = WholeLayerLog()
@@ -64,9 +67,19 @@ final class DeltaContext: Sendable {
     var isClientWaiting: Bool { Flow.current?.priority == .client }
 
     /// Whether the current task's download uses a delta even if the plain layer is faster.
-    var prefersFewerBytes: Bool {
-        !isClientWaiting || settings.withLock { $0.isMetered } || bandwidth?.rate ?? 0 > 0
+    var prefersFewerBytes: Bool { !isClientWaiting || isLinkLimited }
+
+    /// Whether the link is metered or has a bandwidth limit.
+    var isLinkLimited: Bool { settings.withLock { $0.isMetered } || bandwidth?.rate ?? 0 > 0 }
+
+    /// Returns the decoders for a layer of the current task's download.
+    func decoders(for target: TargetLayer) -> AsyncSemaphore {
+        if !isClientWaiting { return decoders }
+        return target.isSmall ? smallDecoders : clientDecoders
     }
+
+    /// Returns the size of a stored layer.
+    func size(of digest: Digest) async -> Int64? { try? await store.look { try $0.size(of: digest) } }
 
     func noteEndOfDownload() { endedDownloads.update { $0 += 1 } }
 

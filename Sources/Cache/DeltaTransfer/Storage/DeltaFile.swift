@@ -10,6 +10,8 @@ package final class DeltaFile: Sendable {
         var isComplete: Bool
         /// Why the delta will not be completed.
         var failure: (any Error)?
+
+        var hasEnded: Bool { isComplete || failure != nil }
     }
 
     package let file: OpenFile
@@ -57,7 +59,7 @@ package final class DeltaFile: Sendable {
     /// Waits until the file has `size` bytes.
     /// - Returns: false if it has fewer and `waits` is false.
     func reaches(_ size: Int64, waits: Bool) async throws -> Bool {
-        let now = try await state.wait { !waits || $0.size >= size || $0.isComplete || $0.failure != nil }
+        let now = try await state.wait { !waits || $0.size >= size || $0.hasEnded }
         guard now.size < size, waits else { return now.size >= size }
         throw now.failure ?? WireError.truncated
     }

@@ -25,12 +25,14 @@ package struct RegistryBlobSource: BodySource {
     }
 
     /// Requests another resource of the blob's repository, with the same endpoint and identity.
-    package func get(_ resource: String, query: String, from offset: Int64, limit: Int64)
-        async throws(UpstreamFailure) -> UpstreamResponse
-    {
-        let request = UpstreamRegistryRequest(
+    /// - Parameter longPoll: makes the request a long poll with this timeout.
+    package func get(
+        _ resource: String, query: String, from offset: Int64, limit: Int64, longPoll: Duration? = nil
+    ) async throws(UpstreamFailure) -> UpstreamResponse {
+        var request = UpstreamRegistryRequest(
             kind: .blob, repository: repository, resource: resource, query: query, limit: limit,
             span: offset > 0 ? UpstreamRequest.Span(start: offset) : nil)
+        request.longPoll = longPoll
         let reply = try await connection.reply(to: request, as: identity, at: [endpoint])
         return Self.marked(reply.answer, isPrivate: reply.access == .private)
     }

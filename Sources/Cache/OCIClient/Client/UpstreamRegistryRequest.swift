@@ -32,6 +32,8 @@ package struct UpstreamRegistryRequest: Sendable {
     /// The URL of a later page of a list. It is requested instead of `resource`, at the endpoint that named
     /// it.
     package var page: UpstreamURL?
+    /// Makes the request a long poll with this timeout.
+    var longPoll: Duration?
 
     package var path: String { "/v2/\(repository)/\(resource)" }
 
@@ -93,6 +95,8 @@ package struct UpstreamRegistryRequest: Sendable {
             url.naming(namespace), limit: limit, span: span, accept: accept,
             method: change.map { .change($0) } ?? (kind == .head ? .head : .get), authorization: .none)
         request.expected = digest
+        request.longPoll = longPoll
+        request.timeout = longPoll
         // An upload location at another origin is trusted no more than a redirect target.
         if url.origin != base.origin { request.redirectedFrom = base.origin }
         return request

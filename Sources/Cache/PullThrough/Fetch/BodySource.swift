@@ -61,7 +61,7 @@ package struct UpstreamSource: BodySource {
     /// The percent-encoded path, relative to the upstream's base URL.
     let resource: String
     /// The maximum body size in bytes.
-    let limit: Int64
+    package var limit: Int64
     let pool: UpstreamPool
     /// The origins that must not learn of this request.
     var keptFrom: Set<UpstreamOrigin>
@@ -72,6 +72,8 @@ package struct UpstreamSource: BodySource {
     let isLast: Bool
     /// The percent-encoded query.
     package var query: String?
+    /// Makes the request a long poll with this timeout.
+    package var longPoll: Duration?
 
     package init(
         upstream: Upstream, resource: String, limit: Int64, pool: UpstreamPool,
@@ -96,9 +98,10 @@ package struct UpstreamSource: BodySource {
             request.span = .init(start: offset, end: end)
             request.ifRange = validator
         }
-        request.timeout = responseTimeout
+        request.timeout = longPoll ?? responseTimeout
+        request.longPoll = longPoll
         request.restDeadline = isLast ? pool.restDeadline : nil
-        guard isLast, offset == 0 else { return try await pool.get(request, from: upstream) }
+        guard isLast, offset == 0, longPoll == nil else { return try await pool.get(request, from: upstream) }
         return try await pool.withRetries { [request] () throws(UpstreamFailure) in
             try await pool.get(request, from: upstream)
         }

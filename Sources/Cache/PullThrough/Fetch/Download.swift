@@ -22,6 +22,8 @@ package final class Download: Sendable {
         var readers: [UInt64: Int64?] = [:]
         /// The readers that are waiting clients, as opposed to prefetches.
         var clients: Set<UInt64> = []
+        /// Those of `clients` that are peers.
+        var peers: Set<UInt64> = []
         var nextReader: UInt64 = 0
         /// When a peer last requested bytes of the body. A peer has no subscription between two requests.
         var peerAsked: ContinuousClock.Instant?
@@ -41,6 +43,11 @@ package final class Download: Sendable {
         /// Called when the last reader leaves, to cancel an abandoned transfer from peers.
         var whenLonely: (@Sendable () -> Void)?
 
+        var layerDemand: DownloadDemand {
+            if clients.count > peers.count { return .client }
+            return peers.isEmpty && peerAsked == nil ? .background : .peer
+        }
+
         func isWanted(_ now: ContinuousClock.Instant) -> Bool {
             !readers.isEmpty || peerAsked.map { now - $0 < Download.peerTimeout } ?? false
         }
@@ -55,6 +62,7 @@ package final class Download: Sendable {
     let coordinator: FetchCoordinator
     /// Set for a blob of a repository.
     let layer: (any LayerTransfer)?
+    private let layerDemand = Watched(DownloadDemand.background)
     /// The request before `layer` replaced its sources.
     let originalRequest: FetchRequest
     /// Fulfilled when the response to a reader can begin.
@@ -92,7 +100,7 @@ package final class Download: Sendable {
         if let expected = request.expected {
             request.sources = coordinator.wrongAnswers.ordered(request.sources, for: expected)
         }
-        layer = coordinator.deltas?.transfer(for: request)
+        layer = coordinator.deltas?.transfer(for: request, demand: layerDemand)
         request.sources = layer?.sources ?? request.sources
         // The first source that a layer's transfer opens decides on a delta, and the second tier offers none.
         if let expected = request.expected, let source = coordinator.secondTier?.source(for: request) {
@@ -267,7 +275,7 @@ package final class Download: Sendable {
     /// Subscribes a reader. Returns nil if the start of the body is no longer available, or if the download
     /// has failed.
     /// - Parameter name: the name under which the reader requested the body.
-    func subscribe(for name: ReferenceName) -> Subscription? {
+    func subscribe(for name: ReferenceName, isPeer: Bool = false) -> Subscription? {
         let (subscription, demand): (Subscription?, OneShot<Bool>?) = state.withLock { state in
             guard !state.isClosed else { return (nil, nil) }
             state.nextReader += 1
@@ -275,6 +283,8 @@ package final class Download: Sendable {
             if let relay = state.relay, !relay.join(id, at: 0) { return (nil, nil) }
             state.readers[id] = .some(nil)
             if !Flow.isPrefetch { state.clients.insert(id) }
+            if !Flow.isPrefetch, isPeer { state.peers.insert(id) }
+            layerDemand.update { [state] in $0 = state.layerDemand }
             flow.priority = state.clients.isEmpty ? .ahead : .client
             if name != request.name, !state.otherNames.contains(name) { state.otherNames.append(name) }
             return (Subscription(id: id, download: self), state.demand.take())
@@ -300,6 +310,8 @@ package final class Download: Sendable {
         let (relay, whenLonely) = state.withLock { state in
             state.readers[id] = nil
             state.clients.remove(id)
+            state.peers.remove(id)
+            layerDemand.update { [state] in $0 = state.layerDemand }
             if state.clients.isEmpty, !state.readers.isEmpty { flow.priority = .ahead }
             return (state.relay, state.readers.isEmpty ? state.whenLonely : nil)
         }

@@ -5,7 +5,16 @@ import Upstream
 /// Fetches container layers and module zips as deltas (docs/reference/layer-deltas.md).
 package protocol LayerDeltas: Sendable {
     /// Returns nil if the request is for neither a blob of a repository nor a module zip.
-    func transfer(for request: FetchRequest) -> (any LayerTransfer)?
+    func transfer(for request: FetchRequest, demand: Watched<DownloadDemand>) -> (any LayerTransfer)?
+}
+
+/// Who waits for a download.
+package enum DownloadDemand: Sendable {
+    /// Only prefetches, which have no timeout.
+    case background
+    /// A peer has read from the download. It times out without bytes, and may have a client of its own.
+    case peer
+    case client
 }
 
 /// The part that deltas play in one download.

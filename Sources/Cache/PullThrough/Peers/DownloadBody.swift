@@ -15,7 +15,7 @@ final class DownloadBody: LocalBody {
     /// Returns nil if the download accepts no more readers, or if its bytes are only relayed through memory.
     init?(_ download: Download, head: BodyHead) {
         download.state.withLock { $0.plan.wantAll() }
-        guard let subscription = download.subscribe(for: download.request.name),
+        guard let subscription = download.subscribe(for: download.request.name, isPeer: true),
             let ingest = download.state.withLock({ state -> Ingest? in
                 state.peerAsked = .now
                 return state.relay == nil ? state.ingest : nil

@@ -77,6 +77,7 @@ package final class TunnelTransport: UpstreamTransport {
         let asked = TunneledRequest(
             target, isHead: request.method == .head, offset: offset, count: count, fields: fields)
         let start = ContinuousClock.now
+        let timeout = max(self.timeout, request.longPoll ?? .zero)
         do throws(PeerFailure) { return try await network.tunnel(asked, timeout: timeout).reply } catch {
             switch error {
             case .unknown:
