@@ -48,7 +48,7 @@ import Testing
     @Test func aMemberThatNeverReportedIsUnknown() throws {
         let site = try site(
             at: 0, expecting: [FleetTable.Member(try NodeKey.generate().id, name: "old", site: "shop-a")])
-        #expect(site.state == .unknown && site.rollouts["till"]?.state == .pending && site.savedBytes == nil)
+        #expect(site.state == .unknown && site.rollouts["till"]?.state == .pending && site.usage == nil)
     }
 
     @Test func theLargestReportFitsIntoAURL() throws {

@@ -96,7 +96,7 @@ class Pages(RolloutScenario):
             page = self.expect(self.hq.ask("GET", f"/?{query}", token("operator")), 200).body.decode()
             self.assertEqual(re.findall(r'site=shop-(\d+)"', page), expected, query)
             self.assertNotIn("<script", page)
-        self.assertIn("96 % saved at 665 complete sites", self.hq.ask("GET", "/?rollout=till").body.decode())
+        self.assertIn("96 % less at 665 complete sites", self.hq.ask("GET", "/?rollout=till").body.decode())
         self.assertIn("&amp;state=offline&amp;sort=sites.0", self.hq.ask("GET", "/?fleet&state=offline").body.decode())
         self.assertEqual(self.view("site", "/?site=shop-012", 390)["tables"], 2)
         self.assertEqual(self.view("image", f"/?image={APP}", 390)["tables"], 1)

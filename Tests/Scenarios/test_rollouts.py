@@ -48,7 +48,7 @@ class Delivery(FullStores, RolloutScenario):
         wait_until(lambda: site_of(self.hq, "shop-a")["nodes"][0]["health"]["delta_saved_bytes"] > 1e6, "savings")
         traffic = progress(self.hq, "shop-a")
         self.assertEqual(traffic["plain_bytes"], sum(len(blob) for digest, blob in new.blobs.items() if digest not in old.blobs))
-        self.assertTrue(layers(shop)["delta_bytes"] <= traffic["wan_bytes"] < traffic["plain_bytes"] / 100, traffic)
+        self.assertTrue(layers(shop)["delta_bytes"] <= traffic["wan_bytes"] < traffic["plain_bytes"] / 20, traffic)
 
         self.cut(shop)
         self.restart(shop)

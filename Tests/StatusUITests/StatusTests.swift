@@ -125,6 +125,9 @@ struct StatusTests {
         metrics.received.add(.upstream, 40)
         metrics.received.add(.otherZone, 60)
         metrics.received.add(.neighbour, 500)
+        metrics.linkReceived.add(.upstream, 55)
+        metrics.linkReceived.add(.otherZone, 70)
+        metrics.linkSent.add(.upstream, 25)
         let (response, text) = try await answer("/api/v1/status", metrics: metrics, as: "root")
         #expect(response.headers["Content-Type"] == "application/json")
         let decoder = JSONDecoder()
@@ -132,8 +135,9 @@ struct StatusTests {
         let report = try decoder.decode(NodeStatusReport.self, from: Data(text.utf8))
         #expect(report.node == Self.healthy)
         #expect(report.traffic.hitRate == 0.75)
-        // What clients got, less what the line carried; neighbours are not reached over it.
-        #expect(report.traffic.bytesSaved == 250)
+        // The bytes served to clients, less all WAN traffic. Neighbors are not reached over the WAN.
+        #expect(report.traffic.bytesSaved == 200)
+        #expect(report.traffic.linkBytes == 150)
         #expect(report.traffic.lineBytes == 100)
         #expect(report.traffic.neighbourBytes == 500)
         #expect(text.contains("\"uptime_seconds\" : 4000"))

@@ -1315,8 +1315,10 @@ components:
         store_bytes: {type: integer, description: The size of the store.}
         store_limit: {type: integer, description: How large the store can grow.}
         served_bytes: {type: integer, description: The bytes served to clients.}
-        wan_bytes: {type: integer, description: The bytes received over the WAN.}
-        delta_saved_bytes: {type: integer, description: The bytes that deltas saved.}
+        wan_bytes: {type: integer, description: The content bytes received over the WAN.}
+        link_bytes: {type: integer, description: "All WAN traffic, in both directions. Absent for release 0.4.0 and earlier."}
+        uptime_seconds: {type: integer, description: The period that the byte counts cover. Absent for release 0.4.0 and earlier.}
+        delta_saved_bytes: {type: integer, description: The size of the layers that arrived as deltas minus the size of the deltas.}
         alarms: {type: integer, description: The number of alarms.}
         problem: {type: string, description: The most important problem or alarm.}
 
@@ -1336,7 +1338,7 @@ components:
         total_bytes: {type: integer, description: The size of the revision. Absent until the manifests have been read.}
         seconds_left: {type: integer, description: The estimated remaining time.}
         detail: {type: string, description: The reason for a failure or for waiting.}
-        wan_bytes: {type: integer, description: The bytes that crossed the WAN for this revision.}
+        wan_bytes: {type: integer, description: "The WAN traffic for this revision, in both directions."}
         plain_bytes: {type: integer, description: The bytes that one plain pull of this revision would have transferred.}
         whole_layers:
           type: array
@@ -1375,6 +1377,9 @@ components:
         wan_bytes:
           type: integer
           description: The bytes that crossed the WAN, summed over the sites that also report `plain_bytes`.
+        wan_is_partial:
+          type: boolean
+          description: Present if `wan_bytes` includes a site that counts only content, as release 0.4.0 does.
         plain_bytes: {type: integer, description: The bytes that plain pulls at these sites would have transferred.}
         canary_seconds_left: {type: integer, description: "The rest of the canary time, while all canaries are complete."}
 
@@ -1957,7 +1962,8 @@ components:
           description: The fraction of content responses that needed no upstream. Absent before the first response.
         bytes_saved:
           type: integer
-          description: The bytes served to clients minus the bytes received over the WAN, but at least 0.
+          description: The bytes served to clients minus `link_bytes`, but at least 0.
+        link_bytes: {type: integer, description: "All WAN traffic, in both directions."}
         received:
           type: array
           items: {$ref: "#/components/schemas/ReceivedTraffic"}

@@ -32,7 +32,7 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
         _ = SyncReply(to: report.report, sequence: 0, rollouts: [rollout]).encoded
     }
     for site in table.status(of: [rollout], expecting: [], now: 1).sites {
-        _ = (site.savedBytes, site.problems, site.rollouts.mapValues(\.label))
+        _ = (site.usage?.savedBytes, site.problems, site.rollouts.mapValues(\.label))
     }
     return 0
 }

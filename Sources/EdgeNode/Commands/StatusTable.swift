@@ -153,9 +153,8 @@ enum StatusTable {
     }
 
     private static func saved(_ traffic: Traffic) -> String {
-        let served = traffic.bySource.reduce(0) { $0 + $1.bytes }
-        return
-            "\(ByteSize.rounded(Int64(traffic.bytesSaved))) of \(ByteSize.rounded(Int64(served))) served to clients"
+        let served = ByteSize.rounded(Int64(traffic.servedBytes))
+        return "\(ByteSize.rounded(Int64(traffic.bytesSaved))) of \(served) served to clients"
     }
 
     private static func uptime(_ seconds: Int) -> String {

@@ -86,7 +86,8 @@ enum TopTable {
         ]
         if let words = traffic.lineWords(ByteSize.rounded) {
             let limit = traffic.lineLimit.map { " (limit \(ByteRate.text(Int64($0))))" } ?? ""
-            let pace = rate(traffic.lineBytes ?? 0, before?.traffic.lineBytes)
+            func count(_ traffic: Traffic) -> Int { traffic.linkBytes ?? traffic.lineBytes ?? 0 }
+            let pace = rate(count(traffic), before.map { count($0.traffic) })
             lines.insert("WAN traffic \(words), now \(pace)\(limit)", at: 2)
         }
         var rows = [["FROM", "RESPONSES", "RESPONSES/S", "BYTES", "BYTES/S"]]

@@ -26,7 +26,8 @@ enum FleetText {
                 site.name, state(of: site), age(site.lastSeenSeconds),
                 site.versions.joined(separator: ","),
                 size(site.total(\.storeBytes)) + (site.total(\.storeLimit).map { " of \(size($0))" } ?? ""),
-                size(site.total(\.wanBytes)), size(site.savedBytes),
+                site.usage?.text(size: ByteSize.rounded, time: WarmProgress.time) ?? "unknown",
+                size(site.usage?.savedBytes),
                 site.lastSeenSeconds == nil ? "unknown" : "\(site.alarms)",
             ] + fleet.rollouts.map { site.rollouts[$0.name]?.label ?? "-" }
         }
@@ -77,8 +78,8 @@ enum FleetText {
         }
         var head = [headline(status)]
         if let wan = status.rollout.wanBytes, let plain = status.rollout.plainBytes, plain > 0 {
-            head.append(
-                "\(ByteSize.rounded(wan)) crossed the WAN; plain pulls would take \(ByteSize.rounded(plain))")
+            let crossed = (status.rollout.wanIsPartial == true ? "at least " : "") + ByteSize.rounded(wan)
+            head.append("\(crossed) crossed the WAN; plain pulls would take \(ByteSize.rounded(plain))")
         }
         return head
             + (rows.isEmpty ? [] : TextTable.lines([["SITE", "ACTIVE", "LAST SEEN", "STATE"]] + rows))

@@ -155,8 +155,10 @@ struct FleetComponents: Sendable {
         health.alarms = node.alarms.count
         health.storeLimit = storeLimit
         health.storeBytes = node.notReadyBecause == nil ? node.store.bytes : nil
-        health.servedBytes = Int64(report.traffic.bySource.reduce(0) { $0 + $1.bytes })
+        health.servedBytes = Int64(report.traffic.servedBytes)
         health.wanBytes = report.traffic.lineBytes.map(Int64.init)
+        health.linkBytes = report.traffic.linkBytes.map(Int64.init)
+        health.uptimeSeconds = node.uptimeSeconds
         health.deltaSavedBytes = report.traffic.layers.map { Int64($0.layerBytes - $0.deltaBytes) }
         health.problem = node.notReadyBecause ?? node.problems.first ?? node.alarms.last
         return health

@@ -20,7 +20,7 @@ struct FleetParts: FleetNode {
     var cluster: (any FleetCluster)? { persistent.cluster }
     var inventory: any InventorySource { persistent.sites }
     var deltas: DeltaService { persistent.deltas }
-    var received: ReceivedBytes { persistent.metrics.received }
+    var link: LinkBytes { persistent.bandwidth.link }
 
     func profileOffered(_ hash: [UInt8]) { persistent.profiles.offer(hash) }
 

@@ -226,7 +226,9 @@ final class NodeComponents: Sendable {
             deltas: { [deltas = persistent.deltas] in await deltas.answer($0, from: $1, content: $2) },
             logger: logger
         )
-        try await cluster.serve(content, inventory: cluster.inventory(of: persistent.store, logger: logger))
+        try await cluster.serve(
+            content, inventory: cluster.inventory(of: persistent.store, logger: logger),
+            link: persistent.bandwidth.link)
     }
 
     private var presentFront: Router {

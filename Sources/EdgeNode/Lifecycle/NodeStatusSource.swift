@@ -59,7 +59,7 @@ final class NodeStatusSource: StatusSource {
         (self.name, self.health, self.fleet) = (name, health, fleet)
         (self.cluster, self.hostedSpace) = (cluster, hostedSpace)
         if let cluster {
-            metrics.peers.set(zone: cluster.report.zone) { cluster.peers }
+            metrics.peers.set { cluster.peers }
             metrics.gossip.set { cluster.gossipCounts }
         }
         store = coordinator.store

@@ -10,7 +10,12 @@ package struct NodeReport: Sendable, Equatable {
         /// How large the store can grow.
         package var storeLimit: Int64?
         package var servedBytes: Int64?
+        /// The content received over the WAN.
         package var wanBytes: Int64?
+        /// All WAN traffic, in both directions. Nil from release 0.4.0 and earlier, as is `uptimeSeconds`.
+        package var linkBytes: Int64?
+        /// The period that the byte counts cover.
+        package var uptimeSeconds: Int?
         package var deltaSavedBytes: Int64?
         package var alarms = 0
         /// The most important problem or alarm.
@@ -79,8 +84,10 @@ extension SignedReport {
         let parts: UInt8 = (report.namesInUse == nil ? 0 : 2) | (report.origin == nil ? 0 : 4)
         let hasWholeLayers =
             detailLimit > 0 && report.rollouts.values.contains { $0.progress.wholeLayers != nil }
-        writer.write(parts | (hasWholeLayers ? 8 : 0) | (report.isRelay ? 1 : 0))
         let health = report.health
+        let hasLink = health.linkBytes != nil
+        let additions: UInt8 = (hasWholeLayers ? 8 : 0) | (hasLink ? 16 : 0)
+        writer.write(parts | additions | (report.isRelay ? 1 : 0))
         for text in [report.name, report.site.name, health.version] { writer.writeTruncated(text, limit: 63) }
         writer.writeNumber(report.site.labels.count)
         for label in report.site.labels { writer.writeText(label) }
@@ -106,6 +113,10 @@ extension SignedReport {
         }
         for (_, entry) in entries where hasWholeLayers {
             WholeLayers.write(entry.progress.wholeLayers ?? [], to: &writer)
+        }
+        if hasLink {
+            writer.writeOptional(health.linkBytes)
+            writer.writeOptional(health.uptimeSeconds.map { Int64($0) })
         }
         return writer.bytes
     }
@@ -158,6 +169,10 @@ extension SignedReport {
         }
         for name in report.rollouts.keys.sorted() where flags & 8 != 0 {
             report.rollouts[name]?.progress.wholeLayers = try WholeLayers.read(from: &reader)
+        }
+        if flags & 16 != 0 {
+            report.health.linkBytes = try reader.readOptional()
+            report.health.uptimeSeconds = try reader.readOptional().map { Int($0) }
         }
         self.init(report: report, node: node, bytes: bytes)
     }

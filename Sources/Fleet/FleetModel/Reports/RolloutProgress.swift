@@ -28,7 +28,7 @@ package struct RolloutProgress: Codable, Sendable, Equatable {
     package var secondsLeft: Int?
     /// The reason for a failure or for waiting.
     package var detail: String?
-    /// The bytes that crossed the WAN for this revision.
+    /// The WAN traffic for this revision, in both directions. Release 0.4.0 counts only the content.
     package var wanBytes: Int64?
     /// The bytes that one plain pull of this revision would have transferred.
     package var plainBytes: Int64?

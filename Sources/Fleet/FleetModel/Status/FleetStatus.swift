@@ -46,10 +46,8 @@ package struct FleetStatus: Codable, Sendable, Equatable {
             return known.isEmpty ? nil : known.reduce(0, +)
         }
 
-        /// The bytes that did not have to cross the WAN. Before clients have pulled, only deltas have saved any.
-        package var savedBytes: Int64? {
-            total(\.wanBytes).map { max((total(\.servedBytes) ?? 0) - $0, total(\.deltaSavedBytes) ?? 0) }
-        }
+        /// Nil if no node has reported its traffic.
+        package var usage: WANUsage? { WANUsage(nodes.compactMap(\.health)) }
 
         /// The reasons for the state `problem`.
         package var problems: [String] {
@@ -81,6 +79,8 @@ package struct FleetStatus: Codable, Sendable, Equatable {
         /// The sums over the sites that report both figures.
         package var wanBytes: Int64?
         package var plainBytes: Int64?
+        /// True if `wanBytes` includes a site that counts only content, as release 0.4.0 does; otherwise nil.
+        package var wanIsPartial: Bool?
         /// The rest of the canary time, while all canaries are complete.
         package var canarySecondsLeft: Int?
 

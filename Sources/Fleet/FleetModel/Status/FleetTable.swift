@@ -126,8 +126,10 @@ package struct FleetTable: Sendable {
                 images: rollout.content.images.map(\.text),
                 modules: rollout.content.files.count { $0.name.hasSuffix(".zip") }, sites: all.count,
                 states: Dictionary(all.map { ($0.state.rawValue, 1) }, uniquingKeysWith: +))
-            for progress in all {
-                guard let wan = progress.wanBytes, let plain = progress.plainBytes else { continue }
+            for site in status.sites {
+                let progress = site.rollouts[rollout.name]
+                guard let wan = progress?.wanBytes, let plain = progress?.plainBytes else { continue }
+                if site.usage?.isPartial == true { summary.wanIsPartial = true }
                 summary.wanBytes = (summary.wanBytes ?? 0) + wan
                 summary.plainBytes = (summary.plainBytes ?? 0) + plain
             }

@@ -43,7 +43,7 @@ package protocol FleetNode: Sendable {
     var deltas: DeltaService { get }
     var keeper: ImageKeeper { get }
     var pins: ManagedPins { get }
-    var received: ReceivedBytes { get }
+    var link: LinkBytes { get }
 
     /// Receives the hash of this node's current profile from each reply that has one.
     func profileOffered(_ hash: [UInt8])

@@ -3,8 +3,7 @@ import FleetModel
 import Logging
 import Support
 
-/// Counts the bytes and the whole layers that this node has fetched for the newest revision of each rollout, across
-/// restarts.
+/// Counts this node's WAN traffic and whole layers for the newest revision of each rollout, across restarts.
 final class TransferLedger: Sendable {
     struct Entry: Codable, Sendable {
         /// The revision's `Rollout.id`.
@@ -22,6 +21,9 @@ final class TransferLedger: Sendable {
             wholeLayers.map { WholeLayers.grouping($0.values, after: earlierReasons ?? []) }
         }
     }
+
+    /// The protocol overhead that a download may have, besides a quarter of its size.
+    private static let overheadLimit: Int64 = 256 << 10
 
     private let entries: Watched<[String: Entry]>
     private let file: StateFile
@@ -73,14 +75,15 @@ final class TransferLedger: Sendable {
             do { return .success(try await download()) } catch { return .failure(error) }
         }
         guard let before = entry(for: revision) else { return await result() }
-        @Sendable func counter() -> Int64 { Int64(node.received.overWAN) }
+        let maximum = before.wanBytes + limit + limit / 4 + Self.overheadLimit
+        @Sendable func counter() -> Int64 { Int64(node.link.total) }
         meter.update { $0 = ($0.downloads == 0 ? counter() : $0.reading, $0.downloads + 1) }
         let sampler = Task {
             await PeriodicTask.run(every: .seconds(5), starting: .afterInterval, clock: node.clock.monotonic)
             {
-                await sample(revision.name, upTo: before.wanBytes + limit, counter)
+                await sample(revision.name, upTo: maximum, counter)
             }
-            await sample(revision.name, upTo: before.wanBytes + limit, counter)
+            await sample(revision.name, upTo: maximum, counter)
             meter.update { $0.downloads -= 1 }
         }
         let outcome = await result()

@@ -1,4 +1,6 @@
+package import Bandwidth
 package import Gossip
+internal import Support
 internal import Synchronization
 
 /// Traffic counters for each peer, for metrics and status.
@@ -23,8 +25,10 @@ package final class ExchangeCounters: Sendable {
     }
 
     private let state = Mutex(State())
+    private let link: LinkBytes?
 
-    package init() {}
+    /// - Parameter link: receives the bytes of the connections to other zones.
+    package init(link: LinkBytes? = nil) { self.link = link }
 
     package var peers: [NodeID: Peer] { state.withLock { $0.peers } }
     /// The numbers of rejected handshakes, and of first messages dropped without a response.
@@ -39,6 +43,8 @@ package final class ExchangeCounters: Sendable {
         }
     }
 
+    func receivedFromOtherZone(_ count: Int) { link?.received.add(.otherZone, count) }
+    func sentToOtherZone(_ count: Int) { link?.sent.add(.otherZone, count) }
     func handshakeRefused() { state.withLock { $0.handshakesRefused += 1 } }
     func firstMessageDropped() { state.withLock { $0.firstMessagesDropped += 1 } }
 }

@@ -91,6 +91,7 @@ final class SessionHandler: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var bytes = unwrapInboundIn(data)
         guard codec == nil else {
+            if crossesZones { counters.receivedFromOtherZone(bytes.readableBytes) }
             inbox.writeBuffer(&bytes)
             readFrames(context)
             // The beginning of a large frame also counts as progress on a reply.
@@ -207,6 +208,8 @@ final class SessionHandler: ChannelInboundHandler {
 
     // MARK: frames
 
+    private var crossesZones: Bool { peer.map { $0.zone != identity.credentials.zone } ?? false }
+
     private func readFrames(_ context: ChannelHandlerContext) {
         guard var codec else { return }
         defer {
@@ -304,6 +307,7 @@ final class SessionHandler: ChannelInboundHandler {
         }
         self.codec = codec
         touch()
+        if crossesZones { counters.sentToOtherZone(buffer.readableBytes) }
         context.writeAndFlush(NIOAny(buffer), promise: written)
     }
 

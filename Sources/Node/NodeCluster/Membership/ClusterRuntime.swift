@@ -153,7 +153,7 @@ package final class ClusterRuntime: Sendable {
         var limits = SessionLimits()
         limits.uploadRate = settings.uploadRate
         limits.streamsAtOnce = settings.uploadStreams
-        let counters = ExchangeCounters()
+        let counters = ExchangeCounters(link: bandwidth.link)
         var identity = SessionIdentity(
             credentials: credentials, certifiedRecord: { gossip.certifiedRecord },
             admit: { await gossip.admit($0) })
@@ -239,7 +239,8 @@ package final class ClusterRuntime: Sendable {
     }
 
     /// Starts gossip and serves `content` to peers.
-    package func serve(_ content: any LocalContent, inventory: PeerInventory) async throws {
+    /// - Parameter link: receives the bytes of gossip with other zones.
+    package func serve(_ content: any LocalContent, inventory: PeerInventory, link: LinkBytes) async throws {
         let answers = ContentServer(
             content: content, pieceLists: pieceLists, credentials: credentials, limits: limits,
             revocations: revocations, logger: logger)
@@ -271,8 +272,10 @@ package final class ClusterRuntime: Sendable {
         usePodsAsSeeds()
         let (addresses, logger) = (addresses, logger)
         await running.begin(server, inventory) {
+            async let counting: Void = CrossZoneGossip.count(gossip, into: link)
             var addresses = addresses
             await addresses.follow(gossip, logger: logger)
+            await counting
         }
         gossip.begin(with: connections)
         neighbors?.setListed(addresses.knownByNode)

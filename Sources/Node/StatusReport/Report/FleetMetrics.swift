@@ -55,19 +55,28 @@ public final class FleetMetricsFamily: Metric {
         }
         bySite(
             "edgenode_site_wan_bytes",
-            "Bytes that the site has received over the WAN since its nodes started."
+            "Content bytes that the site has received over the WAN since its nodes started."
         ) {
             $0.total(\.wanBytes)
         }
         bySite(
-            "edgenode_site_saved_bytes", "WAN bytes that the site has saved since its nodes started.",
-            \.savedBytes)
+            "edgenode_site_link_bytes",
+            "All WAN traffic of the site since its nodes started, in both directions; absent if one runs release 0.4.0."
+        ) {
+            $0.usage.flatMap { $0.isPartial ? nil : $0.linkBytes }
+        }
+        bySite(
+            "edgenode_site_saved_bytes",
+            "Bytes served to the site's clients minus edgenode_site_link_bytes, but at least 0."
+        ) {
+            $0.usage?.savedBytes
+        }
         gauge(
             "edgenode_rollout_revision", "The number of the rollout's current revision.",
             fleet.rollouts.map { ([("rollout", $0.name)], Int64($0.revision)) })
         gauge(
             "edgenode_rollout_wan_bytes",
-            "Bytes that sites have received over the WAN for the current revision.",
+            "WAN traffic of the sites for the current revision, in both directions.",
             fleet.rollouts.map { ([("rollout", $0.name)], $0.wanBytes) })
         gauge(
             "edgenode_rollout_plain_bytes",

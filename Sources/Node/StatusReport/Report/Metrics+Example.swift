@@ -46,7 +46,7 @@ extension Metrics {
             },
             "nodes": [{
               "key": "", "name": "", "state": "ok", "clockSkewSeconds": 0, "cloned": false,
-              "health": {"version": "", "alarms": 0, "storeBytes": 0, "storeLimit": 0, "wanBytes": 0}
+              "health": {"version": "", "alarms": 0, "storeBytes": 0, "storeLimit": 0, "wanBytes": 0, "linkBytes": 0}
             }]
           }],
           "rollouts": [{

@@ -8,7 +8,6 @@ public final class PeerMetricsFamily: Metric {
 
     /// A wrapper type, because a bare closure in a mutex gains another thunk on every access.
     private struct Source: Sendable {
-        let zone: String?
         let counts: @Sendable () -> [NodeStatus.Peer]
     }
 
@@ -17,15 +16,8 @@ public final class PeerMetricsFamily: Metric {
     public init() {}
 
     /// Sets the source of the counters, which is called whenever metrics are rendered.
-    /// - Parameter zone: this node's zone.
-    public func set(zone: String? = nil, _ source: @escaping @Sendable () -> [NodeStatus.Peer]) {
-        told.withLock { $0 = Source(zone: zone, counts: source) }
-    }
-
-    /// The content bytes sent to the members in other zones.
-    package var bytesSentToOtherZones: UInt64 {
-        guard let source = told.withLock({ $0 }) else { return 0 }
-        return source.counts().reduce(0) { $0 &+ ($1.zone == source.zone ? 0 : $1.sentBytes) }
+    public func set(_ source: @escaping @Sendable () -> [NodeStatus.Peer]) {
+        told.withLock { $0 = Source(counts: source) }
     }
 
     public func render(into text: inout String) {

@@ -1,4 +1,5 @@
 import Bandwidth
+import FleetModel
 import HTTPFront
 import PullThrough
 
@@ -10,8 +11,10 @@ public struct Traffic: Sendable, Codable, Equatable {
     public var unverified: Int
     /// The fraction of content responses that needed no upstream, or nil before the first response.
     public var hitRate: Double?
-    /// The bytes served to clients minus the bytes received over the WAN, but at least 0.
+    /// See `WANUsage.savedBytes`.
     public var bytesSaved: Int
+    /// All WAN traffic, in both directions. Release 0.4.0 and earlier do not report it.
+    public var linkBytes: Int?
     /// The content bytes received, by source. Older nodes do not report them.
     public var received: [Received]?
     /// The content bytes received over the WAN: from upstreams, a parent and peers in other zones.
@@ -52,9 +55,11 @@ public struct Traffic: Sendable, Codable, Equatable {
         unverified = metrics.content.unverified.value
         let all = metrics.front.hits.total
         hitRate = all == 0 ? nil : Double(all - metrics.front.hits.value(.upstream)) / Double(all)
-        let line = metrics.received.overWAN
-        bytesSaved = max(0, metrics.front.bytes.total - line)
-        lineBytes = line
+        let usage = WANUsage(
+            linkBytes: Int64(metrics.bandwidth.link.total), servedBytes: Int64(metrics.front.bytes.total))
+        bytesSaved = Int(usage.savedBytes ?? 0)
+        linkBytes = Int(usage.linkBytes)
+        lineBytes = metrics.received.overWAN
         received = TrafficSource.allCases.map { Received(from: $0.label, bytes: metrics.received.value($0)) }
         let deltas = metrics.deltas
         let whole = WholeLayerReason.allCases.map { ($0.label, deltas.whole.value($0)) }.filter { $0.1 > 0 }
@@ -67,14 +72,18 @@ public struct Traffic: Sendable, Codable, Equatable {
 }
 
 extension Traffic {
-    /// Returns a human-readable summary of the WAN traffic and its sources.
+    /// The content bytes served to clients.
+    public var servedBytes: Int { bySource.reduce(0) { $0 + $1.bytes } }
+
+    /// Returns a human-readable summary of the WAN traffic, and of the content in it.
     /// - Parameter size: formats a number of bytes.
     public func lineWords(_ size: (Int64) -> String) -> String? {
         guard let lineBytes, let received else { return nil }
         let parts = received.filter { $0.from != TrafficSource.neighbour.label && $0.bytes > 0 }.map {
             "\(size(Int64($0.bytes))) from \($0.from == TrafficSource.otherZone.label ? "other zones" : $0.from)"
         }
-        return size(Int64(lineBytes)) + (parts.isEmpty ? "" : " (\(parts.joined(separator: ", ")))")
+        let total = linkBytes.map { size(Int64($0)) } ?? "at least \(size(Int64(lineBytes)))"
+        return total + (parts.isEmpty ? "" : " (content: \(parts.joined(separator: ", ")))")
     }
 
     /// The bytes received from peers in the same zone, or nil if the node does not report them.

@@ -1,10 +1,11 @@
+import FleetModel
 import StatusReport
 
 /// A node's traffic during an interval, and the size of its store at the end of the interval.
 package struct TrafficSample: Sendable, Equatable {
-    /// The content bytes served to clients and to the cluster members in other zones.
+    /// The content bytes served to clients.
     package var served: UInt64 = 0
-    /// The content bytes received over the WAN.
+    /// The WAN traffic in both directions. The samples of release 0.4.0 have only the content received.
     package var line: UInt64 = 0
     package var answers: UInt64 = 0
     /// The number of responses that needed no upstream.
@@ -15,8 +16,9 @@ package struct TrafficSample: Sendable, Equatable {
 
     package init() {}
 
-    /// The bytes served without using the WAN.
-    package var saved: UInt64 { served > line ? served - line : 0 }
+    package var saved: Int64 {
+        WANUsage(linkBytes: Int64(clamping: line), servedBytes: Int64(clamping: served)).savedBytes ?? 0
+    }
 
     /// Adds the increase since `before`. A decrease is ignored, because concurrent samples may arrive out of
     /// order.
@@ -39,8 +41,8 @@ package struct TrafficSample: Sendable, Equatable {
 extension TrafficSample {
     /// The counts since the start of the process.
     package init(_ status: NodeStatus.Store, _ metrics: Metrics) {
-        served = UInt64(clamping: metrics.front.bytes.total) &+ metrics.peers.bytesSentToOtherZones
-        line = UInt64(clamping: metrics.received.overWAN)
+        served = UInt64(clamping: metrics.front.bytes.total)
+        line = UInt64(clamping: metrics.bandwidth.link.total)
         answers = UInt64(clamping: metrics.front.hits.total)
         hits = UInt64(clamping: metrics.front.hits.total - metrics.front.hits.value(.upstream))
         stored = UInt64(clamping: status.bytes)

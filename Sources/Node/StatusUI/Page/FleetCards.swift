@@ -26,18 +26,18 @@ enum FleetCards {
 
     /// - Parameter sentToPeers: the bytes that this node has sent to cluster members.
     static func savings(_ sites: [FleetStatus.Site], sentToPeers: Int64?) -> String {
-        let known = sites.filter { $0.savedBytes != nil }
-        func sum(_ figure: (FleetStatus.Site) -> Int64?) -> String {
-            Markup.bytes(known.reduce(0) { $0 + (figure($1) ?? 0) })
+        let known = sites.filter { $0.usage?.savedBytes != nil }
+        var figures = sites.contains { $0.usage != nil } ? partial : unreported
+        if let usage = WANUsage(known.flatMap(\.nodes).compactMap(\.health)), let saved = usage.savedBytes {
+            figures = """
+                <p class="big">\(Markup.bytes(saved)) <small>saved</small></p>
+                <p>\(Markup.bytes(usage.servedBytes)) served at sites<br>\(Markup.bytes(usage.linkBytes)) over their links</p>
+                <p class="soft">\(known.count) of \(pluralize(sites.count, "site")), since their nodes started</p>
+                """
         }
-        let figures = """
-            <p class="big">\(sum(\.savedBytes)) <small>saved</small></p>
-            <p>\(sum { $0.total(\.servedBytes) }) served at sites<br>\(sum { $0.total(\.wanBytes) }) over their links</p>
-            <p class="soft">\(known.count) of \(pluralize(sites.count, "site")), since startup</p>
-            """
         let members =
             sentToPeers.map { "<p>This node sent \(Markup.bytes($0)) to cluster members.</p>" } ?? ""
-        return "<article><h2>WAN traffic</h2>\(known.isEmpty ? unreported : figures)\(members)</article>"
+        return "<article><h2>WAN traffic</h2>\(figures)\(members)</article>"
     }
 
     /// The bytes that a rollout's newest revision has cost, beside those of a plain pull.
@@ -49,25 +49,27 @@ enum FleetCards {
                 return
                     "<div class=\"bar\"><i class=\"\(tone.rawValue)\" style=\"width:\(percent)%\"></i></div>"
             }
+            let bound = rollout.wanIsPartial == true ? "<small>at least</small> " : ""
             figures = """
-                <p class="big">\(Markup.bytes(sent)) <small>sent</small></p>\(bar(sent, .busy))\(bar(plain, .soft))
-                <p>\(Markup.bytes(plain)) for a plain pull</p>\(saving(at: sites))
+                <p class="big">\(bound)\(Markup.bytes(sent)) <small>sent</small></p>\(bar(sent, .busy))\(bar(plain, .soft))
+                <p>\(Markup.bytes(plain)) for a plain pull</p>\(comparison(at: sites))
                 """
         }
         return "<article><h2>WAN traffic</h2>\(figures)</article>"
     }
 
-    /// Counts only complete sites, because the bytes that a site has yet to fetch are no saving.
-    private static func saving(at sites: [RolloutProgress]) -> String {
+    /// Counts only complete sites, because the others have yet to fetch some of their bytes.
+    private static func comparison(at sites: [RolloutProgress]) -> String {
         let complete = sites.filter { $0.state == .complete && $0.wanBytes != nil && $0.plainBytes != nil }
         let sent = complete.compactMap(\.wanBytes).reduce(0, +)
         let plain = complete.compactMap(\.plainBytes).reduce(0, +)
         guard sent < plain else { return "" }
         let percent = Int(Double(plain - sent) / Double(plain) * 100)
-        return "<p class=\"soft\">\(percent) % saved at \(pluralize(complete.count, "complete site"))</p>"
+        return "<p class=\"soft\">\(percent) % less at \(pluralize(complete.count, "complete site"))</p>"
     }
 
     private static let unreported = "<p>No site has reported its traffic.</p>"
+    private static let partial = "<p>The sites report only part of their traffic until they are upgraded.</p>"
 
     private static func card(_ title: String, link: String, _ count: Int, _ unit: String, _ parts: [Part])
         -> String

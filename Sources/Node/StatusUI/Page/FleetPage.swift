@@ -84,7 +84,7 @@ struct FleetPage {
         let figures = [
             Table.Cell(age: site.lastSeenSeconds), Table.Cell(site.versions.joined(separator: ", ")),
             Table.Cell(bytes: site.total(\.storeBytes), of: site.total(\.storeLimit)),
-            Table.Cell(bytes: site.total(\.wanBytes)), Table.Cell(bytes: site.savedBytes),
+            Table.Cell(usage: site.usage), Table.Cell(bytes: site.usage?.savedBytes),
             Table.Cell(
                 site.lastSeenSeconds == nil ? "unknown" : "\(site.alarms)", number: Int64(site.alarms)),
             Table.Cell(labels.joined(separator: " ")),

@@ -31,7 +31,8 @@ struct SitePage {
                     Table.Cell(age: node.lastSeenSeconds), Table.Cell(node.health?.version ?? ""),
                     Self.clock(of: node),
                     Table.Cell(bytes: node.health?.storeBytes, of: node.health?.storeLimit),
-                    Table.Cell(bytes: node.health?.servedBytes), Table.Cell(bytes: node.health?.wanBytes),
+                    Table.Cell(bytes: node.health?.servedBytes),
+                    Table.Cell(usage: node.health.flatMap { WANUsage([$0]) }),
                     Table.Cell(node.key),
                 ]
             })

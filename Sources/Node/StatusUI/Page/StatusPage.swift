@@ -117,16 +117,16 @@ struct StatusPage {
     private static func card(_ title: String, _ samples: [TrafficSample], _ chart: TrafficChart) -> String {
         let all = samples.reduce(into: TrafficSample()) { $0.add($1) }
         func size(_ bytes: UInt64) -> String { Markup.bytes(Int64(clamping: bytes)) }
-        guard all.answers > 0 || all.served > 0 else {
+        guard all.answers > 0 || all.served > 0 || all.line > 0 else {
             return "<article><h2>\(title)</h2><p>Nothing served yet.</p></article>"
         }
         let hits =
             all.answers == 0
-            ? "Only to cluster members"
+            ? "No responses to clients"
             : "\(all.answers) responses, \(all.hits * 100 / all.answers) % cache hits"
         return """
             <article><h2>\(title)</h2>
-            <p class="big">\(size(all.saved)) <small>of WAN traffic saved</small></p>
+            <p class="big">\(Markup.bytes(all.saved)) <small>of WAN traffic saved</small></p>
             \(chart.html)
             <p><span class="key served"></span>\(size(all.served)) served<br><span class="key line"></span>\
             \(size(all.line)) over the WAN</p>

@@ -62,6 +62,11 @@ extension Table.Cell {
             seconds.map { "\(Markup.duration($0)) ago" } ?? "never", number: seconds.map(Int64.init) ?? .max)
     }
 
+    init(usage: WANUsage?) {
+        let text = usage?.text(size: Markup.bytes, time: Markup.duration)
+        self.init(text ?? "unknown", number: usage?.linkBytes ?? -1)
+    }
+
     init(bytes used: Int64?, of limit: Int64?) {
         if let used, let limit {
             self.init("\(Markup.bytes(used)) of \(Markup.bytes(limit))", number: used)

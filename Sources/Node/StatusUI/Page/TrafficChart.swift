@@ -1,5 +1,4 @@
-/// An SVG bar chart with two bars for each time span: the bytes served to clients and the bytes received over
-/// the WAN.
+/// An SVG bar chart with two bars for each time span: the bytes served to clients and the WAN traffic.
 struct TrafficChart {
     /// The samples, oldest first.
     let samples: [TrafficSample]
