@@ -54,6 +54,7 @@ public final class UpstreamPool: Sendable {
     /// This node's identity in requests to parents.
     package let localHop: RequestChain.Hop?
     package let retryPolicy: UpstreamRetryPolicy
+    package let preloaded = PreloadedResponses()
     private let configuration: CircuitBreaker.Configuration
     private let metrics: UpstreamMetricsFamily
     private let bandwidth: BandwidthLimiter
@@ -143,6 +144,7 @@ public final class UpstreamPool: Sendable {
     public func get(
         _ request: UpstreamRequest, from upstream: Upstream
     ) async throws(UpstreamFailure) -> UpstreamResponse {
+        if let response = try preloaded.response(to: request) { return response }
         if request.longPoll != nil {
             // Its silence says nothing about the upstream's health or latency.
             var request = request
