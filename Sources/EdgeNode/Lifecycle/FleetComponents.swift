@@ -47,6 +47,8 @@ struct FleetComponents: Sendable {
         service = FleetService(
             directory: folder.fleet, records: records, Self.environment(serving, parts),
             Self.office(serving, persistent), logger: logger)
+        // The cluster must not keep the service alive, which refers to it.
+        persistent.cluster?.neighbors?.onUnknownKey { [weak site = service.site] in site?.reportNow() }
         serving.clients.accessControls.verifiedCredentials.store?.connect { await keeper.keeps($0) }
     }
 
