@@ -37,6 +37,18 @@ struct DeadlinesTests {
         }
     }
 
+    @Test func skipsABodyThatHasWrittenNothingSinceItsOutputWasEmpty() {
+        var deadlines = Deadlines()
+        #expect(!deadlines.needsLook(handedOver: nil))
+        deadlines.bodyBegins()
+        #expect(deadlines.needsLook(handedOver: 0))
+        deadlines.look(waiting: 0, handedOver: 1, at: Self.at(0), Self.timeout)
+        #expect(!deadlines.needsLook(handedOver: 1))
+        #expect(deadlines.needsLook(handedOver: 2))
+        deadlines.look(waiting: 1, handedOver: 2, at: Self.at(1), Self.timeout)
+        #expect(deadlines.needsLook(handedOver: 2))
+    }
+
     /// What is looked at, by the second: what waits for the client, what of the body was handed over (nil = there is none),
     /// and whether the client is given up.
     typealias Look = (second: Int64, waiting: Int, handedOver: Int64?, isMissed: Bool)

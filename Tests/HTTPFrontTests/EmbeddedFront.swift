@@ -48,7 +48,7 @@ struct EmbeddedFront {
                 HTTPConnection(
                     serverContext: front, loop: state, tls: nil,
                     AcceptedConnection(
-                        descriptor: -1, address: nil, verdict: .admitted, came: loop.now,
+                        descriptor: -1, address: nil, slot: front.counter.enter(nil), came: loop.now,
                         reader: RequestReader(limits: .init()), begun: begun))
             } else { HTTPConnection(serverContext: front, loop: state, tls: nil) }
         try channel.pipeline.syncOperations.addHandler(connection)

@@ -47,6 +47,34 @@ struct TLSTests {
         }
     }
 
+    @Test(arguments: [
+        ("/small", "/reserve", "100"), ("/large", "/other", "100"), ("/large", "/reserve", "101"),
+    ])
+    func closesAReservedConnectionAfterALargeBody(first: String, second: String, connects: String)
+        async throws
+    {
+        let file = try TestFile.open(TestFile.pattern(100_000))
+        let responder = ScriptedResponder { request in
+            if request.target == "/reserve" { request.connection?.reserve(for: "site") }
+            guard request.target == "/large" else { return .later { .text(.ok, "small") } }
+            return .now(Response(status: .ok, body: .file(FileSlice(file: file, range: 0..<100_000))))
+        }
+        try await withCertificate { settings in
+            try await withServer(responder) {
+                $0.tls = settings
+            } _: { port in
+                let options = [
+                    "--silent", "--cacert", settings.certificateFile, "--write-out", "%{num_connects}",
+                ]
+                let transfers = [first, second, "/small"].flatMap {
+                    ["--output", "/dev/null", "https://127.0.0.1:\(port)\($0)"]
+                }
+                let output = try await runProgram("/usr/bin/curl", options + transfers).output
+                #expect(String(decoding: output, as: UTF8.self) == connects)
+            }
+        }
+    }
+
     @Test func boundsMemoryForSlowReaders() async throws {
         let file = try TestFile.sparse(64 << 20)
         let responder = FileBodyTests.serve(FileSlice(file: file, range: 0..<64 << 20))

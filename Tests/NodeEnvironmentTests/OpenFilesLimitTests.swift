@@ -11,4 +11,9 @@ struct OpenFilesLimitTests {
     func limitsConnectionsToAvailableFileDescriptors(wanted: Int, files: UInt64, expected: Int) {
         #expect(OpenFilesLimit.connections(wanted, files: files) == expected)
     }
+
+    @Test(arguments: [(341, 1024, 454), (4096, 20_000, 10_602), (4096, 65_536, 40_960), (4096, 1024, 0)])
+    func reservesConnectionsForSites(connections: Int, files: Int, expected: Int) {
+        #expect(OpenFilesLimit.reservedConnections(besides: connections, files: files) == expected)
+    }
 }

@@ -25,7 +25,7 @@ package struct AcceptedConnection: Sendable {
     var transport = Transport.plain
     let descriptor: CInt
     let address: SocketAddress?
-    let verdict: ConnectionCounter.Verdict
+    let slot: ConnectionSlot
     let came: NIODeadline
     var reader: RequestReader
     /// The number of requests served.
@@ -33,11 +33,15 @@ package struct AcceptedConnection: Sendable {
     var begun: Begun?
 
     package init(
-        descriptor: CInt, address: SocketAddress?, verdict: ConnectionCounter.Verdict, came: NIODeadline,
+        descriptor: CInt, address: SocketAddress?, slot: ConnectionSlot, came: NIODeadline,
         reader: RequestReader, begun: Begun? = nil
     ) {
-        (self.descriptor, self.address, self.verdict, self.came) = (descriptor, address, verdict, came)
-        (self.reader, self.begun) = (reader, begun)
+        self.descriptor = descriptor
+        self.address = address
+        self.slot = slot
+        self.came = came
+        self.reader = reader
+        self.begun = begun
     }
 }
 

@@ -118,10 +118,10 @@ final class Acceptor {
         serverContext.metrics.connections.add()
         serverContext.metrics.accepted.add()
         var arrival = AcceptedConnection(
-            descriptor: descriptor, address: address, verdict: serverContext.counter.enter(address),
+            descriptor: descriptor, address: address, slot: serverContext.counter.enter(address),
             came: .now(),
             reader: answers.reader(port: listener.port))
-        switch arrival.verdict {
+        switch arrival.slot.verdict {
         case .admitted, .refusedConnections:
             if serverContext.offersTLS.load(ordering: .acquiring) { arrival.transport = .unknown }
             receive(arrival, isWatched: false)
@@ -142,7 +142,7 @@ final class Acceptor {
                 if serverContext.refusesPlain.load(ordering: .relaxed) { return refusePlain(arrival) }
             }
         }
-        guard arrival.transport != .tls, arrival.verdict == .admitted else {
+        guard arrival.transport != .tls, arrival.slot.verdict == .admitted else {
             return handOver(arrival, isWatched: isWatched)
         }
         received.clear()
@@ -205,6 +205,6 @@ final class Acceptor {
         close(arrival.descriptor)
         if arrival.transport == .plainByChoice { serverContext.plainClients.count(-1, of: arrival.address) }
         serverContext.metrics.connections.subtract()
-        serverContext.counter.leave(arrival.address, arrival.verdict)
+        arrival.slot.release()
     }
 }

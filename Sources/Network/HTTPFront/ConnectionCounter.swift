@@ -17,15 +17,33 @@ package final class ConnectionCounter: Sendable {
 
     private struct Counts {
         var limits: HTTPServerLimits
-        var admitted = 0
+        /// The number of admitted connections that are not reserved.
+        var clients = 0
+        /// The same number for each address.
+        var perAddress: [AddressKey: Int] = [:]
         var refusedConnections = 0
-        /// The number of admitted connections per address.
-        var perAddress: [Key: Int] = [:]
+        /// The reserved connections by owner, and the inverse.
+        var reserved: [String: ConnectionSlot] = [:]
+        var owners: [ObjectIdentifier: String] = [:]
+
+        mutating func addClients(_ count: Int, at address: AddressKey?) {
+            clients += count
+            guard let address else { return }
+            let held = perAddress[address, default: 0] + count
+            perAddress[address] = held > 0 ? held : nil
+        }
+
+        /// Counts a reserved connection as a client's again.
+        mutating func endReservation(of slot: ConnectionSlot) {
+            guard let owner = owners.removeValue(forKey: ObjectIdentifier(slot)) else { return }
+            reserved[owner] = nil
+            addClients(1, at: slot.address)
+        }
     }
 
     /// An IPv4 address, or the /64 prefix of an IPv6 address, which typically belongs to one household or
     /// host.
-    private struct Key: Hashable {
+    struct AddressKey: Hashable {
         var isV6: Bool
         var bits: UInt64
     }
@@ -41,48 +59,64 @@ package final class ConnectionCounter: Sendable {
     /// Applies new limits to future connections. Existing connections stay open.
     package func limit(_ limits: HTTPServerLimits) { counts.withLock { $0.limits = limits } }
 
-    /// Registers a connection. The caller must call `leave` when it closes.
-    package func enter(_ address: SocketAddress?) -> Verdict {
+    /// Registers a connection. The caller must release the slot when it closes.
+    package func enter(_ address: SocketAddress?) -> ConnectionSlot {
         let key = key(address)
-        return counts.withLock { counts in
+        let verdict: Verdict = counts.withLock { counts in
             let held = key.flatMap { counts.perAddress[$0] } ?? 0
-            guard counts.admitted < counts.limits.connections, held < counts.limits.connectionsPerAddress
+            guard counts.clients < counts.limits.connections, held < counts.limits.connectionsPerAddress
             else {
                 guard counts.refusedConnections < Self.courtesy else { return .dropped }
                 counts.refusedConnections += 1
                 return .refusedConnections
             }
-            counts.admitted += 1
-            if let key { counts.perAddress[key] = held + 1 }
+            counts.addClients(1, at: key)
             return .admitted
         }
+        return ConnectionSlot(verdict: verdict, address: key, counter: self)
     }
 
-    /// - Parameter verdict: The value that `enter` returned for this connection.
-    package func leave(_ address: SocketAddress?, _ verdict: Verdict) {
-        let key = key(address)
+    func leave(_ slot: ConnectionSlot) {
         counts.withLock { counts in
-            switch verdict {
+            guard !slot.isClosed.exchange(true, ordering: .relaxed) else { return }
+            switch slot.verdict {
             case .dropped: break
             case .refusedConnections: counts.refusedConnections -= 1
             case .admitted:
-                counts.admitted -= 1
-                guard let key, let held = counts.perAddress[key] else { return }
-                counts.perAddress[key] = held > 1 ? held - 1 : nil
+                counts.endReservation(of: slot)
+                counts.addClients(-1, at: slot.address)
             }
         }
     }
 
-    private func key(_ address: SocketAddress?) -> Key? {
+    func reserve(_ slot: ConnectionSlot, for owner: String) -> Bool {
+        counts.withLock { counts in
+            guard slot.verdict == .admitted, !slot.isClosed.load(ordering: .relaxed) else { return false }
+            counts.endReservation(of: slot)
+            if let previous = counts.reserved[owner] { counts.endReservation(of: previous) }
+            guard counts.reserved.count < counts.limits.reservedConnections else { return false }
+            counts.reserved[owner] = slot
+            counts.owners[ObjectIdentifier(slot)] = owner
+            counts.addClients(-1, at: slot.address)
+            return true
+        }
+    }
+
+    func isReserved(_ slot: ConnectionSlot) -> Bool {
+        counts.withLock { $0.owners[ObjectIdentifier(slot)] != nil }
+    }
+
+    private func key(_ address: SocketAddress?) -> AddressKey? {
         guard let address, limitsLoopback || !address.isLoopback else { return nil }
         switch address {
-        case .v4(let v4): return Key(isV6: false, bits: UInt64(v4.address.sin_addr.s_addr))
+        case .v4(let v4): return AddressKey(isV6: false, bits: UInt64(v4.address.sin_addr.s_addr))
         case .v6(let v6):
             return withUnsafeBytes(of: v6.address.sin6_addr) { bytes in
                 let isMapped = bytes[..<10].allSatisfy { $0 == 0 } && bytes[10] == 0xFF && bytes[11] == 0xFF
                 return isMapped
-                    ? Key(isV6: false, bits: UInt64(bytes.loadUnaligned(fromByteOffset: 12, as: UInt32.self)))
-                    : Key(isV6: true, bits: bytes.loadUnaligned(as: UInt64.self))
+                    ? AddressKey(
+                        isV6: false, bits: UInt64(bytes.loadUnaligned(fromByteOffset: 12, as: UInt32.self)))
+                    : AddressKey(isV6: true, bits: bytes.loadUnaligned(as: UInt64.self))
             }
         case .unixDomainSocket: return nil
         }

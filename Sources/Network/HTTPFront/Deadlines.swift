@@ -18,8 +18,8 @@ package struct Deadlines {
 
     package private(set) var awaited: Awaited?
     private var end = NIODeadline.distantFuture
-    /// The pending and the written bytes at the last check.
-    private var seen: (waiting: Int, handedOver: Int64) = (0, 0)
+    /// The pending and the written bytes at the last check of this body.
+    private var seen: (waiting: Int, handedOver: Int64)?
 
     package init() {}
 
@@ -42,7 +42,15 @@ package struct Deadlines {
     /// Resets progress tracking at the start of a response body.
     package mutating func bodyBegins() {
         disarm()
-        seen = (0, 0)
+        seen = nil
+    }
+
+    /// Returns whether `look` could change anything. It cannot while a body, such as that of a long poll, has written
+    /// nothing since its output was last found empty. Asking the channel is too slow to do for thousands of those.
+    package func needsLook(handedOver: Int64?) -> Bool {
+        if awaited == .progress { return true }
+        guard let handedOver else { return false }
+        return seen?.waiting != 0 || seen?.handedOver != handedOver
     }
 
     /// Checks whether the client is reading its response. A client that reads none of the pending output
@@ -53,12 +61,12 @@ package struct Deadlines {
     package mutating func look(
         waiting: Int, handedOver: Int64?, at now: NIODeadline, _ timeout: ClientTimeouts
     ) {
-        let before = seen
+        let hasMoved = seen?.waiting != waiting || seen?.handedOver != handedOver ?? 0
         seen = (waiting, handedOver ?? 0)
         if waiting == 0, handedOver != nil {
             // The connection is waiting for the body, not for the client.
             disarm()
-        } else if awaited != .progress || seen != before {
+        } else if awaited != .progress || hasMoved {
             expect(.progress, from: now, timeout)
         }
     }

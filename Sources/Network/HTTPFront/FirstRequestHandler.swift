@@ -69,6 +69,7 @@ final class FirstRequestHandler {
         nextRequest &+= 1
         exchange.request.id = nextRequest
         exchange.request.remoteAddress = arrival.address
+        exchange.request.connection = arrival.slot
         exchange.request.isLoopback = isLoopback
         exchange.request.wantsReuse = again != nil
         if serverContext.accessLog != nil {

@@ -122,6 +122,7 @@ extension HTTPConnection {
 
     /// Records the end of a response sent by a `BodySender`. Some of its bytes are already in the metrics.
     func conclude(_ sender: BodySender, _ outcome: AccessRecord.Outcome, bytes: Int64) {
+        if client.isSecure, bytes > PreparedResponse.inlined { hasLargeBuffer = true }
         concludeLong(sender.exchange, outcome, bytes: bytes, uncounted: sender.uncounted(of: bytes))
     }
 

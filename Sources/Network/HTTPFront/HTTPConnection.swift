@@ -18,16 +18,18 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
     /// The upload state of the current request, if its body is streamed.
     var upload: UploadState?
     /// The index of this connection in the event loop's list.
-    var slot = 0
+    var index = 0
     var isGoingOn = false
 
     var address: SocketAddress?
     /// `address` without its port, as text.
     var addressName: String?
     var isLoopback = false
-    /// The result of registering with the connection counter.
-    var verdict = ConnectionCounter.Verdict.dropped
+    /// Nil until the connection is registered with the connection counter.
+    private var slot: ConnectionSlot?
     var served = 0
+    /// Whether a large body has been sent over TLS. The TLS layer never shrinks its output buffer.
+    var hasLargeBuffer = false
     /// The work that an acceptor started.
     var begun: AcceptedConnection.Begun?
     let wasAccepted: Bool
@@ -50,9 +52,13 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
         self.serverContext = serverContext
         self.loop = loop
         client = ClientChannel(loop: loop, tls: tls)
-        (reader, address, verdict) = (arrival.reader, arrival.address, arrival.verdict)
-        (served, begun) = (arrival.served, arrival.begun)
-        (wasAccepted, isPlainByChoice) = (true, arrival.transport == .plainByChoice)
+        reader = arrival.reader
+        address = arrival.address
+        slot = arrival.slot
+        served = arrival.served
+        begun = arrival.begun
+        wasAccepted = true
+        isPlainByChoice = arrival.transport == .plainByChoice
     }
 
     package func handlerAdded(context: ChannelHandlerContext) {
@@ -77,10 +83,10 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
         addressName = address?.ipAddress
         isLoopback = address.map(\.isLoopback) ?? false
         if loop.isDraining { return cut() }
-        if !wasAccepted { verdict = serverContext.counter.enter(address) }
-        guard verdict != .admitted else { return endWhatWasBegun() }
+        if !wasAccepted { slot = serverContext.counter.enter(address) }
+        guard slot?.verdict != .admitted else { return endWhatWasBegun() }
         serverContext.metrics.refusedConnections.add()
-        guard verdict == .refusedConnections else { return cut() }
+        guard slot?.verdict == .refusedConnections else { return cut() }
         refuse(
             .text(
                 .serviceUnavailable, "Too many connections: try again in a few seconds.",
@@ -163,7 +169,7 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
         deadlines.disarm()
         loop.remove(self)
         serverContext.metrics.connections.subtract()
-        serverContext.counter.leave(address, verdict)
+        slot?.release()
         if isPlainByChoice { serverContext.plainClients.count(-1, of: address) }
     }
 
@@ -245,6 +251,7 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
         deadlines.requestReceived()
         exchange.request.wantsReuse = again != nil
         exchange.request.remoteAddress = address
+        exchange.request.connection = slot
         exchange.request.remoteName = addressName
         exchange.request.isLoopback = isLoopback
         exchange.request.isSecure = client.isSecure
@@ -290,6 +297,8 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
         serverContext.metrics.requestsInFlight.subtract()
         serverContext.metrics.waits.observe(Duration(.now() - exchange.started))
         if !endUpload() { exchange.closes = true }
+        // A reserved connection stays open for days, and thousands of them must not each keep up to a megabyte.
+        if hasLargeBuffer, slot?.isReserved == true { exchange.closes = true }
         begin(response, exchange)
         proceed()
     }
@@ -380,7 +389,7 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
             handedOver = sender.handedOver
             sender.count(in: serverContext.metrics)
         }
-        if handedOver != nil || deadlines.awaited == .progress {
+        if deadlines.needsLook(handedOver: handedOver) {
             deadlines.look(waiting: client.waiting, handedOver: handedOver, at: now, serverContext.timeout)
         }
         switch deadlines.missed(at: now) {

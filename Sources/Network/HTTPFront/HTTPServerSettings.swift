@@ -20,6 +20,8 @@ public struct HTTPServerLimits: Sendable {
     public var connectionsPerAddress = 512
     /// Whether `connectionsPerAddress` also applies to loopback.
     public var limitsLoopback = false
+    /// The maximum number of connections that `ConnectionSlot.reserve` takes out of the limits above.
+    public var reservedConnections = 16_384
     /// The number of requests after which a connection is closed.
     public var requestsPerConnection = 100_000
     /// The total capacity of the response caches in bytes. Event loops get two thirds, and acceptors the

@@ -129,15 +129,15 @@ package final class LoopState {
     }
 
     func add(_ connection: HTTPConnection) {
-        connection.slot = connections.count
+        connection.index = connections.count
         connections.append(connection)
     }
 
     func remove(_ connection: HTTPConnection) {
-        let slot = connection.slot
-        guard slot < connections.count, connections[slot] === connection else { return }
-        connections.swapAt(slot, connections.count - 1)
-        connections[slot].slot = slot
+        let index = connection.index
+        guard index < connections.count, connections[index] === connection else { return }
+        connections.swapAt(index, connections.count - 1)
+        connections[index].index = index
         connections.removeLast()
         if connections.isEmpty { emptied?.succeed() }
     }

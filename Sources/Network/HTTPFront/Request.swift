@@ -30,6 +30,8 @@ public struct Request: Sendable {
     /// Whether the request came over TLS, to this node or to a proxy that it trusts.
     public var isSecure: Bool
     package var clientCertificate: ClientCertificate?
+    /// The connection that the request arrived on, or nil if it did not come through the server.
+    package var connection: ConnectionSlot?
     /// Whether the server would cache the response, so that setting `Response.reuse` is worthwhile.
     package var wantsReuse = false
     /// An ID that is unique in this process and assigned in order of arrival. It correlates the log lines of

@@ -41,8 +41,9 @@ package struct SyncResponder: Responder {
                 }
                 // The ticket stands for the login of the report that it was issued for.
                 if !isForMembers, !fields.values("w").isEmpty {
-                    let poll = try PollRequest { fields.values($0).first }
-                    return await PollResponse.make(fleet.sessions.begin(poll), for: request)
+                    var poll = await fleet.sessions.begin(try PollRequest { fields.values($0).first })
+                    if let node = poll?.node, !reserveConnection(of: request, for: node) { poll = nil }
+                    return await PollResponse.make(poll, for: request)
                 }
                 if !isForMembers {
                     _ = try await environment.access.scope(of: request).get()
@@ -138,12 +139,23 @@ package struct SyncResponder: Responder {
             reply.profileHash = await fleet.office.value.enrollment.checkIn(
                 signed.node, address: isCurrent ? report.origin?.address : nil)
         }
-        if isCurrent, isProtected, reply.wanted.isEmpty, !isForMembers, !fields.values("watch").isEmpty {
+        if isCurrent, isProtected, reply.wanted.isEmpty, !isForMembers, !fields.values("watch").isEmpty,
+            reserveConnection(of: request, for: signed.node)
+        {
             reply.session = fleet.sessions.open(
                 for: signed, profileHash: reply.profileHash, neighbors: neighbors, in: snapshot)
         }
         reply.time = environment.clock.undisputedTime
         return Self.binary(reply.encoded)
+    }
+
+    /// Takes an enrolled node's connection out of the limits for clients. Other nodes stay within them, because anyone can
+    /// make up keys.
+    /// - Returns: false if there is no room for the node to wait.
+    private func reserveConnection(of request: Request, for node: NodeID) -> Bool {
+        let key = "\(node)"
+        guard fleet.environment.inventory.site(ofNode: key) != nil else { return true }
+        return request.connection?.reserve(for: key) ?? true
     }
 
     /// A regional parent of release 0.3 stops forwarding at the first error, so a fleet with one gets an empty reply.

@@ -13,6 +13,8 @@ final class PollSessions: Sendable {
         fileprivate let session: Session
         fileprivate let sessions: PollSessions
 
+        var node: NodeID { session.node }
+
         /// Waits until a heartbeat is due, and returns the result if the poll ends with it or before it.
         func result(afterHeartbeat number: Int) async -> PollResult? {
             let due = start + timing.heartbeat * number

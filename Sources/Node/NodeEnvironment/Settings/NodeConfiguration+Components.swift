@@ -73,6 +73,8 @@ extension NodeConfiguration {
         front.allowsPlain = https.allowsHTTP
         front.limits.connections = limits.connections
         front.limits.connectionsPerAddress = limits.connectionsPerAddress
+        front.limits.reservedConnections = OpenFilesLimit.reservedConnections(
+            besides: limits.connections, files: OpenFilesLimit.current)
         front.limits.headerBytes = Int(limits.headerSize)
         front.limits.requestBody = limits.requestSize
         front.limits.answerBytes = answerBytes

@@ -29,10 +29,19 @@ package enum OpenFilesLimit {
 
     /// The number of blob files that stay open so that cache hits need not open them: an eighth of the
     /// current limit.
-    package static var blobs: Int {
+    package static var blobs: Int { min(4096, current / 8) }
+
+    /// The soft limit, or a common one if it is unknown.
+    static var current: Int {
         var limit = rlimit()
-        guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 else { return 256 }
-        return min(4096, Int(clamping: limit.rlim_cur / 8))
+        guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 else { return 2048 }
+        return Int(clamping: limit.rlim_cur)
+    }
+
+    /// Returns the number of connections that sites may keep open besides those of clients. They are idle and keep no
+    /// file open, so they get two thirds of the remaining descriptors.
+    package static func reservedConnections(besides connections: Int, files: Int) -> Int {
+        max(0, files - connections) / 3 * 2
     }
 
     /// Returns a client connection limit that leaves twice as many descriptors for the store and upstreams,
