@@ -234,11 +234,17 @@ let fleet: [Target] = [
     library("FleetModel", ["Support", "Gossip", "Bandwidth", "OCI"], optimized),
     library("FleetPlan", ["Support", "Gossip", "Bandwidth", "FleetModel"], optimized),
     library(
+        "FleetPack",
+        [
+            "Support", "Bandwidth", "HTTPFront", "Upstream", "ChunkStore", "OCI", "GoModule", "LayerDelta",
+            "PullThrough", "Routing", "OCIClient", "DeltaTransfer", "Prefetch", "FleetModel", "NIOCore",
+        ], compact),
+    library(
         "FleetSite",
         [
             "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange", "OCI",
             "GoModule", "PullThrough", "Access", "Routing", "DeltaTransfer", "Prefetch", "Workloads",
-            "NodeConfig", "FleetModel", "FleetPlan", "Logging", "NIOCore",
+            "NodeConfig", "FleetModel", "FleetPlan", "FleetPack", "Logging", "NIOCore",
         ], compact),
     library(
         "FleetHeadOffice",
@@ -246,7 +252,7 @@ let fleet: [Target] = [
             "Support", "Certificates", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange", "OCI",
             "GoModule", "PullThrough", "Access", "RegistryCore", "DeltaTransfer", "Prefetch", "Workloads",
             "HostedLog", "Replication", "Hosting", "StatusReport", "NodeConfig", "FleetModel", "FleetPlan",
-            "FleetSite", "Logging", "NIOCore",
+            "FleetPack", "FleetSite", "Logging", "NIOCore",
         ], compact),
     library(
         "FleetSiteJoin",
@@ -351,6 +357,7 @@ let topLevel: [Target] = [
             "Certificates", "AutoTLS", "Identity", "Sigstore", "ContentPolicy", "Vulnerabilities",
             "ObjectStorage", "BucketStore", "CCryptoSetup", "CHeap", "CVersion", "ArgumentParser",
             "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix", "FeatureSettings", "FleetSiteJoin",
+            "FleetPack",
         ], compact),
 ]
 

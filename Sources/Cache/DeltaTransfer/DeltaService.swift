@@ -16,6 +16,8 @@ package final class DeltaService: LayerDeltas {
     /// The pushed images whose deltas are being computed.
     let releases = SingleFlight<LayerName, Void>()
     let precomputing = AsyncSemaphore(1)
+    /// The files that have arrived in a pack, and are being stored.
+    let bypassed = Watched<Set<ReferenceName>>([])
 
     /// - Parameter directory: the cache, which is created when it is first needed.
     package init(
@@ -43,6 +45,7 @@ package final class DeltaService: LayerDeltas {
 
     package func transfer(for request: FetchRequest, demand: Watched<DownloadDemand>) -> (any LayerTransfer)?
     {
+        guard !bypassed.value.contains(request.name) else { return nil }
         // A replica is fetched under a temporary name.
         if let zip = ModuleFile(zip: request.peers?.ask.under ?? request.name) {
             return sender.isEnabled ? ZipFetch(zip, request, demand: demand, context) : nil

@@ -41,25 +41,39 @@ extension Prefetcher {
     }
 
     /// Fetches what it can of the images' attachments. It skips a registry that was unreachable for two images in a row.
+    /// - Parameter width: the number of images at a time.
     /// - Returns: the images for which a later attempt may find more.
     @discardableResult
-    package func fetchAttachments(of images: [ImageReference], scope: ImageList.Scope = .attachments) async
-        -> [ImageReference]
-    {
-        var (run, unfinished) = (makeRun(), [ImageReference]())
+    package func fetchAttachments(
+        of images: [ImageReference], scope: ImageList.Scope = .attachments, revalidates: Bool = false,
+        width: Int = 1
+    ) async -> [ImageReference] {
+        var run = makeRun()
+        run.options.revalidates = revalidates
         run.givesUp = { summary in summary.causes.count { $0 == .unavailable } >= 2 * Self.failureLimit }
+        var unfinished = Set(images)
         var outages: [RegistryHost: Int] = [:]
-        for image in images {
-            var plan = PrefetchPlan(WarmList(), ImageList(platforms, scope: scope))
-            plan.images.add(image)
-            let failed = outages[image.repository.registry, default: 0]
-            guard failed < 2, (try? await run.fetchItems(of: &plan)) != nil else {
-                unfinished.append(image)
-                continue
+        await withTaskGroup(of: (ImageReference, PrefetchPlan?).self) { [run] group in
+            var waiting = images[...]
+            var running = 0
+            while true {
+                while running < width, let image = waiting.popFirst() {
+                    guard outages[image.repository.registry, default: 0] < 2 else { continue }
+                    running += 1
+                    group.addTask {
+                        var plan = PrefetchPlan(WarmList(), ImageList(platforms, scope: scope))
+                        plan.images.add(image)
+                        return (image, (try? await run.fetchItems(of: &plan)) == nil ? nil : plan)
+                    }
+                }
+                guard let (image, plan) = await group.next() else { break }
+                running -= 1
+                guard let plan else { continue }
+                let registry = image.repository.registry
+                outages[registry] = plan.hadLookupOutage ? outages[registry, default: 0] + 1 : 0
+                if !plan.summary.causes.contains(.unavailable) { unfinished.remove(image) }
             }
-            outages[image.repository.registry] = plan.hadLookupOutage ? failed + 1 : 0
-            if plan.summary.causes.contains(.unavailable) { unfinished.append(image) }
         }
-        return unfinished
+        return images.filter(unfinished.contains)
     }
 }

@@ -25,6 +25,8 @@ package struct Prefetcher: Sendable {
         /// The missing foreign layers. They are optional, because a registry need not have them.
         package var foreign: [Part] = []
 
+        /// Whether manifests are missing, and with them the knowledge of other parts.
+        package var lacksManifests: Bool { !manifests.isEmpty }
         package var missingBytes: Int64 { missing.reduce(0) { $0 + $1.size } }
         /// The disk space that the missing parts need.
         package var neededBytes: Int64 { missing.reduce(0) { $0 + ($1.isStored ? 0 : $1.size) } }
@@ -100,7 +102,8 @@ package struct Prefetcher: Sendable {
         )
     }
 
-    private func examine(_ images: [ImageReference], _ files: [(file: ModuleFile, size: Int64)]) async throws
+    /// Like `survey`, but reads only the store.
+    package func examine(_ images: [ImageReference], _ files: [(file: ModuleFile, size: Int64)]) async throws
         -> Survey
     {
         var (survey, seen, counted) = (Survey(), Set<ReferenceName>(), Set<Digest>())

@@ -1,6 +1,7 @@
 import ContainerdConfig
 import FleetHeadOffice
 import FleetModel
+import FleetPack
 import FleetSite
 import FleetSiteJoin
 import Gossip
@@ -77,7 +78,10 @@ struct FleetComponents: Sendable {
             ?? parts.persistent.shortKey.filter { $0.isLetter || $0.isNumber }
         return FleetEnvironment(
             serving.configuration, name: name, node: parts, prefetcher: prefetcher(serving, parts.persistent),
-            access: controls.access, policy: controls.policy, transport: serving.transport)
+            access: controls.access, policy: controls.policy, transport: serving.transport
+        ) { [modules = serving.modules] parent in
+            PackLink(parent: parent, pool: modules.sources.pool) { modules.upstreams(for: $0).first }
+        }
     }
 
     private static func office(_ serving: ServingComponents, _ persistent: PersistentComponents) -> HeadOffice

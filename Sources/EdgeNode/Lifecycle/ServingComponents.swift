@@ -244,6 +244,10 @@ struct ServingComponents: Sendable {
             Router.Route(.exact(ScanReport.path), about: "vulnerable and outdated modules as JSON", scan)
         ]
         others += sites.routes
+        others.append(
+            Router.Route(
+                .exact(PackResponder.path), about: "what a site lacks of a revision",
+                PackResponder(fleet.service, content: Router(contentRoutes))))
         others +=
             (identity.map { $0.loginRoutes + $0.nodeRoutes } ?? [])
             + ClientConfigResponder.routes(clientOffer, access: access)
@@ -281,7 +285,10 @@ struct ServingComponents: Sendable {
         let sync = Router.Route(
             .exact(SyncResponder.path), about: "reports of sites",
             SyncResponder(fleet.service, isForMembers: true))
-        let common = [sync] + (identity?.nodeRoutes ?? [])
+        let claims = Router.Route(
+            .exact(ClaimResponder.path), about: "which node of a site fetches a revision",
+            fleet.service.site.claimResponder)
+        let common = [sync, claims] + (identity?.nodeRoutes ?? [])
         guard configuration.cluster.isParent else { return common }
         return common + statusRoutes(status, fleet).filter { $0.path == "/healthz" } + contentRoutes
     }

@@ -33,6 +33,8 @@ package final class SiteService: Sendable {
         reporter = Reporter(library, agent: agent, table: table, environment, logger: logger)
     }
 
+    package var claimResponder: ClaimResponder { ClaimResponder(records) }
+
     var clock: any MonotonicClock { environment.value.clock.monotonic }
 
     package func configure(_ next: FleetEnvironment) {

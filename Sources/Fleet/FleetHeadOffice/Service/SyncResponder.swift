@@ -45,13 +45,7 @@ package struct SyncResponder: Responder {
                     if let node = poll?.node, !reserveConnection(of: request, for: node) { poll = nil }
                     return await PollResponse.make(poll, for: request)
                 }
-                if !isForMembers {
-                    _ = try await environment.access.scope(of: request).get()
-                    if environment.settings.requiresLogin, environment.access.site(of: request) == nil {
-                        try await environment.access.admit(request, to: .node).verdict().get()
-                            .demand(.viewer, "to report to this node", request)
-                    }
-                }
+                if !isForMembers { try await admit(request) }
                 if request.method == .post { return try await fleet.recoverList(from: request) }
                 if let name = fields.values("rollout").first {
                     guard await mayReadLists(request) else {
@@ -68,8 +62,17 @@ package struct SyncResponder: Responder {
         }
     }
 
+    /// - Throws: `AccessDenial` if the caller may not report.
+    func admit(_ request: Request) async throws {
+        let environment = fleet.environment
+        _ = try await environment.access.scope(of: request).get()
+        guard environment.settings.requiresLogin, environment.access.site(of: request) == nil else { return }
+        try await environment.access.admit(request, to: .node).verdict().get()
+            .demand(.viewer, "to report to this node", request)
+    }
+
     /// Whether the caller is a cluster member, or a user or token of this node.
-    private func hasLogin(_ request: Request) async -> Bool {
+    func hasLogin(_ request: Request) async -> Bool {
         if isForMembers { return true }
         guard request.bringsCredentials else { return false }
         let admission = try? await fleet.environment.access.admit(request, to: .node).verdict().get()
@@ -77,7 +80,7 @@ package struct SyncResponder: Responder {
     }
 
     /// The request for a list does not name its node, so a node without a login is recognized by its address.
-    private func mayReadLists(_ request: Request) async -> Bool {
+    func mayReadLists(_ request: Request) async -> Bool {
         let environment = fleet.environment
         if !environment.reportPolicy.isClosed || environment.access.site(of: request) != nil { return true }
         if await hasLogin(request) { return true }

@@ -2,6 +2,7 @@ import Access
 import Bandwidth
 import DeltaTransfer
 import FleetModel
+import FleetPack
 import Gossip
 import NodeConfig
 import OCI
@@ -64,6 +65,8 @@ package struct FleetEnvironment: Sendable {
     let site: SiteIdentity
     let policy: any PolicyControl
     let transport: any UpstreamTransport
+    /// Nil unless the node's first parent has a URL, because the tunnel to a member cannot carry a request body.
+    let packLink: PackLink?
     /// The parents that have a URL.
     let parents: [Upstream]
     /// Whether members that set `cluster.parent` are this node's parents.
@@ -79,7 +82,8 @@ package struct FleetEnvironment: Sendable {
 
     package init(
         _ configuration: NodeConfiguration, name: String, node: any FleetNode, prefetcher: Prefetcher,
-        access: AccessRules, policy: any PolicyControl, transport: any UpstreamTransport
+        access: AccessRules, policy: any PolicyControl, transport: any UpstreamTransport,
+        link: (Upstream) -> PackLink
     ) {
         self.name = name
         self.node = node
@@ -93,6 +97,7 @@ package struct FleetEnvironment: Sendable {
         site = SiteIdentity(
             name: settings.site.isEmpty ? defaultSite : settings.site, labels: settings.labels)
         parents = configuration.mode.parents.compactMap(\.upstream)
+        packLink = configuration.mode.parents.first?.upstream.map(link)
         usesClusterParents = node.cluster != nil && configuration.mode.parents.contains(.cluster)
         isClusterParent = node.cluster != nil && configuration.cluster.isParent
         let profile = configuration.siteProfile

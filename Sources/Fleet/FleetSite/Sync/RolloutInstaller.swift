@@ -19,11 +19,15 @@ struct RolloutInstaller {
     let report: @Sendable (RolloutProgress) -> Void
     /// What the last survey has found.
     var parts: Prefetcher.Survey?
+    /// Fetches the revision that was surveyed last.
+    var fetcher: RevisionFetcher?
 
     var prefetcher: Prefetcher { environment.prefetcher }
     var store: ChunkStore { prefetcher.store }
 
-    private var view: SiteView {
+    private var view: SiteView { Self.view(environment) }
+
+    private static func view(_ environment: FleetEnvironment) -> SiteView {
         var view = SiteView(node: environment.node.key.id, name: environment.name, site: environment.site)
         let zone = environment.node.cluster?.gossip.credentials.zone
         view.neighbors = environment.members.filter { $0.zone == zone && $0.isUp }.map(\.node)
@@ -66,7 +70,7 @@ struct RolloutInstaller {
         case .countTransfer(let revision, let bytes):
             await records.transfers.begin(revision, plainBytes: bytes)
         case .fetch(let revision, let window): return .survey(try await fetch(revision, during: window, plan))
-        case .fetchAttachments(let content): await prefetcher.fetchAttachments(of: content.imageReferences)
+        case .fetchAttachments: try await fetcher?.fetchAttachments()
         case .fetchForeignLayers(let window):
             guard var optional = parts else { break }
             optional.missing = optional.foreign
@@ -109,8 +113,13 @@ struct RolloutInstaller {
     }
 
     private mutating func survey(_ revision: Rollout) async throws -> SitePlan.Survey {
-        let found = try await prefetcher.survey(
-            revision.content.imageReferences, files: revision.content.moduleFiles())
+        var current =
+            fetcher.flatMap { $0.content == revision.content ? $0 : nil }
+            ?? RevisionFetcher(revision.content, of: rollout.name, environment, records) { [environment] in
+                Self.view(environment).neighbors
+            }
+        let found = try await current.survey()
+        fetcher = current
         parts = found
         var survey = SitePlan.Survey(found)
         guard revision.delivery.replicas != nil, let cluster = environment.node.cluster else { return survey }
@@ -159,10 +168,10 @@ struct RolloutInstaller {
         async throws
         -> Bool
     {
-        let received = Watched(Int64(0))
+        let received = Watched<@Sendable () -> Int64>({ 0 })
         return try await withThrowingTaskGroup(of: Bool.self) { group in
             group.addTask {
-                try await prefetcher.fetch(parts.missing) { count in received.update { $0 = count } }
+                try await fetcher?.fetch(parts.missing, received: received)
                 return true
             }
             group.addTask {
@@ -170,7 +179,7 @@ struct RolloutInstaller {
                 await PeriodicTask.run(clock: environment.clock.monotonic) {
                     guard view.isOpen(window) else { return nil }
                     var progress = SitePlan.Survey(parts).progress(.fetching)
-                    let count = received.value
+                    let count = received.value()
                     progress.bytes += count
                     estimator.note(count, at: environment.clock.now)
                     progress.secondsLeft = estimator.seconds(for: max(0, parts.missingBytes - count))

@@ -1,3 +1,4 @@
+import FleetPack
 import FleetPlan
 import Logging
 import Support
@@ -6,6 +7,10 @@ import Support
 package final class SiteRecords: Sendable {
     let records: Watched<[String: InstalledRollout]>
     let transfers: TransferLedger
+    let claims = PackClaims()
+    /// The lists whose attachments were fetched recently, by the rollout's name and the list's ID.
+    let fetchedAttachments = Watched(ExpiringCache<String, Bool>(limit: 256))
+    let logger: Logger
     private let file: MirroredFile<[String: InstalledRollout]>
     /// The rollouts that were waiting at this node's first report and are not installed yet; nil before that report.
     let initialRollouts: Watched<Set<String>?>
@@ -14,6 +19,7 @@ package final class SiteRecords: Sendable {
 
     /// Blocks.
     package init(directory: String, logger: Logger) {
+        self.logger = logger
         transfers = TransferLedger(directory: directory, logger: logger)
         file = MirroredFile("\(directory)/active.json", logger: logger)
         do { records = Watched(try file.read() ?? [:]) } catch {

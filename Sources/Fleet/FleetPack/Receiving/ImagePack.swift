@@ -1,0 +1,66 @@
+import OCI
+import Prefetch
+import Support
+
+/// The manifests and attachments that a site lacks of a revision. While this value exists, the site's requests for them
+/// are answered locally.
+package struct ImagePack: Sendable {
+    /// The rest is requested object by object.
+    private static let byteLimit = 64 << 20
+
+    /// The images for which the parent has sent something.
+    package private(set) var images: Set<ImageReference> = []
+    /// Why the pack is incomplete.
+    package private(set) var failure: (any Error)?
+    private let preloader: EntryPreloader
+
+    /// - Parameters:
+    ///   - installed: the images whose attachments were fetched for an earlier revision.
+    ///   - includesContent: false if a neighbor supplies the manifests and blobs.
+    package init(
+        _ list: PackList, of rollout: String, installed: Set<ImageReference>, includesContent: Bool,
+        _ link: PackLink, _ prefetcher: Prefetcher
+    ) async throws {
+        let preloader = EntryPreloader(list, link, directory: prefetcher.directory)
+        self.preloader = preloader
+        var request = PackRequest.Images(
+            platforms: prefetcher.platforms, wantsAttachmentContent: includesContent)
+        for position in list.content.images.indices {
+            guard let image = list.image(at: position), let digest = image.digest,
+                preloader.location(of: .manifest(image: position, .digest(digest))) != nil
+            else {
+                request.needs.append(.nothing)
+                continue
+            }
+            let stored = try await prefetcher.storedImage(image, findsAttachments: true)
+            let room = PackRequest.attachmentLimit - request.storedAttachments.count
+            request.storedAttachments.formUnion(stored.attachments.prefix(room).map(\.abbreviation))
+            if stored.lacksManifests, includesContent {
+                request.needs.append(.manifestsAndAttachments)
+            } else {
+                request.needs.append(installed.contains(image.withoutTag) ? .newAttachments : .attachments)
+            }
+        }
+        guard request.needs.contains(where: { $0 != .nothing }) else { return }
+        var byteCount = 0
+        do {
+            try await PackDownload(parent: link.parent, pool: link.pool).run(
+                PackRequest(rollout: rollout, listID: list.id, items: .images(request)), priority: .brief
+            ) { entry in
+                byteCount += entry.body.count + 512
+                guard byteCount <= Self.byteLimit else { throw WireError.malformed("the pack is too large") }
+                guard let image = entry.resource.image.flatMap(list.image), preloader.add(entry) else {
+                    return
+                }
+                images.insert(image)
+            }
+        } catch {
+            try Task.checkCancellation()
+            failure = error
+        }
+    }
+}
+
+extension ImageReference {
+    package var withoutTag: ImageReference { ImageReference(repository, tag: nil, digest: digest) }
+}
