@@ -133,6 +133,7 @@ for release in $releases; do build_tree "$release"; done
 [ "${1:-}" = demo ] || { build_toolchain; "$root/scripts/setup-checkers.sh"; "$root/scripts/setup-glewlwyd.sh"; }
 [ "${1:-}" = demo ] || "$root/scripts/setup-demo.sh"
 "$root/scripts/setup-containers.sh" "$cache/bin/$builder/images"
+[ "${1:-}" = demo ] || [ "$(id -u)" != 0 ] || "$root/scripts/setup-proxies.sh"
 [ "${1:-}" = demo ] || [ "$(id -u)" != 0 ] || "$root/scripts/setup-systemd-root.sh"
 [ "${1:-}" = demo ] || [ "$(id -u)" != 0 ] || [ ! -d /sys/fs/cgroup/memory ] || "$root/scripts/setup-kubernetes.sh"
 [ "${EDGENODE_SOAK:-}" != 1 ] || [ "$(id -u)" != 0 ] || "$root/scripts/setup-builders.sh"

@@ -74,7 +74,7 @@ class Node:
         sums = "" if "[[sumdb]]" in text else "sumdb = []\n"
         self.write("cluster.toml", f"{sums}{registry}{go}{text}")
 
-    def command(self, *words, stdin=None, check=True):
+    def command(self, *words, stdin=None, check=True, timeout=180):
         configuration = [] if words[0] == "password" else ["--config", self.folder / "cluster.toml"]
         result = subprocess.run(
             [self.program, *words, *configuration],
@@ -82,7 +82,7 @@ class Node:
             input=stdin,
             capture_output=True,
             text=True,
-            timeout=180,
+            timeout=timeout,
             check=False,
         )
         assert not check or result.returncode == 0, result.stderr

@@ -20,6 +20,7 @@ from requirements import needs_root
 from rollouts import site_of
 from sites import ask_tls
 from upstreams import digest_of
+from wan_proxies import Proxy
 
 sys.path.insert(0, str(ROOT / "scripts"))
 from bench.line import Line, Shape
@@ -28,6 +29,8 @@ from bench.link_delay import open_tun
 from bench.update_network import inside
 
 PORT = 4890
+SATELLITE = Shape(rate=2e6, round_trip=0.6, loss=0.01)
+LTE = Shape(rate=10e6, round_trip=0.15, loss=0.03)
 
 
 class Host(Namespace):
@@ -51,6 +54,7 @@ class WanNode(Node):
         self.name = name
         self.program = program
         self.port = PORT
+        self.data = self.folder / ".local/share/edgenode"
         self.host = Host(wan, network)
         del self.environment["EDGENODE_NODE_LISTEN"]
         self.write("cluster.toml", f'[node]\nname = "{name}"\n{more}')
@@ -99,7 +103,8 @@ class HeadOffice(WanNode):
         self.command("rollout", "create", name, *sources, "--to", to)
 
     def wait_for_rollout(self, name, seconds=170):
-        self.command("rollout", "wait", name, "--timeout", f"{seconds}s")
+        result = self.command("rollout", "wait", name, "--timeout", f"{seconds}s", check=False, timeout=seconds + 60)
+        assert result.returncode == 0, result.stdout + result.stderr
 
     def roll_out(self, name, *references, to="shop-*"):
         self.create_rollout(name, *references, to=to)
@@ -142,7 +147,8 @@ class Site:
 
     def add_node(self, more="", program=None, environment=None, start=True):
         """Enrolls the node SITE-N."""
-        node = WanNode(self.wan, self.lan, f"{self.name}-{len(self.nodes) + 1}", more, program or self.wan.program)
+        name = f"{self.name}-{len(self.nodes) + 1}"
+        node = WanNode(self.wan, self.lan, name, more + self.wan.proxy.node_tables(), program or self.wan.program)
         node.environment.update(environment or {})
         self.nodes.append(node)
         node.command("join", self.token)
@@ -184,8 +190,9 @@ class Site:
 class Wan:
     """The Internet, with the running head office `office` on it. Close it to stop everything."""
 
-    def __init__(self, more="", program=PROGRAM, office_program=None):
-        """`more` continues the table [node] of the head office's configuration."""
+    def __init__(self, more="", program=PROGRAM, office_program=None, proxy=None):
+        """`more` continues the table [node] of the head office's configuration. All sites connect through `proxy`."""
+        self.proxy = proxy or Proxy()
         self.program = program
         self.cleanup = ExitStack()
         self.site_numbers = itertools.count(1)
@@ -193,9 +200,12 @@ class Wan:
             self.internet = Network(self, "198.51.100")
             self.internet.run("echo 1 >/proc/sys/net/ipv4/ip_forward && ip route add blackhole default")
             self._start_echo()
-            self.office = HeadOffice(self, self.internet, "hq", more, office_program or program)
-            self.office.set_up()
+            self.proxy_host = Host(self, self.internet)
+            self.proxy.address = self.proxy_host.address
+            self.office = HeadOffice(self, self.internet, "hq", more + self.proxy.office_tables(), office_program or program)
+            self.office.set_up(*self.proxy.setup_options())
             self.office.start()
+            self.proxy.start(self, self.proxy_host)
             self.cleanup = self.cleanup.pop_all()
 
     def enterContext(self, context):
@@ -207,7 +217,7 @@ class Wan:
 
     def site(self, name="shop-1", shape=None, nodes=1, options=(), **node_options):
         """Adds a site with `site add NAME OPTIONS`, starts its nodes and waits for their reports."""
-        site = Site(self, name, shape or Shape(), options)
+        site = Site(self, name, shape or Shape(), [*options, *self.proxy.site_options()])
         for _ in range(nodes):
             site.add_node(**node_options)
         if nodes:
@@ -231,5 +241,5 @@ class Wan:
 
 @needs_root
 class WanScenario(Scenario):
-    def wan(self, more="", **programs):
-        return self.enterContext(closing(Wan(more, **programs)))
+    def wan(self, more="", **options):
+        return self.enterContext(closing(Wan(more, **options)))

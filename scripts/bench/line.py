@@ -31,10 +31,6 @@ class Shape:
     is_up: bool = True
 
 
-SATELLITE = Shape(rate=2e6, round_trip=0.6, loss=0.01)
-LTE = Shape(rate=10e6, round_trip=0.15, loss=0.03)
-
-
 class Line:
     """Starts the process, and takes over the descriptors of the devices at the site and at the carrier."""
 
