@@ -2,7 +2,7 @@
 # Measures the node beside what people use instead and writes docs/benchmarks.md, which says what and how.
 #
 #   bench.sh [--quick|--long] [SECTION...]      hot-small hot-large cold clients rush ingest hosted-push cluster dedup gossip scale updates
-#                                        update-kinds update-links fleet enrollment security bucket kubernetes journey
+#                                        update-kinds update-links fleet enrollment security bucket kubernetes journey link
 #
 # Installs the programs to compare with from Debian; what cannot be had is left out of the comparison. Sections that
 # make networks of their own need root. EDGENODE and GOSSIPTRACE name other binaries than those of
@@ -48,6 +48,7 @@ if [ -n "${forbidden:-}" ]; then rm -f /usr/sbin/policy-rc.d && trap - EXIT; fi
 # Real clients, modules and images, and MinIO. A section that lacks them is left out.
 "$root/scripts/setup-tests.sh" demo || say "skipping the sections that need real clients"
 "$root/scripts/setup-checkers.sh" || say "skipping the section that needs MinIO"
+"$root/scripts/setup-proxies.sh" || say "skipping the cases that need proxies"
 
 if [ -z "${EDGENODE:-}" ]; then
     # The binary that `make install` and the Debian package bring.

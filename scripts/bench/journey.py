@@ -12,6 +12,7 @@ from typing import Any
 
 from .hosting import LAYER, Image
 from .journey_sites import Deployment, EnrolledSites, PullThroughCaches
+from .link_idle import weekly_bytes
 from .processes import Failed
 from .report import FULL_STORES
 from .results import OURS, Result
@@ -24,8 +25,6 @@ from .update_pairs import HELD_OUT, Layers, write_image_directory
 PAIRS = [FIXES[0], SERVICE, *HELD_OUT[:3]]
 UPDATED_LAYERS = (0, 2, 4, 5)
 RATE = 10_000_000
-WEEK = 7 * 24 * 3600
-REPORT_INTERVAL = 30
 OFFLINE_TIMEOUT = 60
 REGISTRY, IDEAL = "docker-registry", "ideal cache"
 
@@ -76,12 +75,16 @@ class Journey:
         sizes = [sum(layer.size for layer in old), *(layer.size for layer in new)]
         # A store of this size has room for all releases and for the temporary files of a delta.
         self.capacity = max(64 << 20, 3 * sum(sizes))
-        self.record(IDEAL, [count * size for size in sizes], [size * 8 / RATE for size in sizes], 0)
+        ideal = [count * size for size in sizes]
+        self.record(IDEAL, ideal, [size * 8 / RATE for size in sizes])
+        self.record_idle(IDEAL, ideal, 0)
 
-    def record(self, name: str, traffic: list[int], seconds: list[float], idle: float) -> None:
+    def record(self, name: str, traffic: list[int], seconds: list[float]) -> None:
         for table, (first, *updates) in (self.traffic, traffic), (self.times, seconds):
             table.add("first delivery", name, [first])
             table.add("updates", name, [sum(updates)])
+
+    def record_idle(self, name: str, traffic: list[int], idle: float) -> None:
         self.traffic.add("idle week", name, [idle])
         self.traffic.add("updates and idle week", name, [sum(traffic[1:]) + idle])
 
@@ -97,16 +100,11 @@ class Journey:
             seconds.append(time.monotonic() - start)
             traffic.append(settled_traffic(deployment) - sum(traffic))
             self.bench.say(f"{name}, {image.name}: {traffic[-1] / 1e6:.1f} MB, {seconds[-1]:.1f} s")
-        # A pull-through cache sends nothing unless a client pulls.
-        self.record(name, traffic, seconds, self.idle_rate(deployment) * WEEK if name != REGISTRY else 0)
+        self.record(name, traffic, seconds)
+        # A pull-through cache sends nothing unless a client pulls, and a full store does not change the idle traffic.
+        if name != FULL_STORES:
+            self.record_idle(name, traffic, weekly_bytes(self.bench, deployment.crossed) if name == OURS else 0)
         self.pull_offline(name, deployment)
-
-    def idle_rate(self, deployment: Deployment) -> float:
-        """Returns the bytes per second of all sites, once the spare connections of the last release have closed."""
-        time.sleep(self.bench.choose(70, 1))
-        before, start = deployment.crossed(), time.monotonic()
-        time.sleep(self.bench.choose(2 * REPORT_INTERVAL, 1, long=20 * REPORT_INTERVAL))
-        return (deployment.crossed() - before) / (time.monotonic() - start)
 
     def pull_offline(self, name: str, deployment: Deployment) -> None:
         def serves(link: SiteLink) -> bool:

@@ -3,6 +3,7 @@
 import base64
 import ctypes
 import hashlib
+import io
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -25,16 +26,31 @@ def text(value: str) -> bytes:
     return number(len(value.encode())) + value.encode()
 
 
+class Reply:
+    """The reply to a report: the serial of each offered rollout, and the ticket for a long poll if there is one."""
+
+    def __init__(self, body: bytes) -> None:
+        self.rest = io.BytesIO(body)
+        self._number()
+        self.offers = {self._block().decode(): self._number() for _ in range(self._number())}
+        # The time, the profile's hash and the lost lists precede the session.
+        self._number()
+        self._block()
+        for _ in range(self._number()):
+            self._block()
+        self.ticket = self.rest.read(12)
+
+    def _number(self) -> int:
+        """Returns zero at the end, where older releases have no further fields."""
+        byte = int.from_bytes(self.rest.read(1))
+        return byte if byte < 128 else byte & 127 | self._number() << 7
+
+    def _block(self) -> bytes:
+        return self.rest.read(self._number())
+
+
 def offers(reply: bytes) -> dict[str, int]:
-    """Returns the serial of each rollout that a reply offers."""
-    rest = iter(reply)
-
-    def read() -> int:
-        byte = next(rest)
-        return byte if byte < 128 else byte & 127 | read() << 7
-
-    read()
-    return {bytes(next(rest) for _ in range(read())).decode(): read() for _ in range(read())}
+    return Reply(reply).offers
 
 
 @dataclass

@@ -8,6 +8,12 @@ from contextlib import ExitStack
 
 from .processes import run
 
+COUNTER = """table ip wan {
+    counter crossed {}
+    chain received { type filter hook prerouting priority 0; iifname wan counter name crossed; }
+    chain sent { type filter hook postrouting priority 0; oifname wan counter name crossed; }
+}"""
+
 
 def crossed(namespace: str, device: str) -> int:
     """Returns the bytes that have passed a device in both directions, with packet headers."""
@@ -28,6 +34,7 @@ class SiteLink:
             run(["ip", "-n", namespace, "link", "set", device, "up"])
         run(["ip", "-n", self.namespace, "link", "set", "lo", "up"])
         run(["ip", "-n", self.namespace, "route", "add", "default", "via", self.gateway])
+        run(["ip", "netns", "exec", self.namespace, "nft", COUNTER])
 
     def shape(self, bits: int) -> None:
         self._queue("tbf", "rate", str(bits), "burst", "8kb", "latency", "400ms")
@@ -40,7 +47,9 @@ class SiteLink:
         run(["ip", "-n", self.office, "link", "set", self.name, "down"])
 
     def crossed(self) -> int:
-        return crossed(self.namespace, "wan")
+        """Returns the IP bytes in both directions. The device's counters would add Ethernet headers, ARP and IPv6 discovery."""
+        listing = json.loads(run(["ip", "netns", "exec", self.namespace, "nft", "--json", "list counter ip wan crossed"]))
+        return int(listing["nftables"][-1]["counter"]["bytes"])
 
     def _queue(self, *discipline: str) -> None:
         for namespace, device in self.ends:
