@@ -12,6 +12,7 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     if let reply = try? SyncReply(parsing: input) {
         precondition((try? SyncReply(parsing: reply.encoded)) == reply)
     }
+    checkPoll(input)
     var delivery = Rollout.Delivery()
     delivery.targets = [SiteSelector(rawValue: "*")]
     var rollout = Rollout("till", after: nil, Rollout.Content(), delivery, now: 1)
@@ -26,6 +27,7 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
         precondition(table.record(report, now: 0) == .recorded && table.record(report, now: 0) == .replayed)
         precondition((try? FleetTable(parsing: table.encoded))?.rows.count == 1)
         precondition(table.reportCount == 1)
+        try? table.merge(presence: key.id.bytes + input, now: 1 << 40)
         var candidates = CandidateList()
         candidates.record(report, from: nil, now: 0)
         precondition(candidates.entries(now: 1).map { $0.status(now: 1).key } == ["\(key.id)"])
@@ -35,4 +37,13 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
         _ = (site.usage?.savedBytes, site.problems, site.rollouts.mapValues(\.label))
     }
     return 0
+}
+
+private func checkPoll(_ input: [UInt8]) {
+    _ = try? PollResult(parsing: input)
+    let text = String(decoding: input, as: UTF8.self)
+    for name in ["w", "t", "for"] {
+        let fields = ["w": "AAECAwQFBgcICQoL"].merging([name: text]) { $1 }
+        if let poll = try? PollRequest(field: { fields[$0] }) { _ = (poll.query, poll.timing?.duration) }
+    }
 }
