@@ -10,10 +10,13 @@ import Testing
         /// A NAT router forgets a connection after this many silent seconds.
         var forgets = Double.infinity
         var buffers = false
+        /// A proxy ends a response after this many seconds.
+        var ends = Double.infinity
 
         func failure(of timing: PollRequest.Timing) -> PollTuner.Failure? {
             let silence = timing.heartbeat / .seconds(1)
-            if silence >= closes { return .closed(after: .seconds(closes)) }
+            if silence >= min(closes, ends) { return .closed(after: .seconds(min(closes, ends))) }
+            if timing.duration / .seconds(1) >= ends { return .expired(after: .seconds(ends)) }
             return silence >= forgets || buffers && timing.count > 1 ? .silent : nil
         }
     }
@@ -26,6 +29,7 @@ import Testing
             (Path(closes: 30), false, 22, 5), (Path(buffers: true), false, 55, 1),
             (Path(forgets: 30), false, 27, 1), (Path(), true, 265, 2), (Path(closes: 60), true, 53, 10),
             (Path(forgets: 240), true, 132, 4), (Path(buffers: true), true, 55, 1),
+            (Path(ends: 15), false, 13, 1), (Path(ends: 100), false, 45, 2),
         ] as [(Path, Bool, Int64, Int)])
     func itFindsAPollThatPasses(path: Path, isMetered: Bool, heartbeat: Int64, count: Int) {
         var tuner = PollTuner()
@@ -49,7 +53,9 @@ import Testing
         let timing = tuner.timing(lasting: .seconds(110), isMetered: false, at: start)
         tuner.failed(timing, .silent, at: start)
         tuner.completed(timing)
-        for failure in [.silent, .closed(after: .seconds(9)), .closed(after: .seconds(40))] as [PollTuner.Failure] {
+        for failure in [.silent, .closed(after: .seconds(9)), .closed(after: .seconds(40))]
+            as [PollTuner.Failure]
+        {
             tuner.failed(timing, failure, at: start)
         }
         #expect(tuner.timing(lasting: .seconds(110), isMetered: false, at: start) == timing)
@@ -69,7 +75,8 @@ import Testing
 
     @Test(
         arguments: [
-            (.complete, .complete, 1, false), (.complete, .pending, 2, false), (.complete, .complete, 2, true),
+            (.complete, .complete, 1, false), (.complete, .pending, 2, false),
+            (.complete, .complete, 2, true),
             (.complete, .fetching, 1, true), (.pending, .fetching, 1, false), (.fetching, .failed, 1, true),
             (.failed, .fetching, 1, false), (.fetching, .waiting, 1, true), (.complete, nil, 1, true),
             (nil, .pending, 1, false),
@@ -81,7 +88,8 @@ import Testing
     }
 
     /// Returns the number of reports in a day.
-    private mutating func reports(isConnected: Bool = true, _ change: (inout NodeReport, Int) -> Void) -> Int {
+    private mutating func reports(isConnected: Bool = true, _ change: (inout NodeReport, Int) -> Void) -> Int
+    {
         schedule.record(report, hasOffers: false, at: start)
         var (count, now) = (0, start)
         while now - start < .seconds(86_500) {
@@ -89,7 +97,8 @@ import Testing
             change(&report, Int((now - start).components.seconds))
             guard
                 schedule.isDue(
-                    report.rollouts, report.health, interval: report.interval, isConnected: isConnected, at: now)
+                    report.rollouts, report.health, interval: report.interval, isConnected: isConnected,
+                    at: now)
             else { continue }
             schedule.record(report, hasOffers: false, at: now)
             count += 1

@@ -231,6 +231,32 @@ class Replicated(OfficeScenario):
         one.command("reload")
         self.shows(one, 'set access.site_scope = "rollouts" there too')
 
+    def test_a_site_polls_one_node_and_is_online_at_both(self):
+        self.hq.write("conf.d/log.toml", "[log]\nrequests = true\n")
+        self.hq.stop()
+        self.hq.start()
+        offices = [self.hq, self.member("hq-2", "private", "rollout")]
+        shop = self.enrolled_shop("shop-a")
+
+        def requests(office):
+            return office.log.count("/api/v1/fleet/sync")
+
+        def only_one_is_polled():
+            before = [requests(office) for office in offices]
+            # Longer than a site stays online without a poll.
+            time.sleep(5)
+            polled = [office for office, count in zip(offices, before, strict=True) if requests(office) > count]
+            return len(polled) == 1 and polled
+
+        wait_until(lambda: all(map(requests, offices)), "the site reports to both")
+        (active,) = wait_until(only_one_is_polled, "the site polls one node", 40)
+        self.assertEqual([site_of(office, "shop-a")["state"] for office in offices], ["ok", "ok"])
+        (standby,) = [office for office in offices if office is not active]
+        active.stop()
+        before = requests(standby)
+        wait_until(lambda: requests(standby) > before + 3, "the site polls the other node", 20)
+        self.assertNotEqual(site_of(standby, "shop-a")["state"], "offline", shop.log)
+
     def test_either_node_runs_the_fleet(self):
         one = self.hq
         shop, offline = self.enrolled_shop("shop-a"), self.enrolled_shop("shop-b")

@@ -1264,7 +1264,7 @@ components:
         key: {type: string, description: The node's public key.}
         labels: {type: array, items: {type: string}, description: The labels that it claims.}
         address: {type: string, description: Where its report came from. Absent for a cluster member and for callers who may not read messages.}
-        last_seen_seconds: {type: integer, description: The time since the last report.}
+        last_seen_seconds: {type: integer, description: The time since the last report or poll.}
 
     FleetSite:
       type: object
@@ -1277,9 +1277,9 @@ components:
           type: string
           enum: [offline, problem, unknown, ok]
           description: >-
-            A site is `offline` after four intervals without a report, and `unknown` if no node has joined or one has
+            A site is `offline` after four intervals without a report or a poll, and `unknown` if no node has joined or one has
             never reported.
-        last_seen_seconds: {type: integer, description: The time since the last report.}
+        last_seen_seconds: {type: integer, description: The time since the last report or poll.}
         nodes: {type: array, items: {$ref: "#/components/schemas/FleetNode"}, description: The site's nodes.}
         rollouts:
           type: object
@@ -1296,7 +1296,7 @@ components:
         key: {type: string, description: The node's public key.}
         name: {type: string, description: The node's name.}
         state: {type: string, enum: [offline, problem, unknown, ok], description: As for a site.}
-        last_seen_seconds: {type: integer, description: The time since the last report.}
+        last_seen_seconds: {type: integer, description: The time since the last report or poll.}
         health: {$ref: "#/components/schemas/NodeHealth"}
         clock_skew_seconds: {type: integer, description: How far the node's clock is ahead of this one's.}
         time_zone: {type: string, description: "The time zone, such as `Europe/Oslo`."}

@@ -31,6 +31,7 @@ actor FleetReplicator {
     private var synchronized: Set<NodeID> = []
     /// When the presence of sites was last requested from each peer.
     private var presencePulls: [NodeID: ContinuousClock.Instant] = [:]
+    private var reportPulls: [NodeID: ContinuousClock.Instant] = [:]
     private var failures: [NodeID: String] = [:]
     private var failoverObstacles: [NodeID: String] = [:]
     private var mergedInventories: [NodeID: String] = [:]
@@ -74,6 +75,9 @@ actor FleetReplicator {
                 ?? failoverObstacles[peer.node].map { "sites cannot fail over to \(name): \($0)" }
         }
     }
+
+    /// Makes all sites of the head office report again.
+    nonisolated func changeConfiguration() { configuration.update { $0 = .random(in: 0...UInt32.max) } }
 
     private var reachablePeers: [NodeID] {
         if office.value.inventory.isEmpty { return lastCaller.map { [$0] } ?? [] }
@@ -127,9 +131,10 @@ actor FleetReplicator {
     private func pullFromAll() async -> Bool {
         let peers = reachablePeers
         synchronized.formIntersection(peers)
-        defer {
-            peerConfigurations.update { [synchronized] in $0 = $0.filter { synchronized.contains($0.key) } }
+        // A change wakes every site, so one failed pull must not cause it.
+        let recent = peers.filter { peer in presencePulls[peer].map { clock.now - $0 < .seconds(30) } ?? false
         }
+        peerConfigurations.update { $0 = $0.filter { recent.contains($0.key) } }
         var isIdle = true
         for peer in peers {
             do {
@@ -197,6 +202,7 @@ actor FleetReplicator {
     /// Only new reports are forwarded, so those of sites that are offline now would be missing.
     private func pullReports(from peer: NodeID) async throws {
         var reports = try FleetTable(parsing: try await get("part=reports", from: peer))
+        reportPulls[peer] = clock.now
         reports.remove(node)
         let sites = environment.inventory
         table.update { [reports] in $0.merge(reports, of: sites) }
@@ -209,7 +215,10 @@ actor FleetReplicator {
         let bytes = try await get("part=presence&seconds=\(period.components.seconds + 4)", from: peer)
         presencePulls[peer] = start
         let now = environment.clock.milliseconds
-        try table.update { table in Result { try table.merge(presence: bytes, now: now) } }.get()
+        let hasAll = try table.update { table in Result { try table.merge(presence: bytes, now: now) } }.get()
+        if !hasAll, reportPulls[peer].map({ clock.now - $0 > .seconds(60) }) ?? true {
+            try await pullReports(from: peer)
+        }
     }
 
     private func get(_ query: String, from peer: NodeID) async throws -> [UInt8] {

@@ -112,6 +112,8 @@ package struct FleetResponder: Responder {
                 throw CommandFailure(.usage, "no site or node named \(QuotedText(site)) has reported")
             }
             await fleet.saveTable()
+            // A site that is still running has to report the images that it uses again, to any head office node.
+            fleet.replicator.changeConfiguration()
             return try Self.json(["nodes": count])
         }
         let parts = request.target.dropFirst(Self.rolloutsPath.count).split(separator: "/").map {

@@ -53,7 +53,7 @@ package final class FleetService: Sendable {
         office.update { $0 = next }
         site.configure(environment)
         connect()
-        replicator.configuration.update { $0 = .random(in: 0...UInt32.max) }
+        replicator.changeConfiguration()
     }
 
     private func connect() {

@@ -142,7 +142,7 @@ package struct SyncResponder: Responder {
             reply.profileHash = await fleet.office.value.enrollment.checkIn(
                 signed.node, address: isCurrent ? report.origin?.address : nil)
         }
-        if isCurrent, isProtected, reply.wanted.isEmpty, !isForMembers, !fields.values("watch").isEmpty,
+        if isCurrent, isProtected, !isForMembers, !fields.values("watch").isEmpty,
             reserveConnection(of: request, for: signed.node)
         {
             reply.session = fleet.sessions.open(

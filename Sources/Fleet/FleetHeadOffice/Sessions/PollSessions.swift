@@ -169,7 +169,6 @@ final class PollSessions: Sendable {
     /// - Returns: whether the session continues.
     @discardableResult
     private func check(_ session: Session, in snapshot: SiteSnapshot) async -> Bool {
-        guard session.end.current == nil else { return false }
         let (node, report) = (session.node, session.report)
         var profile = session.profile
         if profile.version != snapshot.version.profiles {
@@ -184,9 +183,12 @@ final class PollSessions: Sendable {
         let current = snapshot.state(
             for: report, of: node, profileHash: profile.hash, resets: resets(of: node))
         guard let row, row.signed.report.origin?.process == report.origin?.process, verdict == .accepted,
-            current == session.state
+            current == session.state, session.end.current == nil
         else {
             session.end.fulfil(.report)
+            if row == nil {
+                state.withLock { if $0.sessions[node]?.end === session.end { $0.set(nil, for: node) } }
+            }
             return false
         }
         return true
@@ -195,7 +197,10 @@ final class PollSessions: Sendable {
     /// Checks all sessions after each change, until the task is cancelled.
     func run() async {
         var checked: (lists: [String: UInt64], version: SiteSnapshot.Version, count: Int)?
+        var offset = clock.offset
         while !Task.isCancelled {
+            // Sites open their windows by this node's clock.
+            if abs(exchange(&offset, with: clock.offset) - offset) > 60 { replicator.changeConfiguration() }
             let (current, start, count) = (snapshot, clock.now, table.value.rows.count)
             let lists = Dictionary(current.rollouts.map { ($0.name, $0.serial) }) { $1 }
             if lists != checked?.lists || current.version != checked?.version || count < checked?.count ?? 0 {

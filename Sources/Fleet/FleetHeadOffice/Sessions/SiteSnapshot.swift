@@ -24,7 +24,8 @@ struct SiteSnapshot: Sendable {
         let (peers, configurations) = (environment.headOfficePeers, replicator.peerConfigurations.value)
         let own = replicator.configuration.value
         // Only a report can be forwarded, so uplinks need regular ones, unless they pull the presence of sites.
-        let needsReports = Uplink.all(in: environment).contains { uplink in
+        let uplinks = Uplink.all(in: environment)
+        let needsReports = uplinks.contains { uplink in
             guard case .member(let node) = uplink else { return true }
             return configurations[node] == nil
         }
@@ -32,7 +33,7 @@ struct SiteSnapshot: Sendable {
             configuration: configurations.values.reduce(UInt64(own)) { $0 + UInt64($1) },
             profiles: office.enrollment.profileVersion, isRenewable: !needsReports,
             isReplicated: !needsReports && !peers.isEmpty
-                && peers.allSatisfy { configurations[$0.node] != nil })
+                && peers.allSatisfy { uplinks.contains(.member($0.node)) })
     }
 
     /// Returns the hash of what a node has to know. It is the same for the nodes of a site.

@@ -58,6 +58,11 @@ package struct FleetRow: Sendable {
     var reportCount: Int { displaced.count + 1 }
     var reports: [ReceivedReport] { displaced + [latest] }
 
+    /// An old report would make the node appear to be online for too long.
+    package func isForwardable(now: Int64) -> Bool {
+        .milliseconds(now - received) < signed.report.interval + .seconds(10)
+    }
+
     mutating func markSeen(at time: Int64) { latest.confirmed = time - latest.received }
 
     mutating func record(_ signed: SignedReport, now: Int64) {

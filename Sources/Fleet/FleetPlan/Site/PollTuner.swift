@@ -3,8 +3,10 @@ import FleetModel
 /// Finds the cheapest long poll that the proxies and NAT routers on the way to a parent let through.
 package struct PollTuner: Sendable {
     package enum Failure: Sendable, Equatable {
-        /// The connection was closed, or a proxy gave up, after this time without a byte.
+        /// The connection was closed, or a proxy gave up, after this time and before the first heartbeat.
         case closed(after: Duration)
+        /// The same after a heartbeat, as behind a proxy that limits the time for a whole response.
+        case expired(after: Duration)
         /// A heartbeat did not arrive.
         case silent
     }
@@ -18,6 +20,7 @@ package struct PollTuner: Sendable {
     private static let memory = Duration.seconds(86_400)
 
     private var silenceLimit: Duration?
+    private var durationLimit: Duration?
     /// Whether a proxy holds a response back until its end.
     private var isBuffered = false
     private var learned: ContinuousClock.Instant?
@@ -35,7 +38,8 @@ package struct PollTuner: Sendable {
         if let learned, now - learned > Self.memory { self = PollTuner() }
         let usual = isMetered ? Self.meteredSilence : Self.usualSilence
         let silence = min(usual, silenceLimit ?? usual)
-        return PollRequest.Timing(lasting: isBuffered ? min(duration, silence) : duration, silence: silence)
+        let limit = isBuffered ? silence : durationLimit ?? duration
+        return PollRequest.Timing(lasting: min(duration, limit), silence: silence)
     }
 
     /// Records a poll that lasted for its whole duration.
@@ -50,6 +54,8 @@ package struct PollTuner: Sendable {
         case (_, .closed(let time)) where time < .seconds(2): return
         case (.closed(let first)?, .closed(let second)) where min(first, second) > max(first, second) * 0.8:
             silenceLimit = min(first, second) * 0.9
+        case (.expired(let first)?, .expired(let second)) where min(first, second) > max(first, second) * 0.95:
+            durationLimit = min(first, second) * 0.9
         case (.silent?, .silent) where timing.heartbeat > Self.usualSilence:
             silenceLimit = max(timing.heartbeat / 2, Self.usualSilence)
         case (.silent?, .silent) where timing.count > 1: isBuffered = true

@@ -25,7 +25,7 @@ package struct FleetClock: Sendable {
     package var milliseconds: Int64 { Int64(date().timeIntervalSince1970 * 1000) }
     package var seconds: Int64 { milliseconds / 1000 }
     /// In seconds. It changes only when this machine's clock is set.
-    var offset: Int64 { seconds - (now - created).components.seconds }
+    package var offset: Int64 { seconds - (now - created).components.seconds }
 
     /// The time for replies. A corrected time is not passed on, because nodes that report to each other would keep it forever.
     package var undisputedTime: Int64? {

@@ -35,16 +35,15 @@ struct LongPoller: Sendable {
         next.timing = timing == previous.timing ? nil : timing
         next.neighbors = neighbors == previous.neighbors ?? [] ? nil : neighbors
         let start = clock.now
-        var lastByte = start
+        var hasHead = false
         var result: PollResult?
         do {
             let response = try await environment.transport.get(message(next, timing, to: parent))
             defer { response.body.cancel() }
-            lastByte = clock.now
+            hasHead = true
             var body: [UInt8] = []
             while let part = try await response.body.next() {
                 body += part.readableBytesView
-                lastByte = clock.now
             }
             result = try PollResult(parsing: body)
         } catch {
@@ -54,7 +53,9 @@ struct LongPoller: Sendable {
                 tuner.failed(timing, .silent, at: clock.now)
             case .refused(let refusal) where refusal.status < 500 && refusal.status != 408:
                 needsHeaders = true
-            default: tuner.failed(timing, .closed(after: clock.now - lastByte), at: clock.now)
+            default:
+                let time = clock.now - start
+                tuner.failed(timing, hasHead ? .expired(after: time) : .closed(after: time), at: clock.now)
             }
         }
         switch result {

@@ -32,10 +32,7 @@ struct ReportForwarder {
     private func forward(_ forwarded: inout [NodeID: UInt64]) async throws {
         let now = environment.value.clock.milliseconds
         for (node, row) in table.value.rows where forwarded[node] != row.signed.report.sequence {
-            // An old report would make the node appear to be online.
-            if .milliseconds(now - row.received) < row.signed.report.interval + .seconds(10),
-                uplink != .member(node)
-            {
+            if row.isForwardable(now: now), uplink != .member(node) {
                 do {
                     _ = try await uplink.send(row.signed, pollingFor: nil, environment.value)
                 } catch let refusal as Uplink.Refusal where refusal.kind == .forbidden {

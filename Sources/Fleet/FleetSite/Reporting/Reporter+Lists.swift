@@ -32,14 +32,17 @@ extension Reporter {
     func returnLists(
         for reply: SyncReply, to uplink: Uplink, _ retries: inout [String: ContinuousClock.Instant]
     ) async {
+        retries = retries.filter { $0.value > clock.now }
         guard reply.profileHash != nil else { return }
-        for (name, list) in library.lists.value where retries[name].map({ $0 <= clock.now }) ?? true {
+        for (name, list) in library.lists.value where retries[name] == nil {
             guard reply.wanted.contains(name) || reply.offers[name] ?? .max < list.rollout.serial else {
                 continue
             }
             do { try await uplink.upload(list, environment.value) } catch {
                 logger.debug("failed to return rollout \(name) to the head office: \(error)")
-                retries[name] = clock.now + interval * 20
+                // The head office refuses for good the lists that others have signed.
+                let isRefused = if case .refused(let refusal) = error { refusal.status == 403 } else { false }
+                retries[name] = clock.now + interval * (isRefused ? 2880 : 20)
             }
         }
     }

@@ -123,7 +123,7 @@ extension UplinkSession {
 
     private mutating func isDue(isConnected: Bool) async -> Bool {
         let (entries, health) = (await reporter.entries, await reporter.health())
-        return Task.isCancelled
+        return Task.isCancelled || returned.values.contains { $0 <= clock.now }
             || schedule.isDue(entries, health, interval: interval, isConnected: isConnected, at: clock.now)
     }
 

@@ -21,10 +21,11 @@ struct UplinkSession: Sendable {
     /// The number of reports since the uplink may have needed the names in use.
     var reportsSinceChange = 0
     private var names: Set<String>?
+    private var namesSent: ContinuousClock.Instant?
     private var contact = Reporter.Contact()
     private var outages = 0
     /// When to repeat each failed upload of a list.
-    private var returned: [String: ContinuousClock.Instant] = [:]
+    var returned: [String: ContinuousClock.Instant] = [:]
 
     init(_ uplink: Uplink, reporter: Reporter) {
         self.uplink = uplink
@@ -101,7 +102,7 @@ struct UplinkSession: Sendable {
             * Double.random(in: 0.75...1)
     }
 
-    /// - Returns: false if the uplink has ignored the report, because it has one with a higher sequence number.
+    /// - Returns: false if the uplink needs another report at once, such as one with a higher sequence number.
     private mutating func exchangeReport() async throws -> Bool {
         requests = reporter.requests.value
         wasRelay = reporter.isRelay
@@ -109,15 +110,19 @@ struct UplinkSession: Sendable {
         if exchange(&names, with: reporter.agent.namesInUse) != names { reportsSinceChange = 0 }
         // The names are repeated at first if the uplink may be a relay, which passes on only the latest report.
         let repeats = reply?.session?.isRenewable == true ? 1 : 6
-        let hasNames = reportsSinceChange < repeats || reportsSinceChange.isMultiple(of: 10)
+        let hasNames =
+            reportsSinceChange < repeats || reportsSinceChange.isMultiple(of: 10)
+            || namesSent.map { clock.now - $0 > interval * 1200 } ?? true
         let signed = await reporter.nextReport(namesInUse: hasNames ? names : nil)
         let neighbors = uplink.parentURL.map(reporter.neighborhood.nameListeners) ?? []
         let reply = try await uplink.send(signed, pollingFor: neighbors, environment)
         await reporter.take(reply)
         guard reply.sequence <= signed.report.sequence else { return false }
-        self.reply = reply
-        // A parent that failed to protect the names gives no session.
-        reportsSinceChange = hasNames && reply.session == nil && repeats == 1 ? 0 : reportsSinceChange + 1
+        let hadSession = exchange(&self.reply, with: reply)?.session != nil
+        // A parent that failed to protect the names gives no session, and one that gives the first may have released them.
+        let lacksNames = hadSession ? reply.session == nil : reply.session != nil && !hasNames
+        reportsSinceChange = lacksNames ? 0 : reportsSinceChange + 1
+        if hasNames { namesSent = clock.now }
         schedule.record(signed.report, hasOffers: !reply.offers.isEmpty, at: clock.now)
         if let session = reply.session { poller.begin(session) }
         publish(isSpokenFor ? .shared : .polling)
@@ -127,7 +132,7 @@ struct UplinkSession: Sendable {
         }
         await reporter.returnLists(for: reply, to: uplink, &returned)
         try await reporter.fetchLists(in: reply, from: uplink)
-        return true
+        return hadSession || !lacksNames
     }
 
     enum Role { case polling, shared }
