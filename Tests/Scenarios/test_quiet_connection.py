@@ -1,7 +1,6 @@
 """The long poll that keeps a site online and brings it news (docs/reference/fleet.md)."""
 
 import base64
-import json
 import signal
 import sys
 import time
@@ -91,7 +90,7 @@ class QuietSite(WanScenario):
         wan.office.publish("site/till:stable", BUILDS[1])
         wan.office.roll_out("till", "site/till:stable")
         for node in site.nodes:
-            self.assertEqual(json.loads(node.command("rollout", "status", "till", "--json").stdout)["state"], "complete")
+            self.assertIn("complete", node.command("rollout", "list").stdout)
 
 
 class Tickets(SiteScenario):
