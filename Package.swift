@@ -257,7 +257,8 @@ let fleet: [Target] = [
     library(
         "FleetSiteJoin",
         [
-            "Support", "Certificates", "Upstream", "Gossip", "Access", "AutoTLS", "FleetModel", "NodeConfig",
+            "Support", "Bandwidth", "Certificates", "Upstream", "Gossip", "Access", "AutoTLS", "FleetModel",
+            "NodeConfig",
             "NodeEnvironment", "NodeCluster", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix", "NIOSSL",
         ], compact),
 ]

@@ -194,7 +194,8 @@ package final class Node: Sendable {
                 group.addTask { await parts.persistent.cluster?.rotation.run() }
                 group.addTask {
                     await parts.persistent.profiles.run(
-                        logger: logger, configuration: { parts.configuration },
+                        logger: logger, link: parts.persistent.bandwidth.link,
+                        configuration: { parts.configuration },
                         reload: { _ = try await reloader.reload() })
                 }
                 group.addTask {

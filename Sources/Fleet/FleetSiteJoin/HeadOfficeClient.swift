@@ -1,4 +1,5 @@
 import AsyncHTTPClient
+import Bandwidth
 import Certificates
 import FleetModel
 import Glibc
@@ -34,6 +35,14 @@ package struct HeadOfficeClient: Sendable {
         settings.proxies = try NodeSecrets.proxies(configuration.upstream)
         settings.certificateAuthorities = configuration.upstreamAuthorities
         settings.connectTimeout = max(configuration.upstream.connectTimeout, .seconds(10))
+    }
+
+    /// Blocks.
+    /// - Parameter link: the running node's counters, which receive the traffic.
+    init(_ configuration: NodeConfiguration, link: LinkBytes) throws {
+        try self.init(configuration)
+        settings.link = link
+        settings.parents = Set(configuration.parents.map(\.base.origin))
     }
 
     /// Runs `body` with a client that trusts only the system's CAs and `authority`, or with this one if that is nil.

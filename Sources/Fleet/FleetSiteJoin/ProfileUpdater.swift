@@ -1,3 +1,4 @@
+import Bandwidth
 import Certificates
 import FleetModel
 import Logging
@@ -18,10 +19,11 @@ package struct ProfileUpdater: Sendable {
 
     /// Runs until the task is cancelled.
     /// - Parameters:
+    ///   - link: receives the traffic of the downloads.
     ///   - configuration: returns the active configuration.
     ///   - reload: reloads it, and with it the saved profile.
     package func run(
-        logger: Logger, clock: any MonotonicClock = ContinuousClock(),
+        logger: Logger, link: LinkBytes, clock: any MonotonicClock = ContinuousClock(),
         configuration: @escaping @Sendable () -> NodeConfiguration,
         reload: @Sendable () async throws -> Void
     ) async {
@@ -36,7 +38,7 @@ package struct ProfileUpdater: Sendable {
             do {
                 if hash == configuration().siteProfile?.hash {
                     backoff.reset()
-                } else if try await Self.download(for: configuration(), isUnreachable: hash == nil) {
+                } else if try await Self.download(for: configuration(), isUnreachable: hash == nil, link) {
                     try await reload()
                     try await StateFile.onThread { try configuration().installSiteFiles() }
                     logger.notice("applied the site's new profile")
@@ -54,11 +56,12 @@ package struct ProfileUpdater: Sendable {
     /// Returns whether it has saved a profile that differs from the active one.
     /// - Parameter isUnreachable: whether reports get no reply. The cause may be that the head office has reissued
     ///   its CA, so the profile is requested only in that case.
-    private static func download(for configuration: NodeConfiguration, isUnreachable: Bool) async throws
+    private static func download(for configuration: NodeConfiguration, isUnreachable: Bool, _ link: LinkBytes)
+        async throws
         -> Bool
     {
         guard var enrollment = configuration.enrollment else { return false }
-        let client = try await StateFile.onThread { try HeadOfficeClient(configuration) }
+        let client = try await StateFile.onThread { try HeadOfficeClient(configuration, link: link) }
         // `edgenode tls init` may have saved another certificate.
         let saved = try? await StateFile.onThread {
             try SiteEnrollment.read(in: configuration.node.dataDirectory)
