@@ -21,6 +21,8 @@ struct RolloutInstaller {
     var parts: Prefetcher.Survey?
     /// Fetches the revision that was surveyed last.
     var fetcher: RevisionFetcher?
+    /// The WAN traffic during the last `survey` step, which fetches the manifests and attachments.
+    var surveyBytes: Int64 = 0
 
     var prefetcher: Prefetcher { environment.prefetcher }
     var store: ChunkStore { prefetcher.store }
@@ -65,10 +67,12 @@ struct RolloutInstaller {
             if revision.content != records.records.value[rollout.name]?.active.content {
                 await environment.node.cluster?.waitForNeighbors()
             }
+            let before = environment.node.link.total
+            defer { surveyBytes = Int64(environment.node.link.total - before) }
             return .survey(try await survey(revision))
         case .measureSpace: return .space(try await space())
         case .countTransfer(let revision, let bytes):
-            await records.transfers.begin(revision, plainBytes: bytes)
+            await records.transfers.begin(revision, plainBytes: bytes, surveyBytes: surveyBytes)
         case .fetch(let revision, let window): return .survey(try await fetch(revision, during: window, plan))
         case .fetchAttachments: try await fetcher?.fetchAttachments()
         case .fetchForeignLayers(let window):

@@ -44,13 +44,15 @@ final class TransferLedger: Sendable {
     }
 
     /// Starts counting for a revision, unless an earlier attempt has.
-    func begin(_ revision: Rollout, plainBytes: Int64) async {
+    /// - Parameter surveyBytes: the node's WAN traffic while it fetched the revision's manifests.
+    func begin(_ revision: Rollout, plainBytes: Int64, surveyBytes: Int64) async {
         guard entry(for: revision) == nil else { return }
         entries.update { all in
             var entry = Entry(id: revision.id, plainBytes: plainBytes)
+            entry.wanBytes = min(surveyBytes, Int64(revision.content.images.count) * Self.overheadLimit)
             if let last = all[revision.name] {
                 entry.earlierReasons =
-                    last.wanBytes > 0 || last.wholeLayers != nil
+                    last.plainBytes > 0 && last.wanBytes > 0 || last.wholeLayers != nil
                     ? last.groupedWholeLayers?.map(\.reason) : last.earlierReasons
             }
             all[revision.name] = entry
