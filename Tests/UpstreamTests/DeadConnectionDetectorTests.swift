@@ -1,6 +1,7 @@
 import Glibc
 import NIOCore
 import NIOPosix
+import NIOSSL
 import ServerTesting
 import Testing
 import Upstream
@@ -14,7 +15,8 @@ struct DeadConnectionDetectorTests {
             let channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
                 .connect(host: "127.0.0.1", port: upstream.port).get()
             try await channel.eventLoop.submit {
-                try DeadConnectionDetector.end(channel, after: .seconds(9))
+                try DeadConnectionDetector.prepare(channel)
+                DeadConnectionDetector.setTimeout(.seconds(9), on: channel)
                 DeadConnectionDetector.setProbing(true, on: channel)
             }.get()
             let isAsked = try await channel.getOption(.socketOption(.so_keepalive)).get()
@@ -28,6 +30,7 @@ struct DeadConnectionDetectorTests {
     @Test func retriesRequestOnceAfterDeadConnection() {
         #expect(DeadConnectionDetector.isReason(IOError(errnoCode: ETIMEDOUT, reason: "read")))
         #expect(DeadConnectionDetector.isReason(ChannelError.ioOnClosedChannel))
+        #expect(DeadConnectionDetector.isReason(NIOSSLError.uncleanShutdown))
         #expect(!DeadConnectionDetector.isReason(IOError(errnoCode: ECONNREFUSED, reason: "connect")))
         #expect(!DeadConnectionDetector.isReason(ChannelError.connectTimeout(.seconds(1))))
     }

@@ -1,17 +1,18 @@
 import Support
 
-/// The IP bytes of the node's HTTP connections to parents and upstreams, which is what a carrier bills. Unlike
-/// `ReceivedBytes`, they include headers, TLS, acknowledgments and retransmissions.
+/// The bytes that cross the WAN link in both directions, which is what a carrier bills. Unlike `ReceivedBytes`,
+/// they include protocol overhead.
 ///
-/// Connections that fail before their handshakes complete and traffic between peers are not counted.
+/// HTTP connections to parents and upstreams count with their IP bytes, unless they fail before their
+/// handshakes complete. Peers in other zones count with their TCP and UDP payload.
 public final class LinkBytes: Sendable {
     public let received = LabeledCounter<TrafficSource>(
         "edgenode_link_received_bytes_total",
-        "IP bytes received on HTTP connections to parents and upstreams, including all protocol overhead.",
+        "Bytes received over the WAN, including protocol overhead.",
         label: "from")
     public let sent = LabeledCounter<TrafficSource>(
         "edgenode_link_sent_bytes_total",
-        "IP bytes sent on HTTP connections to parents and upstreams, including all protocol overhead.",
+        "Bytes sent over the WAN, including protocol overhead.",
         label: "to")
 
     public init() {}

@@ -88,6 +88,8 @@ package final class GitModules: UpstreamTransport {
     /// Stops all running git commands.
     package func close() async { await program.close() }
 
+    package func isReceiving(from origin: UpstreamOrigin) -> Bool { http.isReceiving(from: origin) }
+
     package func get(_ request: UpstreamRequest) async throws(UpstreamFailure) -> UpstreamResponse {
         guard request.url.origin.scheme == .git else { return try await http.get(request) }
         if request.isProbe { return UpstreamResponse(metadata: UpstreamMetadata(), body: MemoryBody([])) }

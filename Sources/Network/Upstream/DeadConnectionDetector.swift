@@ -14,13 +14,16 @@ package enum DeadConnectionDetector {
     /// The minimum time that a request on a long-idle connection may remain unacknowledged.
     private static let reuseTimeout = Duration.seconds(3)
 
-    /// Configures the kernel to close `channel` when data or probes remain unacknowledged for `timeout`. Call
-    /// this and the following methods on the channel's event loop.
-    package static func end(_ channel: any Channel, after timeout: Duration) throws {
-        guard let options = channel.syncOptions else { return }
-        try options.setOption(.tcpOption(.init(rawValue: TCP_KEEPIDLE)), value: silence)
-        try options.setOption(.tcpOption(.init(rawValue: TCP_KEEPINTVL)), value: pause)
-        try options.setOption(
+    /// Configures the keepalive probes of a new connection. Call it on the channel's event loop, like all methods
+    /// here except `setTimeout`.
+    package static func prepare(_ channel: any Channel) throws {
+        try channel.syncOptions?.setOption(.tcpOption(.init(rawValue: TCP_KEEPIDLE)), value: silence)
+        try channel.syncOptions?.setOption(.tcpOption(.init(rawValue: TCP_KEEPINTVL)), value: pause)
+    }
+
+    /// Has the kernel close `channel` when data or probes remain unacknowledged for `timeout`.
+    package static func setTimeout(_ timeout: Duration, on channel: any Channel) {
+        _ = channel.setOption(
             .tcpOption(.init(rawValue: TCP_USER_TIMEOUT)), value: Int(timeout / .milliseconds(1)))
     }
 

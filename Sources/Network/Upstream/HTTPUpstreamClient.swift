@@ -14,6 +14,7 @@ import Support
 /// on a high-latency link.
 public final class HTTPUpstreamClient: UpstreamTransport {
     public struct Configuration: Sendable {
+        /// It is extended while the measured round trip is too long for it.
         public var connectTimeout: Duration = .seconds(5)
         /// The time allowed from the request to the response headers, unless the request sets its own
         /// timeout.
@@ -56,10 +57,9 @@ public final class HTTPUpstreamClient: UpstreamTransport {
     let configuration: Configuration
     private let credentials: Reloadable<UpstreamCredentials>
     private let tls: TLSConfiguration
-    private let room: SocketReceiveBuffer
     private let connections: ConnectionTable
     private let group: any EventLoopGroup
-    let direct: HTTPClient
+    let direct: ConnectionPools
     let proxied: OutboundProxies
     private let resolver: any HostResolver
     private let logger: Logger
@@ -79,19 +79,15 @@ public final class HTTPUpstreamClient: UpstreamTransport {
             tls: tls, connectionsPerHost: configuration.connectionsPerHost,
             timeout: .init(connect: TimeAmount(configuration.connectTimeout)))
         client.httpVersion = .http1Only
-        let timeout = max(configuration.connectTimeout, DeadConnectionDetector.timeout)
-        let room = SocketReceiveBuffer(rate: configuration.rate)
-        self.room = room
-        let connections = ConnectionTable(link: configuration.link, parents: configuration.parents)
+        let connections = ConnectionTable(configuration)
         self.connections = connections
         client.http1_1ConnectionDebugInitializer = { channel in
-            room.follow(channel)
-            return ReceiveBuffer.set(on: channel, atMost: configuration.rate()).flatMapThrowing {
-                try DeadConnectionDetector.end(channel, after: timeout)
+            ReceiveBuffer.set(on: channel, atMost: configuration.rate()).flatMapThrowing {
+                try DeadConnectionDetector.prepare(channel)
                 try ConnectionMonitor.add(to: channel, table: connections)
             }
         }
-        direct = HTTPClient(eventLoopGroupProvider: .shared(group), configuration: client)
+        direct = ConnectionPools(group: group, configuration: client)
         proxied = try OutboundProxies(configuration.proxies, read: configuration.rereadProxies) {
             [client] (proxies) throws(UpstreamClientError) in
             try proxies.map { (proxy) throws(UpstreamClientError) in
@@ -126,6 +122,8 @@ public final class HTTPUpstreamClient: UpstreamTransport {
         try await direct.shutdown()
         try await proxied.shutdown()
     }
+
+    public func isReceiving(from origin: UpstreamOrigin) -> Bool { connections.isReceiving(from: origin) }
 
     public func get(_ request: UpstreamRequest) async throws(UpstreamFailure) -> UpstreamResponse {
         let known = credentials.current
@@ -206,11 +204,14 @@ public final class HTTPUpstreamClient: UpstreamTransport {
             message.headers.replaceOrAdd(name: TrackedRequest.header, value: tracked.id)
             connections.add(tracked)
             defer { connections.remove(tracked) }
+            let isSlow = connections.isSlow(url.origin)
             do {
                 guard let way else {
-                    return (try await direct.execute(message, deadline: deadline), authenticated)
+                    return (
+                        try await direct.execute(message, deadline: deadline, isSlow: isSlow), authenticated
+                    )
                 }
-                let response = try await way.execute(message, to: url, deadline: deadline)
+                let response = try await way.execute(message, to: url, deadline: deadline, isSlow: isSlow)
                 if response.status == .proxyAuthenticationRequired {
                     discard(response)
                     throw HTTPClientError.proxyAuthenticationRequired
@@ -233,8 +234,13 @@ public final class HTTPUpstreamClient: UpstreamTransport {
                 }
                 var configuration = configuration
                 configuration.firstByteTimeout = timeout(of: request)
+                if isSlow { configuration.connectTimeout *= ConnectionPools.slowFactor }
                 let failure = UpstreamFailure(
                     error, upstream: url.origin.authority, phase: .waiting, configuration: configuration)
+                // A queue has built up during the handshake. The request has not been sent yet.
+                if case .timeout(_, .connecting, _) = failure, !isSlow, connections.isSlow(url.origin) {
+                    continue
+                }
                 guard let way, case .unreachable(let upstream, let reason) = failure else { throw failure }
                 throw .unreachable(upstream: upstream, reason: "\(reason) (via proxy \(way.proxy.origin))")
             }
@@ -341,9 +347,7 @@ public final class HTTPUpstreamClient: UpstreamTransport {
             eventLoop: group.next())
         // The reference is weak so that the transfer ends when the consumer releases the body.
         handover.started(
-            Task { [weak handover, room] in
-                room.bodies.wrappingAdd(1, ordering: .relaxed)
-                defer { room.bodies.wrappingSubtract(1, ordering: .relaxed) }
+            Task { [weak handover] in
                 var received: Int64 = 0
                 do {
                     for try await part in response.body where part.readableBytes > 0 {

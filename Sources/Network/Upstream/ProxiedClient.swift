@@ -10,8 +10,8 @@ struct ProxiedClient: Sendable {
     /// The address of the proxy, or of the local relay if the proxy uses TLS.
     private let entrance: UpstreamOrigin
     private let relay: ProxyRelay?
-    private let tunnelling: HTTPClient
-    private let asking: HTTPClient
+    private let tunnelling: ConnectionPools
+    private let asking: ConnectionPools
 
     /// - Parameter configuration: The client configuration, without a proxy.
     /// - Throws: `UpstreamClientError.relay` if the relay for a TLS proxy cannot listen on a port.
@@ -36,7 +36,7 @@ struct ProxiedClient: Sendable {
             case nil: nil
             }
         tunnels.proxy = .server(host: entrance.host, port: entrance.port, authorization: authorization)
-        tunnelling = HTTPClient(eventLoopGroupProvider: .shared(group), configuration: tunnels)
+        tunnelling = ConnectionPools(group: group, configuration: tunnels)
         var asks = configuration
         asks.http1_1ConnectionDebugInitializer = { channel in
             let prepared =
@@ -48,14 +48,14 @@ struct ProxiedClient: Sendable {
                 try pipeline.addHandler(WholeTargets(), position: .after(encoder))
             }
         }
-        asking = HTTPClient(eventLoopGroupProvider: .shared(group), configuration: asks)
+        asking = ConnectionPools(group: group, configuration: asks)
     }
 
     func execute(
-        _ message: HTTPClientRequest, to url: UpstreamURL, deadline: NIODeadline
+        _ message: HTTPClientRequest, to url: UpstreamURL, deadline: NIODeadline, isSlow: Bool = false
     ) async throws -> HTTPClientResponse {
         guard url.origin.scheme == .http else {
-            return try await tunnelling.execute(message, deadline: deadline)
+            return try await tunnelling.execute(message, deadline: deadline, isSlow: isSlow)
         }
         var message = message
         message.url = UpstreamURL(origin: entrance, path: url.path, query: url.query).description
@@ -63,7 +63,7 @@ struct ProxiedClient: Sendable {
         if let credential = proxy.credential {
             message.headers.add(name: "Proxy-Authorization", value: credential.authorization)
         }
-        return try await asking.execute(message, deadline: deadline)
+        return try await asking.execute(message, deadline: deadline, isSlow: isSlow)
     }
 
     func shutdown() async throws {

@@ -1,6 +1,6 @@
 import NIOCore
 
-/// Sizes the read buffer of an upstream connection.
+/// Sizes the read buffer and the socket buffer of an upstream connection.
 ///
 /// Every later stage runs once per read: the parser, the client, the file write, the hash and the readers of
 /// the body. A fast body is therefore read in large pieces, and a slow one as it arrives.
@@ -24,6 +24,26 @@ enum ReceiveBuffer {
         ).flatMap {
             // Deliver each read immediately instead of batching it with further reads.
             channel.setOption(.maxMessagesPerRead, value: 1)
+        }
+    }
+
+    /// Returns the size of the kernel's buffer under a bandwidth limit, or nil to let the kernel tune it.
+    ///
+    /// These buffers fill before the node reads them, so many transfers could occupy the link for a long time
+    /// and delay small files. Each therefore gets room for one second of its share, as a power of two that
+    /// rarely changes. A large share is left to the kernel, because a long round trip needs a large buffer.
+    static func socketSize(rate: Int64, transfers: Int) -> Int? {
+        guard rate > 0 else { return nil }
+        return [16 << 10, 32 << 10, 64 << 10].first { rate / Int64(max(1, transfers)) <= $0 }
+    }
+
+    /// Call it on the channel's event loop.
+    static func setSocketSize(_ size: Int?, on channel: any Channel) {
+        if let size {
+            try? channel.syncOptions?.setOption(.socketOption(.so_rcvbuf), value: numericCast(size))
+        } else {
+            // Clear SO_BUF_LOCK so that the kernel tunes the size again.
+            try? channel.syncOptions?.setOption(.socketOption(.init(rawValue: 72)), value: 0)
         }
     }
 }

@@ -11,7 +11,14 @@ struct TCPStatistics {
     var segmentsSent = 0
     /// The size of a segment's IP and TCP headers in bytes.
     var headerSize = 0
+    /// The largest payload that the remote end may send in one segment.
+    var segmentSize = 0
     var retransmissionTimeout = Duration.zero
+    /// The smoothed and the lowest round trip of sent data.
+    var roundTrip = Duration.zero
+    var minimumRoundTrip = Duration.zero
+    /// The smoothed time from an acknowledgment to the data that answers it, or zero if not yet known.
+    var receiverRoundTrip = Duration.zero
 
     var ipBytesReceived: Int { bytesReceived + segmentsReceived * headerSize }
     var ipBytesSent: Int { bytesSent + segmentsSent * headerSize }
@@ -38,6 +45,11 @@ extension TCPStatistics {
             segmentsReceived: field(140, UInt32.self),
             segmentsSent: field(136, UInt32.self),
             headerSize: (channel.remoteAddress?.protocol == .inet6 ? 60 : 40) + (hasTimestamps ? 12 : 0),
-            retransmissionTimeout: .microseconds(field(8, UInt32.self)))
+            segmentSize: field(84, UInt32.self),
+            retransmissionTimeout: .microseconds(field(8, UInt32.self)),
+            roundTrip: .microseconds(field(68, UInt32.self)),
+            minimumRoundTrip: .microseconds(field(148, UInt32.self)),
+            // Without timestamps, the kernel measures the time to fill the window instead.
+            receiverRoundTrip: hasTimestamps ? .microseconds(field(92, UInt32.self)) : .zero)
     }
 }

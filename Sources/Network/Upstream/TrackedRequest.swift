@@ -1,3 +1,4 @@
+import Bandwidth
 import Synchronization
 
 /// What the `ConnectionMonitor` of a connection needs to know about one attempt of a request.
@@ -15,9 +16,15 @@ final class TrackedRequest: Sendable {
     let isRepeatable: Bool
     /// Whether the request was sent on a connection that had carried an earlier one.
     let isOnReusedConnection = Atomic(false)
+    private let flow: Flow?
 
+    /// Whether no client waits for the response. This changes when a client joins a prefetch.
+    var isBackground: Bool { !isLongPoll && (flow?.priority ?? .client) != .client }
+
+    /// Takes the priority from the current task.
     init(_ request: UpstreamRequest, to origin: UpstreamOrigin) {
         self.origin = origin
+        flow = Flow.current ?? (Flow.isPrefetch ? Flow(.brief) : nil)
         isLongPoll = request.longPoll != nil
         // A chunk of an upload could be appended twice, and the ticket of a long poll is valid only once.
         isRepeatable = !request.isPart && request.longPoll == nil

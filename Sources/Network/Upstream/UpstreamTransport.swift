@@ -172,10 +172,15 @@ public struct UpstreamResponse: Sendable {
 public protocol UpstreamTransport: Sendable {
     /// - Throws: `UpstreamFailure.refused`, including the response body, for any unsuccessful status.
     func get(_ request: UpstreamRequest) async throws(UpstreamFailure) -> UpstreamResponse
+    /// Returns whether responses from `origin` are arriving at this moment.
+    func isReceiving(from origin: UpstreamOrigin) -> Bool
 }
 
 extension UpstreamTransport {
-    /// Checks whether an upstream is up. Any response except 502, 503 and 504 counts as success.
+    public func isReceiving(from origin: UpstreamOrigin) -> Bool { false }
+
+    /// Checks whether an upstream is up. Any response except 502, 503 and 504 counts as success, and so
+    /// does a lack of response while other responses from the upstream are arriving.
     /// - Throws: The failure if the upstream is down.
     public func probe(_ upstream: Upstream) async throws(UpstreamFailure) {
         let location = upstream.probe.isEmpty ? upstream.base : upstream.base.appending(upstream.probe)
@@ -186,6 +191,9 @@ extension UpstreamTransport {
             switch error {
             case .refused(let refusal) where !(502...504).contains(refusal.status): return
             case .tooLong: return
+            // The probe was stuck behind other transfers from the same upstream.
+            case .timeout where isReceiving(from: location.origin): return
+            case .unreachable where error.silence != nil && isReceiving(from: location.origin): return
             default: throw error
             }
         }

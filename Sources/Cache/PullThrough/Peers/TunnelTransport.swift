@@ -22,6 +22,8 @@ package final class TunnelTransport: UpstreamTransport {
         ahead = PrefetchWindow(bandwidth: bandwidth)
     }
 
+    package func isReceiving(from origin: UpstreamOrigin) -> Bool { http.isReceiving(from: origin) }
+
     package func get(_ request: UpstreamRequest) async throws(UpstreamFailure) -> UpstreamResponse {
         guard request.url.origin == .cluster else { return try await http.get(request) }
         let name = request.url.origin.authority
