@@ -237,7 +237,8 @@ let fleet: [Target] = [
         "FleetPack",
         [
             "Support", "Bandwidth", "HTTPFront", "Upstream", "ChunkStore", "OCI", "GoModule", "LayerDelta",
-            "PullThrough", "Routing", "OCIClient", "DeltaTransfer", "Prefetch", "FleetModel", "NIOCore",
+            "PullThrough", "Routing", "OCIClient", "DeltaTransfer", "Prefetch", "FleetModel", "CZstd",
+            "NIOCore",
         ], compact),
     library(
         "FleetSite",

@@ -1,6 +1,7 @@
 import Access
 import DeltaTransfer
 import FleetModel
+import FleetPack
 import FleetSite
 import Gossip
 import HTTPFront
@@ -200,7 +201,7 @@ package struct SyncResponder: Responder {
         if let site = enrolled.flatMap({ fleet.environment.inventory.sites[$0.site] }),
             !signed.rollout.targets(site.identity)
         {
-            return Self.binary(signed.bytes)
+            return try await Self.response(signed, to: request)
         }
         guard try await content.denied(to: request, by: access, prefetcher) == nil else {
             let remedy =
@@ -211,7 +212,12 @@ package struct SyncResponder: Responder {
                         ?? "the site's upstream.parent_user")
             return .text(.forbidden, "this site may not pull all of the rollout's content; \(remedy)")
         }
-        return Self.binary(signed.bytes)
+        return try await Self.response(signed, to: request)
+    }
+
+    private static func response(_ list: SignedRollout, to request: Request) async throws -> Response {
+        let isPlain = QueryFields(request.query).values(CompressedList.queryField).isEmpty
+        return binary(isPlain ? list.bytes : try await CompressedList.compress(list.bytes))
     }
 
     private static func binary(_ bytes: [UInt8]) -> Response {

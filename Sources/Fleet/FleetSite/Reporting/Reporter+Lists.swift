@@ -1,4 +1,5 @@
 import FleetModel
+import FleetPack
 import Gossip
 import Logging
 import PeerExchange
@@ -64,8 +65,10 @@ extension Reporter {
         for (name, serial) in reply.offers {
             do {
                 let bytes = try await uplink.get(
-                    "rollout=\(name)", limit: SignedRollout.byteLimit, environment.value)
-                try await accept(try SignedRollout(parsing: bytes))
+                    "\(CompressedList.queryField)=1&rollout=\(name)", limit: SignedRollout.byteLimit,
+                    environment.value)
+                let list = try await CompressedList.decompress(bytes, limit: SignedRollout.byteLimit)
+                try await accept(try SignedRollout(parsing: list))
                 rejections[name] = nil
             } catch let error
                 where !(error is UpstreamFailure || error is PeerFailure || error is CancellationError)

@@ -13,8 +13,7 @@ struct RevisionFetcher: Sendable {
     /// How long a pack's attachments count as current.
     private static let packLifetime = Duration.seconds(120)
 
-    let content: Rollout.Content
-    private let rollout: String
+    let revision: Rollout
     private let environment: FleetEnvironment
     private let records: SiteRecords
     private let neighbors: @Sendable () -> [NodeID]
@@ -23,18 +22,19 @@ struct RevisionFetcher: Sendable {
     private var images: (pack: ImagePack, expiry: ContinuousClock.Instant)?
 
     init(
-        _ content: Rollout.Content, of rollout: String, _ environment: FleetEnvironment,
+        _ revision: Rollout, _ environment: FleetEnvironment,
         _ records: SiteRecords,
         neighbors: @escaping @Sendable () -> [NodeID]
     ) {
-        self.content = content
-        self.rollout = rollout
+        self.revision = revision
         self.environment = environment
         self.records = records
         self.neighbors = neighbors
         link = environment.packLink
     }
 
+    private var rollout: String { revision.name }
+    private var content: Rollout.Content { revision.content }
     private var prefetcher: Prefetcher { environment.prefetcher }
 
     /// The images of the active revision, whose attachments were fetched with it.
@@ -55,7 +55,7 @@ struct RevisionFetcher: Sendable {
 
     /// Fetches the attachments of the new images, and those that the parent knows to be new for the others.
     mutating func fetchAttachments() async throws {
-        let key = "\(rollout)/\(PackList(content).id)"
+        let key = "\(rollout)/\(revision.id)"
         let now = environment.clock.now
         // An attempt that waits for its window is repeated at every interval.
         guard records.fetchedAttachments.value.value(for: key, now: now) == nil else { return }

@@ -118,8 +118,8 @@ struct RolloutInstaller {
 
     private mutating func survey(_ revision: Rollout) async throws -> SitePlan.Survey {
         var current =
-            fetcher.flatMap { $0.content == revision.content ? $0 : nil }
-            ?? RevisionFetcher(revision.content, of: rollout.name, environment, records) { [environment] in
+            fetcher.flatMap { $0.revision == revision ? $0 : nil }
+            ?? RevisionFetcher(revision, environment, records) { [environment] in
                 Self.view(environment).neighbors
             }
         let found = try await current.survey()

@@ -8,7 +8,7 @@ package final class SiteRecords: Sendable {
     let records: Watched<[String: InstalledRollout]>
     let transfers: TransferLedger
     let claims = PackClaims()
-    /// The lists whose attachments were fetched recently, by the rollout's name and the list's ID.
+    /// The revisions whose attachments were fetched recently, by name and ID.
     let fetchedAttachments = Watched(ExpiringCache<String, Bool>(limit: 256))
     let logger: Logger
     private let file: MirroredFile<[String: InstalledRollout]>
