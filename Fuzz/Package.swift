@@ -113,6 +113,9 @@ let package = Package(
         .executableTarget(
             name: "FuzzFleet", dependencies: ["FleetModel", "Gossip", "Support"],
             swiftSettings: settings),
+        // Only the format of packs.
+        .target(name: "FleetPack", dependencies: ["Support", "OCI"], swiftSettings: settings),
+        .executableTarget(name: "FuzzPack", dependencies: ["FleetPack"], swiftSettings: settings),
         // TOML, and the JSON of requests.
         .target(name: "CTOMLParser"),
         .target(

@@ -82,6 +82,7 @@ NODE_ROWS = [
     Row("SiteProfile.path", "/api/v1/sites/self", {}, set()),
     Row("rolloutsPath", "/api/v1/rollouts/absent/plan", {"POST": "administrator"}, {400}),
     Row("SyncResponder.path", "/api/v1/fleet/sync?rollout=absent", {"GET": "settings"}, {404}),
+    Row("PackResponder.path", "/api/v1/fleet/pack", {"POST": "settings"}, {422}),
     Row("Self.pinsPath", "/api/v1/pins?pattern=absent", {**reading("operator"), "POST": "operator", "DELETE": "operator"}, {200}),
     Row("Self.peersPath", "/api/v1/peers", reading("operator"), {200}),
     Row('"/api/v1/status"', "/api/v1/status", reading("status"), {200}),
@@ -115,6 +116,7 @@ NODE_ROWS = [
     Row("Self.pagePath", "/login", {"GET": "nothing"}, {503}),
     # Only the connections between members have these.
     Row("CertificateService.path", "/api/v1/tls/certificate", {}, set()),
+    Row("ClaimResponder.path", "/api/v1/fleet/claim", {}, set()),
     Row("RotationService.path", "/api/v1/cluster/rotation", {}, set()),
     # Only the control socket has these, for the token in the run file.
     Row("AdminProtocol.prefix", "/api/v1/admin/reload", {}, set()),

@@ -25,8 +25,8 @@ API = "/api/v1/"
 OTHER_PATHS = {
     API + path
     for path in (
-        "cluster/rotation", "fetch/", "fleet/replica", "fleet/sync", "names", "oidc/keys", "oidc/revocations",
-        "sites/join", "sites/self", "tls/certificate",
+        "cluster/rotation", "fetch/", "fleet/claim", "fleet/pack", "fleet/replica", "fleet/sync", "names", "oidc/keys",
+        "oidc/revocations", "sites/join", "sites/self", "tls/certificate",
     )
 }
 ADMIN, MODULE, TILL = token("root"), "corp.example/lib", {"name": "till"}
