@@ -17,7 +17,6 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from harness import PROGRAM, ROOT, Node, Scenario, basic, wait_until
 from networks import Namespace, Network, ShopNetwork
 from requirements import needs_root
-from rollouts import site_of
 from sites import ask_tls
 from upstreams import digest_of
 from wan_proxies import Proxy
@@ -93,6 +92,7 @@ class HeadOffice(WanNode):
     def set_up(self, *options):
         output = self.command("setup", "--name", self.host.address, *options).stdout
         self.ci = basic("ci", re.search(r"^token\s+(\S+)", output, re.MULTILINE)[1])
+        self.admin = basic("admin", re.search(r"admin token\s+(\S+)", output)[1])
 
     def publish(self, reference, image):
         reply = self.push(*reference.split(":"), image, self.ci)
@@ -157,8 +157,10 @@ class Site:
         return node
 
     def status(self):
-        """Returns the site's entry in `edgenode fleet --json`."""
-        return site_of(self.wan.office, self.name)
+        """Returns the site's entry in `edgenode fleet --json`. The API takes far less CPU time than the command."""
+        office = self.wan.office
+        sites = json.loads(office.ask("GET", "/api/v1/fleet", office.admin).body)["sites"]
+        return next((site for site in sites if site["name"] == self.name), {})
 
     @contextmanager
     def other_traffic(self, interval=0.2):

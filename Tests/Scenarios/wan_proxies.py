@@ -9,6 +9,8 @@ from pathlib import Path
 from harness import ROOT, wait_until
 
 TOOLS = ROOT / ".cache/proxies"
+# Only the proxies can resolve it.
+OFFICE_NAME = "hq.corp.example"
 
 
 class Proxy:
@@ -36,10 +38,12 @@ class Proxy:
         """Starts the program in the foreground, and waits until it listens."""
         folder = Path(wan.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-")))
         (folder / "configuration").write_text(configuration)
+        (folder / "hosts").write_text(f"{wan.office.host.address} {OFFICE_NAME}\n")
         self.log = folder / "log"
-        environment = {"LD_LIBRARY_PATH": ":".join(map(str, [TOOLS / "usr/lib", *TOOLS.glob("usr/lib/*-linux-gnu")]))}
+        environment = {"PATH": "/usr/bin:/bin", "LD_LIBRARY_PATH": ":".join(map(str, [TOOLS / "usr/lib", *TOOLS.glob("usr/lib/*-linux-gnu")]))}
         with host.inside(), self.log.open("w") as log:
-            words = [TOOLS / program[0], *program[1:], flag, folder / "configuration"]
+            words = ["unshare", "--mount", "sh", "-ec", 'mount --bind hosts /etc/hosts; exec "$@"', "sh"]
+            words += [TOOLS / program[0], *program[1:], flag, folder / "configuration"]
             process = wan.enterContext(subprocess.Popen(words, cwd=folder, env=environment, stdout=log, stderr=log))
         wan.cleanup.callback(process.kill)
 
@@ -129,6 +133,12 @@ class Tinyproxy(Proxy):
     """A forward proxy, which sites pass with CONNECT. Its timeout is Debian's."""
 
     PORT = 8888
+
+    def setup_options(self):
+        return "--name", OFFICE_NAME
+
+    def site_options(self):
+        return "--parent", f"https://{OFFICE_NAME}:4890"
 
     def node_tables(self):
         return f'[upstream]\nproxy = "http://{self.address}:{self.PORT}"\n'

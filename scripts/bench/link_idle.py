@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any
 
 from .line import Shape
-from .link_lab import Lab, wait_for
+from .link_lab import Lab
 from .processes import Failed
 
 WEEK = 7 * 24 * 3600
@@ -48,15 +48,19 @@ def idle(lab: Lab, name: str, nodes: int = 1, rollouts: int = 1, more: str = "",
 
 
 def dead_site(lab: Lab, name: str, more: str = "") -> None:
-    """The line fails at the worst moment, just after the head office has heard from the site."""
+    """Counts from the last time that the head office heard from the site, which is the worst moment for a failure."""
     if lab.bench.quick:
         raise Failed("too long for a quick run")
     with lab.wan() as wan:
         site = wan.site(shape=LINE, more=more)
         time.sleep(5)
         site.line.change(is_up=False)
-        wait_for(lambda: site.status()["state"] == "offline", "the site is offline", 1200, step=2)
-        lab.record(name, "s", site.status()["last_seen_seconds"])
+        deadline = time.monotonic() + 1200
+        while (status := site.status())["state"] != "offline":
+            if time.monotonic() > deadline:
+                raise Failed("the site is still shown as online after 20 minutes")
+            time.sleep(1)
+        lab.record(name, "s", status["last_seen_seconds"])
 
 
 CASES: dict[str, Callable[[Lab, str], None]] = {
