@@ -80,7 +80,9 @@ struct FleetComponents: Sendable {
             serving.configuration, name: name, node: parts, prefetcher: prefetcher(serving, parts.persistent),
             access: controls.access, policy: controls.policy, transport: serving.transport
         ) { [modules = serving.modules] parent in
-            PackLink(parent: parent, pool: modules.sources.pool) { modules.upstreams(for: $0).first }
+            PackLink(parent: parent, pool: modules.sources.pool, preloads: parts.persistent.preloads) {
+                modules.upstreams(for: $0).first
+            }
         }
     }
 

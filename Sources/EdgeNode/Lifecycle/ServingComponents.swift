@@ -7,6 +7,7 @@ import ContentAdmin
 import ContentPolicy
 import DeltaTransfer
 import FleetHeadOffice
+import FleetPack
 import FleetSite
 import FleetSiteJoin
 import GoGit
@@ -48,6 +49,7 @@ struct PersistentComponents: Sendable {
     /// Recent failures to serve clients.
     let failures = ServingFailures()
     let profiles = ProfileUpdater()
+    let preloads = PreloadRegistry()
     let hosting: HostingService
     let deltas: DeltaService
     let history: TrafficHistory
@@ -151,6 +153,7 @@ struct ServingComponents: Sendable {
             transport: transport, localHop: persistent.names.localHop,
             metrics: persistent.metrics.upstreams, bandwidth: persistent.bandwidth,
             logger: output.logger("upstream"))
+        persistent.preloads.connect(pool)
         let databases = try configuration.sumDatabases(secrets.credentials)
         let sums = try await SumDBs(
             databases, coordinator: persistent.coordinator, pool: pool, missFor: configuration.go.missFor,

@@ -23,7 +23,7 @@ final class EntryPreloader: Sendable {
         self.directory = directory
     }
 
-    deinit { for url in urls.withLock({ $0 }) { link.pool.preloaded.remove(url) } }
+    deinit { for url in urls.withLock({ $0 }) { link.preloads.remove(url) } }
 
     /// Returns where this node requests a resource, or nil if that is not at the parent.
     func location(of resource: PackResource) -> (url: UpstreamURL, registry: RegistryHost?)? {
@@ -63,7 +63,7 @@ final class EntryPreloader: Sendable {
         case .delta: producer = rebuild
         case .notFound, .metadata: producer = nil
         }
-        link.pool.preloaded.add(url) { request in
+        link.preloads.add(url) { request in
             guard !hasFailed.value, entry.resource.digest != nil || .now < expiry else { return nil }
             if entry.kind == .notFound { return .failure(.refused(Self.notFound(metadata, at: url))) }
             guard request.method == .get else {
@@ -86,7 +86,7 @@ final class EntryPreloader: Sendable {
     func remove(_ resource: PackResource) {
         guard let url = location(of: resource)?.url else { return }
         urls.withLock { _ = $0.remove(url) }
-        link.pool.preloaded.remove(url)
+        link.preloads.remove(url)
     }
 
     private static func metadata(of entry: PackEntry, _ registry: RegistryHost?) -> UpstreamMetadata? {

@@ -5,15 +5,17 @@ import Upstream
 package struct PackLink: Sendable {
     let parent: Upstream
     let pool: UpstreamPool
+    let preloads: PreloadRegistry
     /// Returns the first upstream that the site asks for a module.
     let moduleSource: @Sendable (ModulePath) -> Upstream?
 
-    /// - Parameter pool: the one through which the site pulls.
     package init(
-        parent: Upstream, pool: UpstreamPool, moduleSource: @escaping @Sendable (ModulePath) -> Upstream?
+        parent: Upstream, pool: UpstreamPool, preloads: PreloadRegistry,
+        moduleSource: @escaping @Sendable (ModulePath) -> Upstream?
     ) {
         self.parent = parent
         self.pool = pool
+        self.preloads = preloads
         self.moduleSource = moduleSource
     }
 }

@@ -73,7 +73,7 @@ struct EntryReader: Sendable {
         }
         if case .moduleFile(let position) = resource {
             guard let file = list.file(at: position) else { return nil }
-            request.target = path ?? file.resource.path
+            request.target = "/" + (path ?? file.resource.path)
         } else {
             guard let repository = resource.image.flatMap(list.image)?.repository,
                 let rest = resource.registryPath
