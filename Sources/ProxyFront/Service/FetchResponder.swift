@@ -30,6 +30,7 @@ package struct FetchResponder: Responder {
     }
 
     private func fetch(_ request: Request) async -> Response {
+        await service.beforePrefetch?()
         let path = String(request.target.dropFirst(FetchRoute.path.count - 1))
         guard let target = target(at: path, query: request.query) else {
             return await read(path, for: request)

@@ -21,7 +21,7 @@ package struct LocalContentService: ContentService {
 
     /// Registry credentials to try before the node's own. A service that has them must not serve clients.
     package var pullSecrets: (@Sendable (Repository) -> [UpstreamCredential])?
-    /// Delays a fetch for which no client is waiting.
+    /// Delays the fetches that store content in advance, including those of `edgenode warm`.
     package var beforePrefetch: (@Sendable () async -> Void)?
     private let images: ImageLookup
     let modules: GoModuleResponder
@@ -48,6 +48,7 @@ package struct LocalContentService: ContentService {
             case .go(.zip(let path, let version)): (.module(.zip(path, version)), options.byteLimit)
             case .go(let document): (.module(document), .max)
             }
+        if options.priority == .prefetch { await beforePrefetch?() }
         return try await run(as: caller, options) {
             let opened = try await open(target, as: caller, revalidates: options.revalidates)
             let result = try await complete(
@@ -95,7 +96,6 @@ package struct LocalContentService: ContentService {
     /// The first half of `ensure`: finds the content or starts its download.
     /// - Throws: `RegistryError` or `GoProxyError`.
     func open(_ target: Target, as caller: Caller, revalidates: Bool = false) async throws -> OpenedContent {
-        if Flow.isPrefetch { await beforePrefetch?() }
         switch target {
         case .image(let asked):
             return try await lookup(for: asked).open(asked, as: caller, revalidates: revalidates)
