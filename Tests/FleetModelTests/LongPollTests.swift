@@ -34,7 +34,8 @@ import Testing
 
     @Test func theReleasedReplyAndTableAreRead() throws {
         let reply = try SyncReply(parsing: try fixture("reply"))
-        #expect(reply.session?.isRenewable == true && reply.encoded == (try fixture("reply")))
+        #expect(reply.session?.isRenewable == true)
+        #expect(try reply.encoded == fixture("reply"))
         #expect(try PollResult(parsing: try fixture("result")).encoded == (try fixture("result")).suffix(13))
         let row = try #require(try FleetTable(parsing: try fixture("reports")).rows.first?.value)
         #expect(row.latest.confirmed >= 2000)
