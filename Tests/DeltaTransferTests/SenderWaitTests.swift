@@ -24,7 +24,7 @@ struct SenderWaitTests {
             if case .giveUp(let reason) = wait.next(
                 after: status, demand: demand, now: start + .seconds(second))
             {
-                return "\(reason) after \(second) s"
+                return "\(reason.label) after \(second) s"
             }
         }
         return "waits"
@@ -35,7 +35,7 @@ struct SenderWaitTests {
         #expect(try outcome(.queued(bases: []), demand, size: size) == "waits")
         #expect(try outcome(.refused(.busy), demand, size: size) == "waits")
         #expect(try outcome(.fetching, demand, size: size) == "busy after 3600 s")
-        #expect(try outcome(.refused(.noSpace), demand, size: size) == "noSpace after 0 s")
+        #expect(try outcome(.refused(.noSpace), demand, size: size) == "no_space after 0 s")
     }
 
     @Test func aClientWaitsForALimitedTime() throws {

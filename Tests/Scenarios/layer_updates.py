@@ -14,7 +14,7 @@ import time
 from cluster import ClusterScenario
 from harness import wait_until
 from ports import free_network
-from upstreams import Image, Registry, descriptor
+from upstreams import Image, Registry, Server, descriptor
 
 APP = "registry.test/app"
 TAR = "application/vnd.oci.image.layer.v1.tar"
@@ -107,6 +107,26 @@ class Link:
     def close(self):
         self.listener.shutdown(socket.SHUT_RDWR)
         self.listener.close()
+
+
+class Balancer(Server):
+    """Forwards requests to a node, unless `hook` answers them."""
+
+    def __init__(self, node):
+        self.node = node
+        super().__init__()
+
+    def answer(self, request):
+        headers = {"Range": request.headers["Range"]} if "Range" in request.headers else {}
+        try:
+            reply = self.node.ask(request.command, request.path, headers=headers)
+        except OSError:
+            return 503, {}, b"no server is available"
+        return reply.status, dict(reply.headers), reply.body
+
+    def about(self, image):
+        """Returns the requests for a layer and its delta."""
+        return [path for _, path, _ in self.requests if path.split("?")[0].endswith(image.layer_digest)]
 
 
 class UpdateScenario(ClusterScenario):

@@ -14,7 +14,7 @@ from urllib.parse import unquote
 from checksum_database import ChecksumDatabase
 from full_stores import FullStores
 from harness import token, token_table, wait_until
-from layer_updates import UpdateScenario, below, layers, metric
+from layer_updates import Balancer, UpdateScenario, below, layers, metric
 from upstreams import Server, digest_of
 
 LIB = "corp.example/lib"
@@ -38,14 +38,14 @@ def grant(who):
 
 
 @functools.cache
-def release(version, module=LIB, seed=1, level=6, added=0):
-    """A zip of 40 files, one of which depends on the version."""
+def release(version, module=LIB, seed=1, level=6, added=0, files=40):
+    """A zip of several files, one of which depends on the version."""
     output, source = io.BytesIO(), random.Random(seed)
     with zipfile.ZipFile(output, "w") as archive:
         archive.writestr(zipfile.ZipInfo(f"{module}@{version}/go.mod"), f"module {module}\n")
-        for number in range(40):
+        for number in range(files):
             text = source.randbytes(2000).hex(" ", 4).encode()
-            if number == 20:
+            if number == files // 2:
                 text += version.encode() + random.Random(version).randbytes(added)
             archive.writestr(zipfile.ZipInfo(f"{module}@{version}/f{number}.go"), text, zipfile.ZIP_DEFLATED, level)
     return output.getvalue()
@@ -96,6 +96,16 @@ class ModuleDeltas(FullStores, UpdateScenario):
             self.assertLess(self.share(version), 0.1, version)
         self.expect(self.shop.ask("GET", path("v1.7.0")), 404)
         self.assertEqual([target for _, target, _ in self.source.requests if "?" in target], [])
+
+    def test_a_small_zip_takes_one_request(self):
+        self.office = self.node(self.tables)
+        balancer = self.serve(Balancer(self.office))
+        shop = self.node(below(balancer.url) + self.rules)
+        for version in "v1.0.0", "v1.0.1":
+            for node in self.office, shop:
+                self.get(node, version, files=8)
+        self.assert_delta(shop, at_most=0.1)
+        self.assertEqual(sum("v1.0.1.zip" in target for _, target, _ in balancer.requests), 1)
 
     def test_a_version_that_is_being_committed_is_a_base(self):
         office, shop = self.node(self.tables), self.node()
