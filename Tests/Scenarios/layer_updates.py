@@ -171,8 +171,6 @@ class UpdateScenario(ClusterScenario):
         """Moves `self.link` to a new parent with an empty store."""
         self.link.node = self.node(self.upstream(self.source))
         self.office.stop()
-        # The link may not have closed the connections to the first parent yet.
-        wait_until(lambda: self.shop.ask("GET", f"/v2/{APP}/manifests/v2").status == 200, "the shop reaches its new parent")
 
     def update(self, node, link, image, **options):
         """Pulls `v2`, and returns the bytes over the link as a share of its layer."""
