@@ -10,7 +10,7 @@ import Upstream
 @Suite struct ConnectionMonitorTests {
     private func withClient(
         _ script: @escaping FaultUpstream.Script,
-        configure: (inout HTTPUpstreamClient.Configuration) -> Void = { _ in },
+        configure: (inout HTTPUpstreamClient.Configuration) -> Void,
         _ body: (HTTPUpstreamClient, UpstreamURL, FaultUpstream) async throws -> Void
     ) async throws {
         try await FaultUpstream.serving(script) { upstream in
@@ -45,7 +45,10 @@ import Upstream
     }
 
     @Test func silentLongPollTimesOut() async throws {
-        try await withClient({ _ in [.send(.head(200, ["Content-Length: 3"])), .hang] }) { client, url, _ in
+        try await withClient { _ in
+            [.send(.head(200, ["Content-Length: 3"])), .hang]
+        } configure: { _ in
+        } _: { client, url, _ in
             let body = try await client.get(longPoll(url, silence: .milliseconds(50))).body
             let timeout = UpstreamFailure.timeout(
                 upstream: url.origin.authority, phase: .receiving, after: .milliseconds(50))
@@ -55,7 +58,10 @@ import Upstream
 
     @Test(arguments: [(true, 1), (false, 2)])
     func retriesAfterClosedConnectionUnlessLongPoll(isLongPoll: Bool, attempts: Int) async throws {
-        try await withClient({ _ in [.close] }) { client, url, upstream in
+        try await withClient { _ in
+            [.close]
+        } configure: { _ in
+        } _: { client, url, upstream in
             let request = isLongPoll ? longPoll(url) : UpstreamRequest(url, limit: 100)
             await #expect(throws: UpstreamFailure.self) { try await client.get(request) }
             #expect(upstream.count("/x") == attempts)
