@@ -480,6 +480,7 @@ let testSuites: [Target] = [
             "FleetHeadOffice", "FleetSite", "FleetPlan", "FleetModel", "Support", "Gossip", "NodeTestSupport",
             "Logging",
         ]),
+    tests("FleetPackTests", ["FleetPack", "Support", "OCI", "NodeTestSupport"]),
     tests("BackupTests", ["Backup", "Support", "NodeTestSupport"]),
     tests("ObjectStorageTests", ["ObjectStorage", "Support", "Upstream"]),
     tests("BucketStoreTests", ["BucketStore"]),
