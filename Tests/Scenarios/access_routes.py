@@ -82,6 +82,7 @@ NODE_ROWS = [
     Row("SiteProfile.path", "/api/v1/sites/self", {}, set()),
     Row("rolloutsPath", "/api/v1/rollouts/absent/plan", {"POST": "administrator"}, {400}),
     Row("SyncResponder.path", "/api/v1/fleet/sync?rollout=absent", {"GET": "settings"}, {404}),
+    Row("PollRequest.path", "/api/v1/fleet/poll", {"GET": "nothing"}, {422}),
     Row("PackResponder.path", "/api/v1/fleet/pack", {"POST": "settings"}, {422}),
     Row("Self.pinsPath", "/api/v1/pins?pattern=absent", {**reading("operator"), "POST": "operator", "DELETE": "operator"}, {200}),
     Row("Self.peersPath", "/api/v1/peers", reading("operator"), {200}),

@@ -239,7 +239,7 @@ class Replicated(OfficeScenario):
         shop = self.enrolled_shop("shop-a")
 
         def requests(office):
-            return office.log.count("/api/v1/fleet/sync")
+            return office.log.count("/api/v1/fleet/poll")
 
         def only_one_is_polled():
             before = [requests(office) for office in offices]

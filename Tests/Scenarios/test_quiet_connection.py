@@ -13,7 +13,7 @@ from upstreams import Image
 from wan import WanScenario
 
 sys.path.insert(0, str(ROOT / "scripts"))
-from bench.simulated_site import SYNC, SimulatedSite
+from bench.simulated_site import SimulatedSite
 
 # A poll lasts for 3.7 seconds, and a node is offline after 7.
 SHORT = '[fleet]\ninterval = "1s"\n'
@@ -96,12 +96,14 @@ class QuietSite(WanScenario):
 class Tickets(SiteScenario):
     def test_a_ticket_is_valid_once_and_only_for_a_new_report(self):
         office = self.head_office()
+        office.write("conf.d/login.toml", "[access]\nrequire_login = true\n")
+        office.command("reload")
         site = SimulatedSite("shop-a", interval_ms=100)
         report = site.report() + "&watch=1"
         ask = partial(office.ask, "GET")
 
         def poll(ticket, fields=""):
-            return ask(f"{SYNC}?w={base64.urlsafe_b64encode(ticket).decode()}{fields}")
+            return ask(f"/api/v1/fleet/poll?w={base64.urlsafe_b64encode(ticket).decode()}{fields}")
 
         reply = self.expect(ask(report, office.ci), 200).body
         first = reply[-29:-17]

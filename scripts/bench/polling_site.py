@@ -10,6 +10,7 @@ from .simulated_join import JOIN, base64url, bearer_token, join_request
 from .simulated_site import SYNC, Progress, Reply, SimulatedSite
 
 UNCHANGED = 1
+POLL = "/api/v1/fleet/poll"
 RESULT_LENGTH = 13
 TIMING = "55000.2"
 LONGEST_RETRY_SECONDS = 60
@@ -72,7 +73,7 @@ class PollingSite:
         fields = f"&t={TIMING}"
         self.is_polling = True
         try:
-            while (result := (await self._request(f"GET {SYNC}?w={base64url(ticket)}{fields}"))[-RESULT_LENGTH:])[0] == UNCHANGED:
+            while (result := (await self._request(f"GET {POLL}?w={base64url(ticket)}{fields}"))[-RESULT_LENGTH:])[0] == UNCHANGED:
                 ticket = result[1:]
                 fields = ""
         except (OSError, EOFError):

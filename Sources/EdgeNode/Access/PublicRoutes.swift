@@ -7,10 +7,10 @@ import RegistryCore
 
 /// The routes that need no login from any address (docs/reference/access.md, "Clients without a login").
 enum PublicRoutes {
-    /// The routes for joining and for logins check their own tokens.
+    /// The routes for joining, polling and logins check their own tokens.
     private static let paths: Set<String> = [
         "/healthz", "/readyz", ClientSetupInfo.path, ClientSetupInfo.path + "/", JoinRequest.path,
-        SiteProfile.path, IdentityResponder.path, "/login",
+        SiteProfile.path, PollRequest.path, IdentityResponder.path, "/login",
     ]
     private static let registryLoginPaths: Set<String> = ["/v2", "/v2/", "/v2/token"]
 

@@ -30,6 +30,7 @@ package struct FleetResponder: Responder {
             Router.Route(
                 .exact(SyncResponder.path), about: "reports of sites",
                 SyncResponder(fleet, isForMembers: false)),
+            Router.Route(.exact(PollRequest.path), about: "long polls of sites", PollResponder(fleet: fleet)),
         ]
     }
 

@@ -11,7 +11,7 @@ import OCI
 import Support
 import Upstream
 
-/// Serves `/api/v1/fleet/sync`, where sites hand in reports, wait for news, and fetch or return signed lists.
+/// Serves `/api/v1/fleet/sync`, where sites hand in reports, and fetch or return signed lists.
 package struct SyncResponder: Responder {
     package static let path = Uplink.path
 
@@ -39,12 +39,6 @@ package struct SyncResponder: Responder {
             do {
                 if isForMembers, let answer = try fleet.site.neighborhood.answer(fields.values) {
                     return Self.binary(answer)
-                }
-                // The ticket stands for the login of the report that it was issued for.
-                if !isForMembers, !fields.values("w").isEmpty {
-                    var poll = await fleet.sessions.begin(try PollRequest { fields.values($0).first })
-                    if let node = poll?.node, !reserveConnection(of: request, for: node) { poll = nil }
-                    return await PollResponse.make(poll, for: request)
                 }
                 if !isForMembers { try await admit(request) }
                 if request.method == .post { return try await fleet.recoverList(from: request) }
@@ -144,22 +138,13 @@ package struct SyncResponder: Responder {
                 signed.node, address: isCurrent ? report.origin?.address : nil)
         }
         if isCurrent, isProtected, !isForMembers, !fields.values("watch").isEmpty,
-            reserveConnection(of: request, for: signed.node)
+            fleet.reserveConnection(of: request, for: signed.node)
         {
             reply.session = fleet.sessions.open(
                 for: signed, profileHash: reply.profileHash, neighbors: neighbors, in: snapshot)
         }
         reply.time = environment.clock.undisputedTime
         return Self.binary(reply.encoded)
-    }
-
-    /// Takes an enrolled node's connection out of the limits for clients. Other nodes stay within them, because anyone can
-    /// make up keys.
-    /// - Returns: false if there is no room for the node to wait.
-    private func reserveConnection(of request: Request, for node: NodeID) -> Bool {
-        let key = "\(node)"
-        guard fleet.environment.inventory.site(ofNode: key) != nil else { return true }
-        return request.connection?.reserve(for: key) ?? true
     }
 
     /// A regional parent of release 0.3 stops forwarding at the first error, so a fleet with one gets an empty reply.

@@ -31,6 +31,7 @@ package struct PollRequest: Sendable, Equatable {
         fileprivate var text: String { "\(Int(heartbeat / .milliseconds(1))).\(count)" }
     }
 
+    package static let path = "/api/v1/fleet/poll"
     package static let ticketLength = 12
     package static let neighborLimit = 256
 

@@ -54,7 +54,7 @@ package enum Uplink: Hashable, Sendable {
     /// Nil for a member.
     var parentURL: String? { if case .parent(let parent) = self { parent.base.description } else { nil } }
 
-    static func url(of parent: Upstream, path: String = Uplink.path, query: String) -> UpstreamURL {
+    static func url(of parent: Upstream, path: String, query: String) -> UpstreamURL {
         let location = parent.base.appending(path)
         return UpstreamURL(origin: location.origin, path: location.path, query: query)
     }

@@ -80,7 +80,8 @@ struct LongPoller: Sendable {
         -> UpstreamRequest
     {
         var message = UpstreamRequest(
-            Uplink.url(of: parent, query: poll.query), limit: Int64(timing.count + PollResult.length),
+            Uplink.url(of: parent, path: PollRequest.path, query: poll.query),
+            limit: Int64(timing.count + PollResult.length),
             authorization: needsHeaders ? .configured : .none)
         message.timeout = timing.heartbeat + PollTuner.grace
         message.longPoll = message.timeout
