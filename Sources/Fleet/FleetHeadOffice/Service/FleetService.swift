@@ -101,7 +101,8 @@ package final class FleetService: Sendable {
             await saveTable()
             saved = (count, clock.now)
         }
-        if !table.value.rows.isEmpty { await saveTable() }
+        // This task is cancelled by now, and so could not write the file.
+        if !table.value.rows.isEmpty { await Task { await saveTable() }.value }
     }
 
     func saveTable() async {
