@@ -121,6 +121,7 @@ class Images(PackScenario):
         self.assertLess(self.relay.content_bytes - before, 3000)
         self.assert_delta(shop)
         self.assertNotIn("whole_layers", progress(self.hq, "shop-a"))
+        self.assertNotIn("warning", shop.log)
 
         self.source.add("tool-1", signature_tag(images["tool-1"]), late)
         del images["tool-3"]
@@ -157,6 +158,14 @@ class Images(PackScenario):
                 self.assertLess(len(self.expect(self.hq.ask("POST", PACK, login, request), 200).body), 30)
         self.expect(self.hq.ask("POST", PACK, token("a"), request[:-1]), 422)
         self.expect(self.hq.ask("POST", PACK, token("a"), request.replace(b"till", b"tall")), 404)
+
+        self.relay.down = False
+        self.expect(self.hq.push("site/other", "1", image, token("ci")), 201)
+        self.reaches("shop-a", "complete")
+        self.relay.take()
+        self.create(source="site/other:1")
+        self.wait()
+        self.assertEqual(self.relay.take()[1], [])
 
     def test_a_large_layer_has_its_own_request(self):
         self.office()

@@ -8,7 +8,7 @@ struct ImageEntries {
     private static let entryLimit = 512
 
     private let position: Int
-    private let reader: EntryReader
+    private let files: FileEntries
     private let request: PackRequest.Images
     private var frames: [OutgoingFrame] = []
     private var byteCount = 0
@@ -16,11 +16,13 @@ struct ImageEntries {
     private var tagged: [Digest: EntryReader.Result] = [:]
     private var blobs: Set<Digest> = []
 
-    init(at position: Int, _ request: PackRequest.Images, _ reader: EntryReader) {
+    init(at position: Int, _ request: PackRequest.Images, _ files: FileEntries) {
         self.position = position
         self.request = request
-        self.reader = reader
+        self.files = files
     }
+
+    private var reader: EntryReader { files.reader }
 
     private var hasRoom: Bool {
         byteCount < Self.byteLimit && frames.count < Self.entryLimit && !Task.isCancelled
@@ -44,6 +46,9 @@ struct ImageEntries {
             }
             let listed = graph.add(manifest, for: node, size: Int64(bytes.count))
             guard node.isAttachment else {
+                if request.needs[position] == .manifestsAndAttachments, found?.entry.isPublic == false {
+                    await addMetadata(of: listed)
+                }
                 await addLookups(for: node, to: &graph)
                 continue
             }
@@ -53,6 +58,14 @@ struct ImageEntries {
             }
         }
         return frames
+    }
+
+    /// A site that stores a private manifest at once confirms those of its blobs that it has in other repositories.
+    private mutating func addMetadata(of listed: [Descriptor]) async {
+        for blob in listed where hasRoom {
+            let file = PackRequest.File(resource: .blob(image: position, blob.digest), form: .metadata)
+            add(try? await files.entry(for: file))
+        }
     }
 
     private mutating func addLookups(for node: ImageGraph.Node, to graph: inout ImageGraph) async {

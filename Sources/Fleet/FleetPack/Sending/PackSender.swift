@@ -4,6 +4,7 @@ import HTTPFront
 import LayerDelta
 import Prefetch
 import Support
+import Upstream
 
 /// Answers the requests of sites for packs (docs/internals/pack-format.md).
 package struct PackSender: Sendable {
@@ -24,19 +25,19 @@ package struct PackSender: Sendable {
     ) -> Response? {
         let lists = [rollout, rollout.releasedRevision].lazy.compactMap { $0.map { PackList($0.content) } }
         guard let list = lists.first(where: { $0.id == request.listID }) else { return nil }
-        let reader = EntryReader(routes: routes, caller: caller, list: list)
+        let entries = FileEntries(
+            reader: EntryReader(routes: routes, caller: caller, list: list), prefetcher: prefetcher,
+            deltas: deltas, requester: requester,
+            effort: request.isMetered ? .high : .normal,
+            format: DeltaFormat.allCases.last { $0.rawValue <= request.deltaFormat } ?? .v1)
         let body = PackBody(onlyWaits: request.onlyWaits) { send in
             switch request.items {
             case .images(let images):
                 try await Self.forEach(images.needs.count, send) { position in
-                    let frames = try await frames(at: position, images, rollout.id, reader, prefetcher)
+                    let frames = try await frames(at: position, images, rollout.id, entries)
                     return frames.isEmpty ? nil : frames
                 }
             case .files(let files):
-                let entries = FileEntries(
-                    reader: reader, prefetcher: prefetcher, deltas: deltas, requester: requester,
-                    effort: request.isMetered ? .high : .normal,
-                    format: DeltaFormat.allCases.last { $0.rawValue <= request.deltaFormat } ?? .v1)
                 try await Self.forEach(files.count, send) { position in
                     try await entries.entry(for: files[position]).map { [$0.frame] } ?? []
                 }
@@ -44,24 +45,24 @@ package struct PackSender: Sendable {
         }
         let headers: Headers = [
             "Content-Type": PackFrame.contentType, "Cache-Control": "no-store", "X-Accel-Buffering": "no",
+            NodeHeaders.contentClass: "private",
         ]
         return Response(status: .ok, headers: headers, body: .stream(length: nil, body))
     }
 
     private func frames(
-        at position: Int, _ request: PackRequest.Images, _ revision: UInt64, _ reader: EntryReader,
-        _ prefetcher: Prefetcher
+        at position: Int, _ request: PackRequest.Images, _ revision: UInt64, _ files: FileEntries
     ) async throws -> [OutgoingFrame] {
-        guard request.needs[position] != .nothing, let image = reader.list.image(at: position),
+        guard request.needs[position] != .nothing, let image = files.reader.list.image(at: position),
             let root = image.digest
         else { return [] }
         if request.needs[position] == .newAttachments {
-            var prefetcher = prefetcher
+            var prefetcher = files.prefetcher
             prefetcher.platforms = request.platforms
             let attached = try await attachments.attachments(of: image, revision: revision, prefetcher)
             if attached.allSatisfy({ request.storedAttachments.contains($0.abbreviation) }) { return [] }
         }
-        var entries = ImageEntries(at: position, request, reader)
+        var entries = ImageEntries(at: position, request, files)
         let frames = await entries.collect(from: root)
         try Task.checkCancellation()
         return frames
