@@ -12,7 +12,7 @@ struct OpenFilesLimitTests {
         #expect(OpenFilesLimit.connections(wanted, files: files) == expected)
     }
 
-    @Test(arguments: [(341, 1024, 454), (4096, 20_000, 10_602), (4096, 65_536, 40_960), (4096, 1024, 0)])
+    @Test(arguments: [(341, 1024, 294), (4096, 20_000, 10_332), (4096, 65_536, 50_176), (4096, 1024, 0)])
     func reservesConnectionsForSites(connections: Int, files: Int, expected: Int) {
         #expect(OpenFilesLimit.reservedConnections(besides: connections, files: files) == expected)
     }

@@ -86,5 +86,6 @@ class StoredReports(Scenario):
         office = self.office("whole-layers")
         self.assertRegex(office.command("fleet").stdout, r"at least [\d.]+ \w+ +unknown")
         self.assertRegex(office.command("rollout", "status", "till").stdout, r"at least [\d.]+ \w+ crossed the WAN")
-        self.assertEqual([site_metric(office, name) for name in ("link_bytes", "saved_bytes")], [None, None])
+        self.assertIsNone(site_metric(office, "link_bytes"))
+        self.assertIsNotNone(site_metric(office, "saved_bytes"))
         self.assertGreater(site_metric(office, "wan_bytes") or 0, 0)

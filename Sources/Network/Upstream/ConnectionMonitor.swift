@@ -80,9 +80,10 @@ final class ConnectionMonitor: ChannelDuplexHandler {
         resizeSocketBuffer(of: channel)
         guard let request, let idleSince else { return }
         request.isOnReusedConnection.store(true, ordering: .relaxed)
-        if request.isRepeatable {
+        if request.isRepeatable, request.isReadOnly {
             acknowledgmentTimer = DeadConnectionDetector.expectAcknowledgment(
-                on: channel, idleFor: Duration(.now() - idleSince))
+                on: channel, idleFor: Duration(.now() - idleSince),
+                roundTrip: table.roundTrip(to: request.origin) ?? .zero)
         }
     }
 
@@ -108,7 +109,9 @@ final class ConnectionMonitor: ChannelDuplexHandler {
         guard let request, bytes > 0 else { return }
         let roundTrip = receiverRoundTrip(current)
         if hasResponseHead {
-            table.record(roundTrip: max(current.roundTrip, roundTrip ?? .zero), from: request.origin)
+            // Older kernels take several round trips to forget the time that the server took.
+            let observed = min(roundTrip ?? .zero, burst.map { Duration($0.end - $0.start) } ?? .zero)
+            table.record(roundTrip: max(current.roundTrip, observed), from: request.origin)
         }
         resizeSocketBuffer(of: channel)
         guard request.isBackground, let server, current.receiverRoundTrip > .zero else {

@@ -124,6 +124,8 @@ final class ConnectionTable: Sendable {
         estimate(of: origin).isSlow(for: connectTimeout, now: .now)
     }
 
+    func roundTrip(to origin: UpstreamOrigin) -> Duration? { estimate(of: origin).roundTrip(now: .now) }
+
     func deadConnectionTimeout(for origin: UpstreamOrigin?) -> Duration {
         origin.map { estimate(of: $0).deadConnectionTimeout(atLeast: deadTimeout, now: .now) } ?? deadTimeout
     }

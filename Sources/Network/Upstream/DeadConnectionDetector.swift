@@ -35,10 +35,13 @@ package enum DeadConnectionDetector {
 
     /// Aborts a pooled connection unless the request that is about to be sent is acknowledged soon. The
     /// connection may have died unnoticed, and a new one costs less than waiting for the full timeout.
+    /// - Parameter roundTrip: What other connections have measured since, as a queue may have built up.
     /// - Returns: The timer, or nil if the connection was in use a moment ago.
-    static func expectAcknowledgment(on channel: any Channel, idleFor idle: Duration) -> Scheduled<Void>? {
+    static func expectAcknowledgment(on channel: any Channel, idleFor idle: Duration, roundTrip: Duration)
+        -> Scheduled<Void>?
+    {
         guard idle >= .seconds(silence), let before = TCPStatistics(of: channel) else { return nil }
-        let timeout = max(reuseTimeout, before.retransmissionTimeout * 4)
+        let timeout = max(reuseTimeout, before.retransmissionTimeout * 4, roundTrip * 3)
         return channel.eventLoop.scheduleTask(in: TimeAmount(timeout)) {
             if TCPStatistics(of: channel)?.segmentsReceived == before.segmentsReceived { abort(channel) }
         }

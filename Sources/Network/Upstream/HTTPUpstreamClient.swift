@@ -230,7 +230,7 @@ public final class HTTPUpstreamClient: UpstreamTransport {
                     let wasReused = tracked.isOnReusedConnection.load(ordering: .relaxed)
                     if wasReused { await connections.closeIdle(to: url.origin) }
                     repeats += 1
-                    if tracked.isRepeatable, repeats <= (wasReused ? 2 : 1) { continue }
+                    if tracked.isRepeatable, repeats <= (wasReused && tracked.isReadOnly ? 2 : 1) { continue }
                 }
                 var configuration = configuration
                 configuration.firstByteTimeout = timeout(of: request)

@@ -14,6 +14,8 @@ final class TrackedRequest: Sendable {
     let isLongPoll: Bool
     /// Whether the request may be sent again if its connection turns out to be dead.
     let isRepeatable: Bool
+    /// Whether the request changes nothing, so that it may be sent again on a mere suspicion.
+    let isReadOnly: Bool
     /// Whether the request was sent on a connection that had carried an earlier one.
     let isOnReusedConnection = Atomic(false)
     private let flow: Flow?
@@ -28,5 +30,6 @@ final class TrackedRequest: Sendable {
         isLongPoll = request.longPoll != nil
         // A chunk of an upload could be appended twice, and the ticket of a long poll is valid only once.
         isRepeatable = !request.isPart && request.longPoll == nil
+        isReadOnly = request.method == .get || request.method == .head
     }
 }

@@ -27,7 +27,9 @@ package struct WANUsage: Sendable, Equatable {
 
     /// What the clients would have downloaded without the nodes, less the traffic on the link. It is 0 if the link has
     /// carried more, and nil if part of that traffic is unknown.
-    package var savedBytes: Int64? { isPartial ? nil : max(0, servedBytes - linkBytes) }
+    package var savedBytes: Int64? { isPartial ? nil : mostSavedBytes }
+    /// The same, or an upper bound if part of the traffic is unknown.
+    package var mostSavedBytes: Int64 { max(0, servedBytes - linkBytes) }
 
     /// Returns the traffic on the link with its period, such as "85 KiB in 20m".
     package func text(size: (Int64) -> String, time: (Int) -> String) -> String {

@@ -39,9 +39,9 @@ package enum OpenFilesLimit {
     }
 
     /// Returns the number of connections that sites may keep open besides those of clients. They are idle and keep no
-    /// file open, so they get two thirds of the remaining descriptors.
+    /// file open, so they get most of the descriptors that clients and their files leave.
     package static func reservedConnections(besides connections: Int, files: Int) -> Int {
-        max(0, files - connections) / 3 * 2
+        max(0, files - 2 * connections) / 8 * 7
     }
 
     /// Returns a client connection limit that leaves twice as many descriptors for the store and upstreams,

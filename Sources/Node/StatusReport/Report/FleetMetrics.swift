@@ -67,9 +67,9 @@ public final class FleetMetricsFamily: Metric {
         }
         bySite(
             "edgenode_site_saved_bytes",
-            "Bytes served to the site's clients minus edgenode_site_link_bytes, but at least 0."
+            "Bytes served to the site's clients minus its WAN traffic, but at least 0; an upper bound if a node runs release 0.4.0."
         ) {
-            $0.usage?.savedBytes
+            $0.usage?.mostSavedBytes
         }
         gauge(
             "edgenode_rollout_revision", "The number of the rollout's current revision.",
