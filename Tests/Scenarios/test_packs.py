@@ -14,7 +14,7 @@ from layer_updates import TAR, below, build, changed, layers, program
 from requirements import needs_root
 from rollouts import FAST, RolloutScenario, progress
 from upstreams import MANIFEST, Image, Server, descriptor, digest_of
-from wan import Shape, WanScenario
+from wan import WanScenario
 
 PACK = "/api/v1/fleet/pack"
 PENDING = b"\1\0\0\0\3"
