@@ -127,9 +127,9 @@ package final class DeltaSender: Sendable {
         let hold = hold ?? self.hold(delta.request.poll)
         let deadline = context.clock.now + max(remaining(of: hold), StatusPoll.briefHold)
         do {
-            let status = try await holdGeneration.interrupting(when: { $0 != hold.generation }) {
-                try await self.status(of: delta, after: size, until: deadline)
-            }
+            let status = try await holdGeneration.interrupting(
+                when: { $0 != hold.generation },
+                { try await self.status(of: delta, after: size, until: deadline) })
             return status ?? .fetching
         } catch {
             // A refusal would make the receiver fetch the whole layer.

@@ -48,7 +48,7 @@ struct TargetLayer: Sendable {
     /// The layers of the image that it belongs to; empty if that is unknown.
     var siblings: [Descriptor] = []
 
-    /// Below this size, in bytes, a refused request for a delta would add over 15% to the layer's cost.
+    /// Below this size, in bytes, a refused request for a delta would add over a fifth to the cost.
     static let smallest: Int64 = 8 << 10
     /// A layer below this size, in bytes, is *small*: it is not worth a search for bases, a probe of the link or a long
     /// wait, and its delta does not queue behind those of large layers.
