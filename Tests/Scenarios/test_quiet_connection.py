@@ -54,9 +54,9 @@ class QuietSite(WanScenario):
         wan.office.command("site", "set", "shop-1", "--label", "ring=first")
         wait_until(lambda: "applied the site's new profile" in site.node.log, "the site gets its label", 30)
 
-        start = time.monotonic()
-        wan.office.stop()
-        self.assertLess(time.monotonic() - start, 20, "the poll has delayed the shutdown")
+        # A pending poll must not use up the 30 seconds that responses get to finish.
+        wan.office.process.terminate()
+        self.assertEqual(wan.office.process.wait(20), 0)
         wan.office.start()
         wan.office.command("fleet", "forget", "shop-1")
         wait_until(lambda: site.status()["state"] == "ok", "the site reports again", 60)
