@@ -8,7 +8,16 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from harness import token, token_table, wait_until
-from layer_updates import APP, Balancer, UpdateScenario, below, build, changed, layers, program
+from layer_updates import (
+    APP,
+    Balancer,
+    UpdateScenario,
+    below,
+    build,
+    changed,
+    layers,
+    program,
+)
 
 BUSY = b"\x03\x03"
 
