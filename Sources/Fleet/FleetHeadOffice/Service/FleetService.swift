@@ -101,8 +101,7 @@ package final class FleetService: Sendable {
             await saveTable()
             saved = (count, clock.now)
         }
-        // This task is cancelled by now, and so could not write the file.
-        if !table.value.rows.isEmpty { await Task { await saveTable() }.value }
+        if !table.value.rows.isEmpty { await saveTable() }
     }
 
     func saveTable() async {
