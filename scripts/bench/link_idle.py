@@ -14,6 +14,8 @@ WEEK = 7 * 24 * 3600
 METERED = "[bandwidth]\nmetered = true\n"
 # The connections of a rollout close after a minute without use.
 SETTLING_SECONDS = 70
+# A node finds a proxy's timeout with two failed polls. That happens once a day, so it must not be scaled to a week.
+PROXY_TUNING_SECONDS = 60
 LINE = Shape(rate=10e6, round_trip=0.05)
 
 
@@ -38,6 +40,8 @@ def idle(lab: Lab, name: str, nodes: int = 1, rollouts: int = 1, more: str = "",
         for number in range(rollouts):
             wan.office.wait_for_rollout(f"app-{number}", 900)
         site.line.change(is_up=is_up)
+        if proxy:
+            time.sleep(lab.bench.choose(PROXY_TUNING_SECONDS, 0))
 
         def check() -> None:
             status = site.status()
