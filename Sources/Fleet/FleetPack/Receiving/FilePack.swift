@@ -1,3 +1,4 @@
+import ChunkStore
 import DeltaTransfer
 import GoModule
 import LayerDelta
@@ -15,6 +16,12 @@ package struct FilePack: Sendable {
 
     /// The number of entries that are being stored at a time.
     private static let concurrency = 8
+    /// After this many entries in a row that cannot be stored, the rest would probably be discarded too.
+    private static let failureLimit = 8
+
+    /// The parts that are too large for a pack and have no base.
+    package private(set) var largeParts: [Prefetcher.Part] = []
+    private var items: [Item] = []
 
     private let list: PackList
     private let rollout: String
@@ -24,25 +31,27 @@ package struct FilePack: Sendable {
     /// Keeps the entries without a body for the parts that are linked later.
     private let preloader: EntryPreloader
     private let fetched = Watched<[ReferenceName: Int64]>([:])
+    private let failures = Watched(0)
 
     package init(
-        _ list: PackList, of rollout: String, _ link: PackLink, _ prefetcher: Prefetcher,
+        for parts: [Prefetcher.Part], in list: PackList, of rollout: String, _ link: PackLink,
+        _ prefetcher: Prefetcher,
         _ deltas: DeltaService
-    ) {
+    ) async {
         self.list = list
         self.rollout = rollout
         self.link = link
         self.prefetcher = prefetcher
         self.deltas = deltas
         preloader = EntryPreloader(list, link, directory: prefetcher.directory)
+        await add(parts)
     }
 
     /// The size of each part that has been fetched.
     package var fetchedParts: [ReferenceName: Int64] { fetched.value }
 
     /// Fetches what it can of the parts. The caller fetches the others, also after an error.
-    package func fetch(_ parts: [Prefetcher.Part]) async throws {
-        let items = await items(for: parts)
+    package func fetch() async throws {
         for start in stride(from: 0, to: items.count, by: PackRequest.itemLimit) {
             try await fetch(batch: Array(items.dropFirst(start).prefix(PackRequest.itemLimit)))
         }
@@ -50,7 +59,7 @@ package struct FilePack: Sendable {
 
     // MARK: the request
 
-    private func items(for parts: [Prefetcher.Part]) async -> [Item] {
+    private mutating func add(_ parts: [Prefetcher.Part]) async {
         var images: [Repository: Int] = [:]
         for position in list.content.images.indices.reversed() {
             guard let image = list.image(at: position),
@@ -61,7 +70,6 @@ package struct FilePack: Sendable {
         let files = Dictionary(list.content.files.enumerated().map { ($1.name, $0) }) { first, _ in first }
         var chooser = deltas.makeChooser()
         var seen: Set<Digest> = []
-        var items: [Item] = []
         for part in parts where !Task.isCancelled {
             let resource: PackResource? =
                 if let digest = part.digest {
@@ -78,11 +86,15 @@ package struct FilePack: Sendable {
             }
             let choice = await chooser.choice(for: part.name, digest: part.digest, size: part.size)
             let offer = choice.flatMap { Self.offer($0, images) }
-            guard offer != nil || part.size <= PackEntry.bodyLimit else { continue }
+            guard offer != nil || part.size <= PackEntry.bodyLimit else {
+                largeParts.append(part)
+                continue
+            }
             let file = PackRequest.File(resource: resource, form: offer.map { .delta($0) } ?? .whole)
             items.append(Item(part: part, file: file, choice: choice))
         }
-        return items
+        // The parent works in this order, and the delta of a large layer takes long.
+        items.sort { $0.part.size < $1.part.size }
     }
 
     /// Leaves out the bases in repositories that the revision does not name.
@@ -113,8 +125,13 @@ package struct FilePack: Sendable {
             var running = 0
             do {
                 try await PackDownload(parent: link.parent, pool: link.pool).run(request, priority: .ahead) {
-                    entry in
-                    guard let item = waiting.removeValue(forKey: entry.resource) else { return }
+                    frame in
+                    guard failures.value < Self.failureLimit else {
+                        throw ContentFailure(.unavailable, "this node fails to store its entries")
+                    }
+                    guard case .entry(let entry) = frame,
+                        let item = waiting.removeValue(forKey: entry.resource)
+                    else { return }
                     if running < Self.concurrency { running += 1 } else { await group.next() }
                     group.addTask { await store(entry, item) }
                 }
@@ -145,9 +162,15 @@ package struct FilePack: Sendable {
             guard isUsed else { return }
         }
         defer { preloader.remove(entry.resource) }
-        // The caller repeats a failed fetch, and reports it.
-        guard (try? await deltas.bypassing(item.part.name) { try await prefetcher.fetch([item.part]) }) != nil
-        else { return }
-        fetched.update { $0[item.part.name] = item.part.size }
+        // A partial download would resume with a range request, which only the parent answers.
+        if let digest = item.part.digest { await prefetcher.store.dropParked(digest) }
+        do {
+            try await deltas.bypassing(item.part.name) { try await prefetcher.fetch([item.part]) }
+            fetched.update { $0[item.part.name] = item.part.size }
+            failures.update { $0 = 0 }
+        } catch {
+            // The caller repeats a failed fetch, and reports it.
+            failures.update { $0 += 1 }
+        }
     }
 }

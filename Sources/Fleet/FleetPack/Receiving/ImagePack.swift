@@ -10,6 +10,8 @@ package struct ImagePack: Sendable {
 
     /// The images for which the parent has sent something.
     package private(set) var images: Set<ImageReference> = []
+    /// The installed images for which the parent has confirmed that the site has all attachments.
+    package private(set) var unchanged: Set<ImageReference> = []
     /// Why the pack is incomplete.
     package private(set) var failure: (any Error)?
     private let preloader: EntryPreloader
@@ -17,14 +19,15 @@ package struct ImagePack: Sendable {
     /// - Parameters:
     ///   - installed: the images whose attachments were fetched for an earlier revision.
     ///   - includesContent: false if a neighbor supplies the manifests and blobs.
+    ///   - includesAttachments: false to leave out the content of attachments.
     package init(
         _ list: PackList, of rollout: String, installed: Set<ImageReference>, includesContent: Bool,
-        _ link: PackLink, _ prefetcher: Prefetcher
+        includesAttachments: Bool, _ link: PackLink, _ prefetcher: Prefetcher
     ) async throws {
         let preloader = EntryPreloader(list, link, directory: prefetcher.directory)
         self.preloader = preloader
         var request = PackRequest.Images(
-            platforms: prefetcher.platforms, wantsAttachmentContent: includesContent)
+            platforms: prefetcher.platforms, wantsAttachmentContent: includesContent && includesAttachments)
         for position in list.content.images.indices {
             guard let image = list.image(at: position), let digest = image.digest,
                 preloader.location(of: .manifest(image: position, .digest(digest))) != nil
@@ -43,10 +46,13 @@ package struct ImagePack: Sendable {
         }
         guard request.needs.contains(where: { $0 != .nothing }) else { return }
         var byteCount = 0
+        var skipped = Set(request.needs.indices.filter { request.needs[$0] == .newAttachments })
         do {
             try await PackDownload(parent: link.parent, pool: link.pool).run(
                 PackRequest(rollout: rollout, listID: list.id, items: .images(request)), priority: .brief
-            ) { entry in
+            ) { frame in
+                if case .finished(let position) = frame { skipped.remove(position) }
+                guard case .entry(let entry) = frame else { return }
                 byteCount += entry.body.count + 512
                 guard byteCount <= Self.byteLimit else { throw WireError.malformed("the pack is too large") }
                 guard let image = entry.resource.image.flatMap(list.image), preloader.add(entry) else {
@@ -54,6 +60,7 @@ package struct ImagePack: Sendable {
                 }
                 images.insert(image)
             }
+            unchanged = Set(skipped.compactMap(list.image))
         } catch {
             try Task.checkCancellation()
             failure = error

@@ -7,6 +7,8 @@ import Support
 package final class PackClaims: Sendable {
     package enum Kind: String, Sendable {
         case images, files
+        /// An image pack without the content of attachments.
+        case manifests
     }
 
     package enum State: UInt8, Sendable {

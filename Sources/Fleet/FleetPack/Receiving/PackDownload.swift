@@ -14,7 +14,7 @@ struct PackDownload: Sendable {
     let pool: UpstreamPool
 
     /// - Throws: if the parent sends no packs or cannot be reached. The entries so far stay valid.
-    func run(_ request: PackRequest, priority: Flow.Priority, _ receive: (PackEntry) async throws -> Void)
+    func run(_ request: PackRequest, priority: Flow.Priority, _ receive: (PackFrame) async throws -> Void)
         async throws
     {
         var request = request
@@ -25,7 +25,7 @@ struct PackDownload: Sendable {
             var failure: any Error = unusable("its entries do not become ready")
             do {
                 let isComplete = try await read(request, flow) { frame in
-                    if case .entry(let entry) = frame { try await receive(entry) }
+                    try await receive(frame)
                     if case .finished(let position) = frame { finished.insert(position) }
                 }
                 if isComplete { return }

@@ -1,3 +1,4 @@
+import ChunkStore
 import DeltaTransfer
 import FleetModel
 import HTTPFront
@@ -34,8 +35,7 @@ package struct PackSender: Sendable {
             switch request.items {
             case .images(let images):
                 try await Self.forEach(images.needs.count, send) { position in
-                    let frames = try await frames(at: position, images, rollout.id, entries)
-                    return frames.isEmpty ? nil : frames
+                    try await frames(at: position, images, rollout.id, entries)
                 }
             case .files(let files):
                 try await Self.forEach(files.count, send) { position in
@@ -50,17 +50,25 @@ package struct PackSender: Sendable {
         return Response(status: .ok, headers: headers, body: .stream(length: nil, body))
     }
 
+    /// Returns nil if the site needs nothing of the image.
     private func frames(
         at position: Int, _ request: PackRequest.Images, _ revision: UInt64, _ files: FileEntries
-    ) async throws -> [OutgoingFrame] {
+    ) async throws -> [OutgoingFrame]? {
         guard request.needs[position] != .nothing, let image = files.reader.list.image(at: position),
             let root = image.digest
-        else { return [] }
+        else { return nil }
         if request.needs[position] == .newAttachments {
+            // The lookup uses this node's credentials, so the caller must be allowed to pull the image.
+            let head = await StoreUse.unrecorded {
+                await files.reader.head(.manifest(image: position, .digest(root)), as: .metadata(size: 0))
+            }
+            guard head != nil else { return [] }
             var prefetcher = files.prefetcher
             prefetcher.platforms = request.platforms
             let attached = try await attachments.attachments(of: image, revision: revision, prefetcher)
-            if attached.allSatisfy({ request.storedAttachments.contains($0.abbreviation) }) { return [] }
+            if let attached, attached.allSatisfy({ request.storedAttachments.contains($0.abbreviation) }) {
+                return nil
+            }
         }
         var entries = ImageEntries(at: position, request, files)
         let frames = await entries.collect(from: root)

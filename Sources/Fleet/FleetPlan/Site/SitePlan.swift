@@ -144,9 +144,12 @@ package struct SitePlan: Sendable {
         isNewMachine && revision.promoted ? nil : revision.delivery.hours
     }
 
+    /// Whether the window allows a revision's content to be downloaded now.
+    package func mayDownload(_ revision: Rollout) -> Bool { view.isOpen(window(of: revision)) }
+
     /// Whether the window allows a revision to be activated now.
     private func isDue(_ revision: Rollout) -> Bool {
-        installed?.active.content == revision.content || view.isOpen(window(of: revision))
+        installed?.active.content == revision.content || mayDownload(revision)
     }
 
     private var windowDetail: String { "for the window \(revision.delivery.window ?? "")" }
@@ -226,7 +229,7 @@ package struct SitePlan: Sendable {
     }
 
     private mutating func fetch() {
-        guard view.isOpen(window(of: revision)) else { return waitForWindow() }
+        guard mayDownload(revision) else { return waitForWindow() }
         queue.append(.fetch(revision, during: window(of: revision)))
         stage = .fetch
     }
@@ -235,7 +238,7 @@ package struct SitePlan: Sendable {
         let content = revision.content
         if installed?.active.content != content {
             queue += [.fetchAttachments(content), .check(.requirements, content)]
-            if survey.lacksForeignLayers, isReplica, view.isOpen(window(of: revision)) {
+            if survey.lacksForeignLayers, isReplica, mayDownload(revision) {
                 queue.append(.fetchForeignLayers(during: window(of: revision)))
             }
         }

@@ -10,16 +10,14 @@ import Support
 /// Fetches the content of one revision during one attempt: from the neighbors if they have it, in packs from the
 /// parent, and object by object whatever these lack.
 struct RevisionFetcher: Sendable {
-    /// How long a pack's attachments count as current.
-    private static let packLifetime = Duration.seconds(120)
-
     let revision: Rollout
     private let environment: FleetEnvironment
     private let records: SiteRecords
     private let neighbors: @Sendable () -> [NodeID]
     /// Nil without a parent, and once it has failed to send a pack.
     private var link: PackLink?
-    private var images: (pack: ImagePack, expiry: ContinuousClock.Instant)?
+    /// The images whose attachments the image pack has not settled; nil before that pack.
+    private var unchecked: [ImageReference]?
 
     init(
         _ revision: Rollout, _ environment: FleetEnvironment,
@@ -43,30 +41,26 @@ struct RevisionFetcher: Sendable {
     }
 
     /// Fetches the missing manifests, and lists the other missing parts.
-    mutating func survey() async throws -> Prefetcher.Survey {
+    /// - Parameter mayDownload: whether the window is open, so that the attachments arrive with the manifests.
+    mutating func survey(mayDownload: Bool) async throws -> Prefetcher.Survey {
         let references = content.imageReferences
         let files = try content.moduleFiles()
         let stored = try await prefetcher.examine(references, files)
         guard stored.lacksManifests else { return stored }
-        return try await withImagePack { [prefetcher] _ in
+        return try await withImagePack(includesAttachments: mayDownload) { [prefetcher] in
             try await prefetcher.survey(references, files: files)
         }
     }
 
-    /// Fetches the attachments of the new images, and those that the parent knows to be new for the others.
+    /// Fetches the attachments of all images except those for which the parent knows of no new ones.
     mutating func fetchAttachments() async throws {
         let key = "\(rollout)/\(revision.id)"
         let now = environment.clock.now
         // An attempt that waits for its window is repeated at every interval.
         guard records.fetchedAttachments.value.value(for: key, now: now) == nil else { return }
-        let all = content.imageReferences
-        let unfinished = try await withImagePack { [prefetcher, installed] packed in
-            let others = all.filter { !packed.contains($0) && !installed.contains($0.withoutTag) }
-            // This node may have cached that an attachment does not exist.
-            return await prefetcher.fetchAttachments(
-                of: all.filter(packed.contains), revalidates: true, width: 4)
-                + prefetcher.fetchAttachments(of: others, width: 4)
-        }
+        if unchecked == nil { try await withImagePack(includesAttachments: true) {} }
+        let unfinished = await prefetcher.fetchAttachments(
+            of: unchecked ?? content.imageReferences, revalidates: unchecked != nil, width: 4)
         if unfinished.isEmpty {
             records.fetchedAttachments.update { $0.set(true, for: key, until: now + .seconds(600)) }
         }
@@ -75,54 +69,71 @@ struct RevisionFetcher: Sendable {
     /// Fetches all parts that it can, and then throws the first failure.
     /// - Parameter received: is given the source of the number of bytes so far.
     func fetch(_ parts: [Prefetcher.Part], received: Watched<@Sendable () -> Int64>) async throws {
-        var pack: FilePack?
         let needed = await withoutNeighbors(parts)
-        let list = PackList(content)
-        let subject = PackClaims.Subject(rollout: rollout, listID: list.id, kind: .files)
-        if let link, !needed.isEmpty, try await claim(subject) {
-            let files = FilePack(list, of: rollout, link, prefetcher, environment.node.deltas)
-            pack = files
-            received.update { $0 = { files.fetchedParts.values.reduce(0, +) } }
-            do {
-                try await files.fetch(needed)
-                records.claims.set(.done, for: subject)
-            } catch {
-                records.claims.set(.idle, for: subject)
-                try Task.checkCancellation()
-                log(error)
-            }
+        guard let link, !needed.isEmpty else {
+            return try await prefetcher.fetch(parts) { count in received.update { $0 = { count } } }
         }
-        let fetched = pack?.fetchedParts ?? [:]
-        let bytes = fetched.values.reduce(0, +)
-        try await prefetcher.fetch(parts.filter { fetched[$0.name] == nil }) { count in
-            received.update { $0 = { bytes + count } }
+        let list = PackList(content)
+        let pack = await FilePack(
+            for: needed, in: list, of: rollout, link, prefetcher, environment.node.deltas)
+        let largeBytes = Watched(Int64(0))
+        let otherBytes = Watched(Int64(0))
+        received.update { $0 = { pack.fetchedParts.values.reduce(largeBytes.value + otherBytes.value, +) } }
+        async let large: Void = prefetcher.fetch(pack.largeParts) { count in largeBytes.update { $0 = count }
+        }
+        try await fetch(pack, as: PackClaims.Subject(rollout: rollout, listID: list.id, kind: .files))
+        var failure: (any Error)?
+        do { try await large } catch { failure = error }
+        let attempted = Set(pack.fetchedParts.keys).union(pack.largeParts.map(\.name))
+        try await prefetcher.fetch(parts.filter { !attempted.contains($0.name) }) { count in
+            otherBytes.update { $0 = count }
         }
         // The pack has the confirmations for blobs that are stored under other names.
         withExtendedLifetime(pack) {}
+        if let failure { throw failure }
     }
 
-    /// Runs `body` while the pack of manifests and attachments is preloaded.
-    /// - Parameter body: gets the images that the pack has entries for.
-    private mutating func withImagePack<Value>(_ body: (Set<ImageReference>) async throws -> Value)
-        async throws
-        -> Value
+    /// Does nothing if a neighbor has fetched the pack.
+    private func fetch(_ pack: FilePack, as subject: PackClaims.Subject) async throws {
+        guard try await claim(subject) else { return }
+        do {
+            try await pack.fetch()
+            records.claims.set(.done, for: subject)
+        } catch {
+            records.claims.set(.idle, for: subject)
+            try Task.checkCancellation()
+            log(error)
+        }
+    }
+
+    /// Runs `body` while the image pack is preloaded, and then stores the pack's attachments.
+    private mutating func withImagePack<Value>(includesAttachments: Bool, _ body: () async throws -> Value)
+        async throws -> Value
     {
-        if let images, environment.clock.now < images.expiry { return try await body(images.pack.images) }
-        images = nil
-        guard let link, !content.images.isEmpty else { return try await body([]) }
+        guard let link, !content.images.isEmpty else { return try await body() }
         let list = PackList(content)
-        let subject = PackClaims.Subject(rollout: rollout, listID: list.id, kind: .images)
+        let subject = PackClaims.Subject(
+            rollout: rollout, listID: list.id, kind: includesAttachments ? .images : .manifests)
         let hasClaim = try await claim(subject)
         var state = PackClaims.State.idle
         defer { records.claims.set(state, for: subject) }
         let pack = try await ImagePack(
-            list, of: rollout, installed: installed, includesContent: hasClaim, link, prefetcher)
-        images = (pack, environment.clock.now + Self.packLifetime)
+            list, of: rollout, installed: installed, includesContent: hasClaim,
+            includesAttachments: includesAttachments, link, prefetcher)
+        defer { withExtendedLifetime(pack) {} }
         if let failure = pack.failure {
             self.link = nil
             log(failure)
         }
-        let value = try await body(pack.images)
+        let value = try await body()
+        if includesAttachments {
+            let all = content.imageReferences
+            // This node may have cached that an attachment does not exist.
+            let unfinished = await prefetcher.fetchAttachments(
+                of: all.filter(pack.images.contains), revalidates: true, width: 4)
+            try Task.checkCancellation()
+            unchecked = unfinished + all.filter { !pack.images.contains($0) && !pack.unchanged.contains($0) }
+        }
         if hasClaim { state = .done }
         return value
     }

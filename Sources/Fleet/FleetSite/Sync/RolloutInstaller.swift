@@ -69,12 +69,12 @@ struct RolloutInstaller {
             }
             let before = environment.node.link.total
             defer { surveyBytes = Int64(environment.node.link.total - before) }
-            return .survey(try await survey(revision))
+            return .survey(try await survey(revision, plan))
         case .measureSpace: return .space(try await space())
         case .countTransfer(let revision, let bytes):
             await records.transfers.begin(revision, plainBytes: bytes, surveyBytes: surveyBytes)
         case .fetch(let revision, let window): return .survey(try await fetch(revision, during: window, plan))
-        case .fetchAttachments: try await fetcher?.fetchAttachments()
+        case .fetchAttachments: try await fetchAttachments()
         case .fetchForeignLayers(let window):
             guard var optional = parts else { break }
             optional.missing = optional.foreign
@@ -116,13 +116,13 @@ struct RolloutInstaller {
         if !moved.isEmpty { try await store.setReferences(moved) }
     }
 
-    private mutating func survey(_ revision: Rollout) async throws -> SitePlan.Survey {
+    private mutating func survey(_ revision: Rollout, _ plan: SitePlan) async throws -> SitePlan.Survey {
         var current =
             fetcher.flatMap { $0.revision == revision ? $0 : nil }
             ?? RevisionFetcher(revision, environment, records) { [environment] in
                 Self.view(environment).neighbors
             }
-        let found = try await current.survey()
+        let found = try await current.survey(mayDownload: plan.mayDownload(revision))
         fetcher = current
         parts = found
         var survey = SitePlan.Survey(found)
@@ -133,6 +133,18 @@ struct RolloutInstaller {
         }
         survey.isAtNeighbors = true
         return survey
+    }
+
+    private mutating func fetchAttachments() async throws {
+        guard var current = fetcher else { return }
+        let revision = current.revision
+        _ = try await records.transfers.measure(
+            revision, limit: TransferLedger.imagePackLimit(of: revision), on: environment.node
+        ) {
+            try await current.fetchAttachments()
+            return true
+        }.get()
+        fetcher = current
     }
 
     private func space() async throws -> SitePlan.Space {
@@ -150,7 +162,7 @@ struct RolloutInstaller {
     private mutating func fetch(_ revision: Rollout, during window: WeekHours?, _ plan: SitePlan) async throws
         -> SitePlan.Survey
     {
-        guard let before = parts else { return try await survey(revision) }
+        guard let before = parts else { return try await survey(revision, plan) }
         let result = await records.transfers.measure(
             revision, limit: before.neededBytes, on: environment.node
         ) {
@@ -162,7 +174,7 @@ struct RolloutInstaller {
         }
         await records.transfers.record(wholeLayers: reasons, of: revision)
         guard try result.get() else { return SitePlan.Survey(before) }
-        let after = try await survey(revision)
+        let after = try await survey(revision, plan)
         if let part = parts?.missing.first { throw Prefetcher.notStored(part, store) }
         return after
     }

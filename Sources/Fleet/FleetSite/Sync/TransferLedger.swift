@@ -39,6 +39,9 @@ final class TransferLedger: Sendable {
         entries = Watched((try? file.read([String: Entry].self)) ?? [:])
     }
 
+    /// The most bytes that count for manifests and attachments, which bounds the error from the traffic of clients.
+    static func imagePackLimit(of revision: Rollout) -> Int64 { Int64(revision.content.images.count) << 20 }
+
     func entry(for revision: Rollout) -> Entry? {
         entries.value[revision.name].flatMap { $0.id == revision.id ? $0 : nil }
     }
@@ -49,7 +52,7 @@ final class TransferLedger: Sendable {
         guard entry(for: revision) == nil else { return }
         entries.update { all in
             var entry = Entry(id: revision.id, plainBytes: plainBytes)
-            entry.wanBytes = min(surveyBytes, Int64(revision.content.images.count) * Self.overheadLimit)
+            entry.wanBytes = min(surveyBytes, Self.imagePackLimit(of: revision))
             if let last = all[revision.name] {
                 entry.earlierReasons =
                     last.plainBytes > 0 && last.wanBytes > 0 || last.wholeLayers != nil
