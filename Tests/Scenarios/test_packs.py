@@ -12,8 +12,8 @@ from full_stores import MIB, leave_room, mount_disk
 from harness import token, token_table, wait_until
 from layer_updates import TAR, below, build, changed, layers, program
 from requirements import needs_root
-from rollouts import FAST, RolloutScenario, progress
-from upstreams import MANIFEST, Image, Server, descriptor, digest_of
+from rollouts import FAST, RolloutScenario, hours, progress
+from upstreams import MANIFEST, Image, Server, descriptor, digest_of, error
 from wan import WanScenario
 
 PACK = "/api/v1/fleet/pack"
@@ -27,6 +27,11 @@ def small(seed, size=20_000):
 
 def signature_tag(image):
     return image.digest.replace(":", "-") + ".sig"
+
+
+def large_signature():
+    layer = random.Random(0).randbytes(100_000)
+    return Image("signature", layer, layers=[descriptor(layer, "application/vnd.dsse.envelope.v1+json")])
 
 
 def referrer(seed, image):
@@ -49,6 +54,7 @@ class Relay(Server):
 
     def __init__(self, node):
         self.node, self.edit, self.packs, self.content_bytes = node, lambda request, pack: pack, [], 0
+        self.hides_cuts = False
         super().__init__()
 
     def answer(self, request):
@@ -61,6 +67,8 @@ class Relay(Server):
             self.packs.append((request.body, body))
             headers["Content-Length"] = len(body)
             body = self.edit(request, body)
+            if self.hides_cuts:
+                headers["Content-Length"] = len(body)
             request.close_connection = len(body) < headers["Content-Length"]
         if request.path == PACK or self.is_object(request.path):
             self.content_bytes += len(body)
@@ -85,12 +93,12 @@ class PackScenario(RolloutScenario):
             shop.start()
         return shop
 
-    def publish(self, images):
+    def publish(self, images, *options):
         """Adds the images of a dictionary by repository, and creates a revision of them."""
         for name, image in images.items():
             self.source.add(name, "prod", image)
         sources = [word for name in images for word in ("--from", f"registry.test/{name}:prod")]
-        self.hq.command("rollout", "create", "till", *sources, "--to", "shop-*")
+        self.hq.command("rollout", "create", "till", *sources, "--to", "shop-*", *options)
 
     def wait(self):
         self.hq.command("rollout", "wait", "till", "--timeout", "100s")
@@ -210,7 +218,8 @@ class Faults(PackScenario):
             is_cut.set()
             return pack[: len(pack) * 3 // 4]
 
-        self.relay.edit = cut
+        # After an HTTP error, the node may discard the bytes that it has not read yet.
+        self.relay.edit, self.relay.hides_cuts = cut, True
         self.publish(self.images)
         self.assertTrue(is_cut.wait(60))
         wait_until(lambda: "failed" in shop.log, "the attempt has ended")
@@ -262,7 +271,7 @@ class Faults(PackScenario):
         self.assertLess(len(self.relay.packs[2][1]), 20)
         self.assert_runs_offline(shop, {"app": image})
 
-    def test_without_packs_only_new_images_are_looked_up(self):
+    def test_without_packs_all_images_are_looked_up(self):
         shop = self.relayed_shop()
         self.relay.hook = lambda request: (405, {}, b"only GET and HEAD are allowed") if request.path == PACK else None
         self.publish(self.images)
@@ -272,7 +281,7 @@ class Faults(PackScenario):
         self.publish(self.images)
         self.wait()
         packs, objects = self.relay.take()
-        self.assertEqual((packs, {path.split("/")[2] for path in objects}), (1, {"app-0"}))
+        self.assertEqual((packs, {path.split("/")[2] for path in objects}), (1, set(self.images)))
         self.assertTrue(any(signature_tag(self.images["app-0"]) in path for path in objects), objects)
         self.assert_runs_offline(shop, self.images)
 
@@ -296,6 +305,98 @@ class Faults(PackScenario):
         leave_room(shop, 32 * MIB)
         self.reaches("shop-a", "complete")
         self.assert_runs_offline(shop, self.images)
+
+
+class Retries(PackScenario):
+    def setUp(self):
+        super().setUp()
+        self.office()
+        self.shop = self.relayed_shop()
+
+    def assert_has_signature(self, image, signature):
+        self.relay.down = True
+        self.pull(self.shop, signature_tag(image), signature)
+
+    def test_a_partly_stored_layer_arrives_as_a_delta(self):
+        data = program(5_000_000)
+        old, new = build(data, 1), build(changed(data), 2)
+        self.source.add("app", "next", new)
+
+        def cut(request):
+            if new.layer_digest not in request.path:
+                return None
+            if "Range" in request.headers:
+                return error(503, "UNAVAILABLE")
+            status, headers, body = self.relay.answer(request)
+            request.close_connection = True
+            return status, headers, body[:-1000]
+
+        self.relay.hook = cut
+        with closing(http.client.HTTPConnection("127.0.0.1", self.shop.port, timeout=60)) as client:
+            client.request("GET", f"/v2/registry.test/app/blobs/{new.layer_digest}")
+            client.getresponse().read(len(new.layer))
+        self.restart(self.shop)
+        self.relay.hook = lambda request: None
+        self.publish({"app": old})
+        self.wait()
+        self.assertTrue(list(self.shop.folder.rglob("*.part")), "the partial download is kept")
+        self.relay.take()
+        self.publish({"app": new})
+        self.wait()
+        self.assertEqual(self.relay.take(), (2, []))
+        self.assert_delta(self.shop)
+        self.assert_runs_offline(self.shop, {"app": new})
+
+    def test_attachments_cross_once_and_within_the_window(self):
+        self.publish({"app": small("first")})
+        self.wait()
+        image, signature = small("second"), large_signature()
+        self.source.add("app", signature_tag(image), signature)
+        before = self.relay.content_bytes
+        self.publish({"app": image}, "--window", hours(3, 4))
+        self.reaches("shop-a", "waiting", "for the window")
+        self.assertLess(self.relay.content_bytes - before, 10_000)
+        self.publish({"app": image}, "--window", hours(-1, 1))
+        self.wait()
+        self.assertLess(self.relay.content_bytes - before, 140_000)
+        self.assertGreater(progress(self.hq, "shop-a")["wan_bytes"], len(image.layer) + len(signature.layer))
+        self.assert_has_signature(image, signature)
+
+    def test_a_failed_attempt_keeps_its_attachments(self):
+        image, signature = small("app"), large_signature()
+        self.source.add("app", signature_tag(image), signature)
+        self.source.hook = lambda request: error(404, "BLOB_UNKNOWN") if image.layer_digest in request.path else None
+        self.publish({"app": image})
+        self.reaches("shop-a", "failed")
+        self.assertGreater(self.relay.content_bytes, len(signature.layer))
+        self.assert_has_signature(image, signature)
+
+    def sign_installed_image(self):
+        """Returns the images of the next revision, and the new signature of `app`."""
+        images, signature = {"app": small("app")}, Image("signature")
+        self.publish(images)
+        self.wait()
+        self.source.add("app", signature_tag(images["app"]), signature)
+        return {**images, "tool": small("tool")}, signature
+
+    def test_a_new_signature_arrives_although_the_image_pack_fails(self):
+        images, signature = self.sign_installed_image()
+        self.relay.edit = lambda request, pack: pack if is_for_files(request) else b""
+        self.publish(images)
+        self.wait()
+        self.assert_has_signature(images["app"], signature)
+
+    def test_a_failed_lookup_does_not_count_as_no_new_attachments(self):
+        self.source.hook = lambda request: error(500, "UNKNOWN") if "/app/referrers/" in request.path else None
+        images = {"app": small("app")}
+        self.publish(images)
+        self.wait()
+        images["tool"] = small("tool")
+        count = len(self.relay.packs)
+        self.publish(images)
+        self.wait()
+        self.assertIn(b"\2\0\0\0\2\0", self.relay.packs[count][1], "the pack names the first image")
+        self.assert_runs_offline(self.shop, images)
 
 
 class Modules(PackScenario):
