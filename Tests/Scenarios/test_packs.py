@@ -350,7 +350,7 @@ class Retries(PackScenario):
     def test_attachments_cross_once_and_within_the_window(self):
         self.publish({"app": small("first")})
         self.wait()
-        image, signature = small("second"), large_signature()
+        image, signature = small("second"), small("an archive", 100_000)
         self.source.add("app", signature_tag(image), signature)
         before = self.relay.content_bytes
         self.publish({"app": image}, "--window", hours(3, 4))

@@ -1,3 +1,4 @@
+import DeltaTransfer
 import OCI
 import Prefetch
 import Support
@@ -15,6 +16,7 @@ package struct ImagePack: Sendable {
     /// Why the pack is incomplete.
     package private(set) var failure: (any Error)?
     private let preloader: EntryPreloader
+    private var blobs: [ReferenceName] = []
 
     /// - Parameters:
     ///   - installed: the images whose attachments were fetched for an earlier revision.
@@ -59,12 +61,21 @@ package struct ImagePack: Sendable {
                     return
                 }
                 images.insert(image)
+                if case .blob(_, let digest) = entry.resource, case .whole = entry.kind {
+                    blobs.append(try prefetcher.storedRepository(of: image).referenceName(of: digest))
+                }
             }
             unchanged = Set(skipped.compactMap(list.image))
         } catch {
             try Task.checkCancellation()
             failure = error
         }
+    }
+
+    /// Runs `body` without requests for deltas of the blobs that the pack has.
+    package func bypassing(_ deltas: DeltaService, from index: Int = 0, _ body: () async -> Void) async {
+        guard index < blobs.count else { return await body() }
+        await deltas.bypassing(blobs[index]) { await bypassing(deltas, from: index + 1, body) }
     }
 }
 

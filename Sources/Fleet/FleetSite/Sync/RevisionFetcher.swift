@@ -128,9 +128,12 @@ struct RevisionFetcher: Sendable {
         let value = try await body()
         if includesAttachments {
             let all = content.imageReferences
-            // This node may have cached that an attachment does not exist.
-            let unfinished = await prefetcher.fetchAttachments(
-                of: all.filter(pack.images.contains), revalidates: true, width: 4)
+            var unfinished: [ImageReference] = []
+            await pack.bypassing(environment.node.deltas) { [prefetcher] in
+                // This node may have cached that an attachment does not exist.
+                unfinished = await prefetcher.fetchAttachments(
+                    of: all.filter(pack.images.contains), revalidates: true, width: 4)
+            }
             try Task.checkCancellation()
             unchecked = unfinished + all.filter { !pack.images.contains($0) && !pack.unchanged.contains($0) }
         }
