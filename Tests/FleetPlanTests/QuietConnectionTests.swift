@@ -28,7 +28,7 @@ import Testing
             (Path(), false, 55, 2), (Path(closes: 60), false, 55, 2), (Path(closes: 50), false, 36, 3),
             (Path(closes: 30), false, 22, 5), (Path(buffers: true), false, 55, 1),
             (Path(forgets: 30), false, 27, 1), (Path(), true, 265, 2), (Path(closes: 60), true, 53, 10),
-            (Path(forgets: 240), true, 132, 4), (Path(buffers: true), true, 55, 1),
+            (Path(forgets: 240), true, 106, 5), (Path(buffers: true), true, 55, 1),
             (Path(ends: 15), false, 13, 1), (Path(ends: 100), false, 45, 2),
         ] as [(Path, Bool, Int64, Int)])
     func itFindsAPollThatPasses(path: Path, isMetered: Bool, heartbeat: Int64, count: Int) {

@@ -248,7 +248,7 @@ class Replicated(OfficeScenario):
             polled = [office for office, count in zip(offices, before, strict=True) if requests(office) > count]
             return len(polled) == 1 and polled
 
-        wait_until(lambda: all(map(requests, offices)), "the site reports to both")
+        wait_until(lambda: all("/api/v1/fleet/sync" in office.log for office in offices), "the site reports to both")
         (active,) = wait_until(only_one_is_polled, "the site polls one node", 40)
         self.assertEqual([site_of(office, "shop-a")["state"] for office in offices], ["ok", "ok"])
         (standby,) = [office for office in offices if office is not active]

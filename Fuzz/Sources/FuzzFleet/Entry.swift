@@ -27,7 +27,7 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
         precondition(table.record(report, now: 0) == .recorded && table.record(report, now: 0) == .replayed)
         precondition((try? FleetTable(parsing: table.encoded))?.rows.count == 1)
         precondition(table.reportCount == 1)
-        try? table.merge(presence: key.id.bytes + input, now: 1 << 40)
+        _ = try? table.merge(presence: key.id.bytes + input, now: 1 << 40)
         var candidates = CandidateList()
         candidates.record(report, from: nil, now: 0)
         precondition(candidates.entries(now: 1).map { $0.status(now: 1).key } == ["\(key.id)"])
