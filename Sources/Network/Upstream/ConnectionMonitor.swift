@@ -39,6 +39,10 @@ final class ConnectionMonitor: ChannelDuplexHandler {
         let monitor = ConnectionMonitor(table: table, remoteAddress: channel.remoteAddress)
         try pipeline.addHandler(monitor, position: .after(decoder))
         try pipeline.addHandler(SocketObserver(onActivity: monitor.measure), position: .first)
+        // The request that opened the connection may have taken another one, which leaves this one in the pool.
+        channel.eventLoop.assumeIsolated().scheduleTask(in: .seconds(1)) {
+            if monitor.request == nil, monitor.idleSince == nil, channel.isActive { monitor.end(on: channel) }
+        }
     }
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
