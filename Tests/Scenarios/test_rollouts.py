@@ -393,7 +393,7 @@ class Trust(FullStores, RolloutScenario):
         wait_until(lambda: site_of(self.hq, "shop-a")["state"] == "offline", "the site is offline")
         self.expect(self.hq.ask("GET", report), 200)
         self.assertEqual(site_of(self.hq, "shop-a")["state"], "offline")
-        changed = base64.urlsafe_b64decode(report.partition("=")[2] + "==").replace(b"shop-a", b"shop-b")
+        changed = base64.urlsafe_b64decode(report.partition("=")[2].partition("&")[0] + "==").replace(b"shop-a", b"shop-b")
         self.expect(self.hq.ask("GET", "/api/v1/fleet/sync?report=" + base64.urlsafe_b64encode(changed).decode().rstrip("=")), 422)
 
     def test_logins_and_private_content(self):
