@@ -11,7 +11,6 @@ package final class InventoryStore: SiteLogins, InventorySource {
     private struct State {
         var index: InventoryIndex
         var generation = 0
-        var directory: SiteDirectory?
         var digest: [UInt8]?
         /// The changes since the journal was rewritten. Nil if it may be missing or end with a partial line.
         var appends: Int?
@@ -45,7 +44,7 @@ package final class InventoryStore: SiteLogins, InventorySource {
     var generation: Int { state.withLock { $0.generation } }
 
     package var directory: SiteDirectory {
-        var directory = cached(\.directory) { $0.directory }
+        var directory = state.withLock { $0.index.directory }
         directory.failure = failure
         return directory
     }
@@ -54,7 +53,13 @@ package final class InventoryStore: SiteLogins, InventorySource {
     package var exported: [UInt8] { read(\.inventory).encoded }
 
     /// The SHA-256 of `exported`.
-    package var digest: [UInt8] { cached(\.digest) { SHA256.hash($0.inventory.encoded) } }
+    package var digest: [UInt8] {
+        let before = state.withLock { $0 }
+        if let digest = before.digest { return digest }
+        let digest = SHA256.hash(before.index.inventory.encoded)
+        state.withLock { if $0.generation == before.generation { $0.digest = digest } }
+        return digest
+    }
 
     /// Merges the records that another node or a backup has exported.
     package func merge(_ bytes: [UInt8]) async throws {
@@ -89,7 +94,9 @@ package final class InventoryStore: SiteLogins, InventorySource {
             let appends = try await StateFile.onThread { try self.write(change) }
             state.withLock {
                 $0.index.merge(change)
-                ($0.generation, $0.appends, $0.directory, $0.digest) = ($0.generation + 1, appends, nil, nil)
+                $0.generation += 1
+                $0.appends = appends
+                $0.digest = nil
             }
         }
     }
@@ -110,15 +117,5 @@ package final class InventoryStore: SiteLogins, InventorySource {
             throw CommandFailure(.inputOutput, "cannot write \(file.path): \(ErrorMessage.system(code))")
         }
         return appends + 1
-    }
-
-    private func cached<Value: Sendable>(
-        _ slot: any WritableKeyPath<State, Value?> & Sendable, compute: (InventoryIndex) -> Value
-    ) -> Value {
-        let before = state.withLock { $0 }
-        if let value = before[keyPath: slot] { return value }
-        let value = compute(before.index)
-        state.withLock { if $0.generation == before.generation { $0[keyPath: slot] = value } }
-        return value
     }
 }

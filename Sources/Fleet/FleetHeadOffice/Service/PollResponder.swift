@@ -18,7 +18,8 @@ struct PollResponder: Responder {
             return .now(.text(Status(422), "invalid poll: \(error)"))
         }
         return .later {
-            var poll = await fleet.sessions.begin(parsed)
+            // A task keeps its largest stack until it ends, which would cost 10 kB for each waiting site.
+            var poll = await Task { await fleet.sessions.begin(parsed) }.value
             if let node = poll?.node, !fleet.reserveConnection(of: request, for: node) { poll = nil }
             return await PollResponse.make(poll, for: request)
         }

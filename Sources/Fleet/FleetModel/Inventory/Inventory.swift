@@ -125,6 +125,8 @@ package struct Inventory: Codable, Sendable, Equatable {
         }
     }
 
+    var scopeIDs: [String] { scopes.map { Array($0.keys) } ?? [] }
+
     /// Merges lines of JSON. An unterminated line after the first is an interrupted append, and is ignored.
     package init(parsing bytes: [UInt8]) throws(FormatError) {
         let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).dropLast()

@@ -11,6 +11,7 @@ package struct InventoryIndex: Sendable {
     }
 
     package private(set) var inventory = Inventory()
+    package private(set) var directory = SiteDirectory()
     private var sitesByName: [String: Sites] = [:]
     private var membersByField: [MemberField: Members] = [:]
 
@@ -19,6 +20,8 @@ package struct InventoryIndex: Sendable {
     /// Takes time in proportion to the size of `other`.
     package mutating func merge(_ other: Inventory) {
         let change = other.newer(than: inventory)
+        let formerNames = change.sites.keys.compactMap { inventory.sites[$0]?.value.name }
+        let formerMembers = change.members.keys.compactMap { inventory.members[$0]?.value }
         for (id, site) in change.sites {
             if let old = inventory.sites[id] { sitesByName[old.value.name]?[id] = nil }
             sitesByName[site.value.name, default: [:]][id] = site
@@ -31,6 +34,33 @@ package struct InventoryIndex: Sendable {
             for field in Self.fields(of: member.value) { membersByField[field, default: [:]][id] = member }
         }
         inventory.merge(change)
+        let changedSites = Array(change.sites.keys) + change.scopeIDs + formerMembers.map(\.site)
+        updateDirectory(
+            names: Set(formerNames + changedSites.compactMap { inventory.sites[$0]?.value.name }),
+            keys: Set((formerMembers + change.members.values.map(\.value)).map(\.node.key)))
+    }
+
+    /// Recomputes the directory's entries that depend on these site names and node keys.
+    private mutating func updateDirectory(names: Set<String>, keys: Set<String>) {
+        // A site's state decides which enrollment of a key is in effect, and that changes the key's other sites.
+        let members = names.flatMap { allSites(named: $0).keys }.flatMap { allMembers(.site($0)).values }
+        var names = names
+        for key in keys.union(members.map(\.value.node.key)) {
+            let enrollments = allMembers(.key(key)).values
+            names.formUnion(enrollments.compactMap { inventory.sites[$0.value.site]?.value.name })
+            if enrollments.isEmpty {
+                directory.remove(node: key)
+            } else {
+                let name = member(key: key).flatMap { site(id: $0.value.value.site)?.name }
+                directory.set(site: name, forNode: key)
+            }
+        }
+        for name in names {
+            let id = site(named: name)?.key
+            let (record, scope) = (id.flatMap(record), id.flatMap { inventory[scopeOf: $0]?.value })
+            directory.set(record, scope: scope, forSite: name)
+        }
+        directory.hasRecords = !inventory.isEmpty
     }
 
     private static func fields(of member: Inventory.Member) -> [MemberField] {
@@ -77,16 +107,6 @@ package struct InventoryIndex: Sendable {
             site.settings.certificateNames, members(.site(id)).map(\.node)
         )
         return record
-    }
-
-    package var directory: SiteDirectory {
-        let records = inventory.sites.keys.compactMap(record)
-        let keys = Set(inventory.members.values.map(\.value.node.key))
-        var directory = SiteDirectory(
-            records, revokedKeys: keys.subtracting(records.flatMap(\.nodes).map(\.key)))
-        for site in records { directory.scopes[site.name] = inventory[scopeOf: site.id]?.value }
-        directory.hasRecords = !inventory.isEmpty
-        return directory
     }
 
     /// Returns why a token cannot enroll another node, as a phrase that follows "the token", or nil if it can.

@@ -1,17 +1,17 @@
 /// A snapshot of the inventory for lookups. It contains no secrets.
 package struct SiteDirectory: Sendable {
     /// The current sites by name.
-    package let sites: [String: SiteRecord]
+    package private(set) var sites: [String: SiteRecord]
     /// The scopes that an operator has set, by the site's name.
-    package var scopes: [String: SiteScope] = [:]
+    package private(set) var scopes: [String: SiteScope] = [:]
     /// The keys of replaced nodes and of the nodes of removed sites.
-    package let revokedKeys: Set<String>
+    package private(set) var revokedKeys: Set<String>
     /// Why the inventory could not be read. If set, the sites are unknown rather than absent.
     package var failure: String?
     /// Whether there is an inventory: one with any record, even of a removed site, or one that cannot be read.
     package var exists: Bool { hasRecords || failure != nil }
     var hasRecords: Bool
-    private let siteNames: [String: String]
+    private var siteNames: [String: String]
 
     package init(_ records: [SiteRecord] = [], revokedKeys: Set<String> = []) {
         sites = Dictionary(records.map { ($0.name, $0) }) { first, _ in first }
@@ -22,4 +22,21 @@ package struct SiteDirectory: Sendable {
     }
 
     package func site(ofNode key: String) -> SiteRecord? { siteNames[key].flatMap { sites[$0] } }
+
+    /// - Parameter record: nil if no current site has this name.
+    mutating func set(_ record: SiteRecord?, scope: SiteScope?, forSite name: String) {
+        sites[name] = record
+        scopes[name] = scope
+    }
+
+    /// - Parameter site: nil if the key is revoked.
+    mutating func set(site: String?, forNode key: String) {
+        siteNames[key] = site
+        if site == nil { revokedKeys.insert(key) } else { revokedKeys.remove(key) }
+    }
+
+    mutating func remove(node key: String) {
+        siteNames[key] = nil
+        revokedKeys.remove(key)
+    }
 }
