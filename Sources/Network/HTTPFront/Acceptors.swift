@@ -71,7 +71,10 @@ final class EventLoops: Sendable {
                     let secure = (arrival.transport == .tls ? loop.value.tls : nil).map {
                         NIOSSLServerHandler(context: $0)
                     }
-                    if let secure { try channel.pipeline.syncOperations.addHandler(secure) }
+                    if let secure {
+                        try channel.pipeline.syncOperations.addHandlers(
+                            TLSBufferTrimmer.Outbound(), secure, TLSBufferTrimmer.Inbound())
+                    }
                     try channel.pipeline.syncOperations.addHandler(
                         HTTPConnection(serverContext: serverContext, loop: loop.value, tls: secure, arrival))
                 }

@@ -176,9 +176,7 @@ package final class FleetService: Sendable {
     /// Returns the latest report of each node in the table that claims one of these sites.
     package func reports(ofSites isIncluded: (String) -> Bool) -> [SignedReport] {
         let peers = environment.headOfficePeers.map(\.node)
-        return table.value.rows.values.filter {
-            isIncluded($0.signed.report.site.name) && !peers.contains($0.signed.node)
-        }.map(\.signed)
+        return table.value.reports(ofSites: isIncluded).filter { !peers.contains($0.node) }
     }
 
     /// The problems of this node's part in the fleet, apart from failed rollouts.

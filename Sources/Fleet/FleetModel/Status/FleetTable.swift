@@ -24,6 +24,8 @@ package struct FleetTable: Sendable {
     package private(set) var reportCount = 0
     /// Counts the changes of the reports.
     package private(set) var revision = 0
+    /// By the site that their latest report names.
+    private var nodesBySite: [String: Set<NodeID>] = [:]
     private var clonedKeys: Set<NodeID> = []
     private var oldRelays: Set<NodeID> = []
 
@@ -35,6 +37,12 @@ package struct FleetTable: Sendable {
     /// Makes every change of `rows`, so that no report needs a pass over the table.
     private mutating func set(_ row: FleetRow?, for node: NodeID) {
         reportCount += (row?.reportCount ?? 0) - (rows[node]?.reportCount ?? 0)
+        let (former, site) = (rows[node]?.signed.report.site.name, row?.signed.report.site.name)
+        if let former, former != site {
+            nodesBySite[former]?.remove(node)
+            if nodesBySite[former]?.isEmpty == true { nodesBySite[former] = nil }
+        }
+        if let site { nodesBySite[site, default: []].insert(node) }
         rows[node] = row
         revision += 1
         if row?.isCloned == true { clonedKeys.insert(node) } else { clonedKeys.remove(node) }
@@ -60,6 +68,11 @@ package struct FleetTable: Sendable {
         }
         set(FleetRow([ReceivedReport(signed: signed, received: now, since: now)]), for: signed.node)
         return .recorded
+    }
+
+    /// Returns the latest report of each node that claims one of these sites.
+    package func reports(ofSites isIncluded: (String) -> Bool) -> [SignedReport] {
+        nodesBySite.keys.filter(isIncluded).flatMap { nodesBySite[$0] ?? [] }.compactMap { rows[$0]?.signed }
     }
 
     /// Records that a node's latest report still holds.
