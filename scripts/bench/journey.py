@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from .hosted_push import cpu_seconds
 from .hosting import LAYER, Image
 from .journey_sites import Deployment, EnrolledSites, PullThroughCaches
 from .link_idle import weekly_bytes
@@ -41,9 +42,15 @@ def measure(bench: Any) -> Result:
         sites, caches = EnrolledSites(network, links[:count]), PullThroughCaches(network, links[count:])
         for stop in sites.head_office.stop, sites.stop, caches.stop:
             cleanup.callback(stop)
-        # The caches mostly wait for their links, so both deployments run at the same time.
-        with ThreadPoolExecutor(2) as pool:
-            list(pool.map(journey.run, (OURS, REGISTRY), (sites, caches)))
+        traffic = journey.deliver(OURS, sites)
+        # Idle sites need no CPU time, so the caches run while their traffic is measured.
+        with ThreadPoolExecutor(1) as pool:
+            idle = pool.submit(weekly_bytes, bench, sites.crossed)
+            # A pull-through cache sends nothing unless a client pulls.
+            journey.record_idle(REGISTRY, journey.deliver(REGISTRY, caches), 0)
+            journey.pull_offline(REGISTRY, caches)
+        journey.record_idle(OURS, traffic, idle.result())
+        journey.pull_offline(OURS, sites)
     with Network(Path(bench.folder, "full")) as network, ExitStack() as cleanup:
         links = [SiteLink(network.office, number + 1, cleanup) for number in range(count)]
         for link in links:
@@ -51,7 +58,15 @@ def measure(bench: Any) -> Result:
         sites = EnrolledSites(network, links, journey.capacity)
         for stop in sites.head_office.stop, sites.stop:
             cleanup.callback(stop)
-        journey.run(FULL_STORES, sites)
+        journey.deliver(FULL_STORES, sites)
+        journey.pull_offline(FULL_STORES, sites)
+    with Network(Path(bench.folder, "alone")) as network, ExitStack() as cleanup:
+        link = SiteLink(network.office, 1, cleanup)
+        link.shape(RATE)
+        sites = EnrolledSites(network, [link])
+        for stop in sites.head_office.stop, sites.stop:
+            cleanup.callback(stop)
+        journey.times.add("updates, one site", OURS, [sum(journey.release_all("one site", sites)[1][1:])])
     journey.result.notes.append(
         f"*Full stores* is a separate run, in which the store of each node holds {journey.capacity >> 20} MiB and starts 95% full."
     )
@@ -77,6 +92,7 @@ class Journey:
         self.capacity = max(64 << 20, 3 * sum(sizes))
         ideal = [count * size for size in sizes]
         self.record(IDEAL, ideal, [size * 8 / RATE for size in sizes])
+        self.times.add("updates, one site", IDEAL, [sum(sizes[1:]) * 8 / RATE])
         self.record_idle(IDEAL, ideal, 0)
 
     def record(self, name: str, traffic: list[int], seconds: list[float]) -> None:
@@ -88,9 +104,18 @@ class Journey:
         self.traffic.add("idle week", name, [idle])
         self.traffic.add("updates and idle week", name, [sum(traffic[1:]) + idle])
 
-    def run(self, name: str, deployment: Deployment) -> None:
+    def deliver(self, name: str, deployment: Deployment) -> list[int]:
+        """Records the delivery of all releases, and returns the traffic of each."""
+        traffic, seconds, cpu = self.release_all(name, deployment)
+        self.record(name, traffic, seconds)
+        self.times.add("updates, CPU of a site", name, [sum(cpu[1:]) / len(deployment.links)])
+        return traffic
+
+    def release_all(self, name: str, deployment: Deployment) -> tuple[list[int], list[float], list[float]]:
+        """Returns the traffic, the time and the sites' CPU time of each release."""
         deployment.start()
         traffic: list[int] = []
+        cpu: list[float] = []
         seconds = []
         for image in self.images:
             start = time.monotonic()
@@ -99,12 +124,9 @@ class Journey:
                 list(pool.map(partial(deployment.pull, image=image, tag=image.name), deployment.links))
             seconds.append(time.monotonic() - start)
             traffic.append(settled_traffic(deployment) - sum(traffic))
-            self.bench.say(f"{name}, {image.name}: {traffic[-1] / 1e6:.1f} MB, {seconds[-1]:.1f} s")
-        self.record(name, traffic, seconds)
-        # A pull-through cache sends nothing unless a client pulls, and a full store does not change the idle traffic.
-        if name != FULL_STORES:
-            self.record_idle(name, traffic, weekly_bytes(self.bench, deployment.crossed) if name == OURS else 0)
-        self.pull_offline(name, deployment)
+            cpu.append(cpu_seconds(deployment.servers) - sum(cpu))
+            self.bench.say(f"{name}, {image.name}: {traffic[-1] / 1e6:.1f} MB, {seconds[-1]:.1f} s, {cpu[-1]:.1f} s of CPU")
+        return traffic, seconds, cpu
 
     def pull_offline(self, name: str, deployment: Deployment) -> None:
         def serves(link: SiteLink) -> bool:
