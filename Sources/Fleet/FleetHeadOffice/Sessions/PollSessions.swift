@@ -17,7 +17,10 @@ final class PollSessions: Sendable {
 
         /// Waits until a heartbeat is due, and returns the result if the poll ends with it or before it.
         func result(afterHeartbeat number: Int) async -> PollResult? {
-            let due = start + timing.heartbeat * number
+            // Waking threads costs more than a heartbeat, so those of all polls are due together, at most 1% early.
+            let tick = max(timing.heartbeat / 100, .microseconds(1))
+            let ticks = (start + timing.heartbeat * number - sessions.epoch) / tick
+            let due = sessions.epoch + tick * Int(ticks)
             if let result = try? await session.end.value(until: due, clock: sessions.clock.monotonic) {
                 return result
             }
@@ -57,6 +60,7 @@ final class PollSessions: Sendable {
     private let table: Watched<FleetTable>
     private let office: Watched<HeadOffice>
     private let replicator: FleetReplicator
+    private let epoch: ContinuousClock.Instant
     private let state = Mutex(State())
 
     init(
@@ -67,6 +71,7 @@ final class PollSessions: Sendable {
         self.table = table
         self.office = office
         self.replicator = replicator
+        epoch = site.environment.value.clock.now
     }
 
     var snapshot: SiteSnapshot { SiteSnapshot(site: site, office: office.value, replicator: replicator) }
