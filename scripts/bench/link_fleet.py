@@ -70,10 +70,12 @@ class Fleet:
     async def measure_rollout(self) -> None:
         # A client gets through while all sites are connected.
         self.office.publish("site/till:1", self.lab.images.image_of(1, b"1"))
-        start = time.monotonic()
+        start, before = time.monotonic(), cpu_seconds([self.office.process])
         await asyncio.to_thread(self.office.create_rollout, "till", "site/till:1")
-        await self.wait_for_all(lambda site: site.told > start and site.is_polling, "told of the rollout")
+        await self.wait_for_all(lambda site: site.offered > start and site.is_polling, "told of the rollout")
         self.lab.record(f"{self.name}, told of a rollout", "s", max(site.told for site in self.sites) - start)
+        self.lab.record(f"{self.name}, list fetched", "s", max(site.connected for site in self.sites) - start)
+        self.lab.record(f"{self.name}, CPU for a rollout", "s", cpu_seconds([self.office.process]) - before)
         self.lab.record(f"{self.name}, memory", "MB", peak_memory([self.office.process]) / 1e6)
 
     async def measure_restart(self) -> None:

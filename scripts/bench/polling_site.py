@@ -5,6 +5,7 @@ import asyncio.sslproto
 import random
 import ssl
 import time
+from contextlib import nullcontext
 
 from .simulated_join import JOIN, base64url, bearer_token, join_request
 from .simulated_site import SYNC, Progress, Reply, SimulatedSite
@@ -20,6 +21,8 @@ asyncio.sslproto.SSLProtocol.max_size = 4096
 CONTEXT = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 CONTEXT.check_hostname = False
 CONTEXT.verify_mode = ssl.CERT_NONE
+# One process runs all sites. It would take so long over thousands of simultaneous handshakes that they time out.
+CONNECTING = asyncio.Semaphore(256)
 
 
 class PollingSite:
@@ -30,9 +33,10 @@ class PollingSite:
         self.login = f"Authorization: Bearer {bearer_token(self.node)}\r\n"
         self.connection: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
         self.is_polling = False
-        # The monotonic times of the last session's start, and of the last offer of a rollout.
+        # The monotonic times of the last session's start, of the last poll that announced news, and of the last offer.
         self.connected = 0.0
         self.told = 0.0
+        self.offered = 0.0
 
     async def join(self, token: str) -> None:
         await self._request(f"POST {JOIN}", body=join_request(self.node, token))
@@ -43,7 +47,8 @@ class PollingSite:
         try:
             while True:
                 try:
-                    ticket = await self._report()
+                    async with nullcontext() if self.connection else CONNECTING:
+                        ticket = await self._report()
                     delay = 1
                 except (OSError, EOFError):
                     await asyncio.sleep(delay * random.uniform(0.75, 1))
@@ -63,7 +68,7 @@ class PollingSite:
             if not reply.offers:
                 self.connected = time.monotonic()
                 return reply.ticket
-            self.told = time.monotonic()
+            self.offered = time.monotonic()
             for name, serial in reply.offers.items():
                 await self._request(f"GET {SYNC}?rollout={name}", self.login)
                 self.node.rollouts[name] = Progress(serial)
@@ -76,6 +81,7 @@ class PollingSite:
             while (result := (await self._request(f"GET {POLL}?w={base64url(ticket)}{fields}"))[-RESULT_LENGTH:])[0] == UNCHANGED:
                 ticket = result[1:]
                 fields = ""
+            self.told = time.monotonic()
         except (OSError, EOFError):
             return
         finally:
