@@ -1321,6 +1321,19 @@ components:
         delta_saved_bytes: {type: integer, description: The size of the layers that arrived as deltas minus the size of the deltas.}
         alarms: {type: integer, description: The number of alarms.}
         problem: {type: string, description: The most important problem or alarm.}
+        failed_pulls:
+          type: array
+          items: {$ref: "#/components/schemas/FailedPull"}
+          description: The pulls that have failed recently. Absent for release 0.4.0 and earlier.
+
+    FailedPull:
+      type: object
+      description: An image or module that clients have recently failed to pull.
+      required: [name, reason, clients]
+      properties:
+        name: {type: string, description: The requested name.}
+        reason: {type: string, description: Why the last attempt failed.}
+        clients: {type: integer, description: The number of clients whose last attempt failed.}
 
     RolloutProgress:
       type: object
@@ -1340,6 +1353,7 @@ components:
         detail: {type: string, description: The reason for a failure or for waiting.}
         wan_bytes: {type: integer, description: "The WAN traffic for this revision, in both directions."}
         plain_bytes: {type: integer, description: The bytes that one plain pull of this revision would have transferred.}
+        clients: {type: integer, description: The number of clients that have pulled some of the active revision. Absent if unknown.}
         whole_layers:
           type: array
           description: >-
@@ -1903,6 +1917,7 @@ components:
           additionalProperties: {$ref: "#/components/schemas/RolloutProgress"}
           description: The progress by rollout name.
         problems: {type: array, items: {type: string}, description: Problems other than failed rollouts.}
+        failed_pulls: {type: array, items: {$ref: "#/components/schemas/FailedPull"}, description: The pulls that have failed recently.}
 
     Keep:
       type: object

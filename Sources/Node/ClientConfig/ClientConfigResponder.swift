@@ -8,10 +8,13 @@ import Support
 package struct ClientConfigResponder: Responder {
     package let offer: ClientSetupProvider
     package let access: AccessRules
+    let observer: (any ClientSetupObserver)?
 
     /// - Parameter access: decides which settings each caller may see.
-    package static func routes(_ offer: ClientSetupProvider, access: AccessRules) -> [Router.Route] {
-        let responder = ClientConfigResponder(offer: offer, access: access)
+    package static func routes(
+        _ offer: ClientSetupProvider, access: AccessRules, observer: (any ClientSetupObserver)? = nil
+    ) -> [Router.Route] {
+        let responder = ClientConfigResponder(offer: offer, access: access, observer: observer)
         return [
             Router.Route(
                 .exact(ClientSetupInfo.path), about: "setup script for all clients on a machine", responder),
@@ -30,6 +33,7 @@ package struct ClientConfigResponder: Responder {
                 offer.authority.map { .text(.ok, $0) }
                     ?? .text(.notFound, "this node has no built-in CA; see edgenode tls init"))
         case "/uninstall":
+            observer?.noteUninstall(by: request)
             return .now(.text(.ok, ClientScript(uninstalling: request.ownAddress.map { [$0] } ?? []).text))
         default: break
         }
@@ -110,6 +114,7 @@ package struct ClientConfigResponder: Responder {
         settings.fallsBack = !fields.values("fallback").contains("no")
         settings.replacesFiles = fields.values("replace") == ["yes"]
         if let client { return try ClientScript(client, settings) }
+        observer?.noteSettings(sentTo: request, nodes: urls, registries: settings.registries.map(\.name.text))
         let query = request.query.map { "?" + $0 } ?? ""
         return ClientScript(
             everyClientOf: settings, go: ClientSettings(metadata, nodes: urls),

@@ -20,6 +20,8 @@ package struct NodeReport: Sendable, Equatable {
         package var alarms = 0
         /// The most important problem or alarm.
         package var problem: String?
+        /// The pulls that have failed recently. Nil from release 0.4.0 and earlier.
+        package var failedPulls: [FailedPull]?
 
         package init() {}
     }
@@ -86,7 +88,11 @@ extension SignedReport {
             detailLimit > 0 && report.rollouts.values.contains { $0.progress.wholeLayers != nil }
         let health = report.health
         let hasLink = health.linkBytes != nil
-        let additions: UInt8 = (hasWholeLayers ? 8 : 0) | (hasLink ? 16 : 0)
+        let hasClients =
+            detailLimit > 0
+            && (health.failedPulls != nil || report.rollouts.values.contains { $0.progress.clients != nil })
+        var additions: UInt8 = (hasWholeLayers ? 8 : 0) | (hasLink ? 16 : 0)
+        if hasClients { additions |= 32 }
         writer.write(parts | additions | (report.isRelay ? 1 : 0))
         for text in [report.name, report.site.name, health.version] { writer.writeTruncated(text, limit: 63) }
         writer.writeNumber(report.site.labels.count)
@@ -117,6 +123,10 @@ extension SignedReport {
         if hasLink {
             writer.writeOptional(health.linkBytes)
             writer.writeOptional(health.uptimeSeconds.map { Int64($0) })
+        }
+        if hasClients {
+            for (_, entry) in entries { writer.writeOptional(entry.progress.clients.map { Int64($0) }) }
+            FailedPull.write(health.failedPulls, to: &writer, detailLimit: detailLimit)
         }
         return writer.bytes
     }
@@ -173,6 +183,12 @@ extension SignedReport {
         if flags & 16 != 0 {
             report.health.linkBytes = try reader.readOptional()
             report.health.uptimeSeconds = try reader.readOptional().map { Int($0) }
+        }
+        if flags & 32 != 0 {
+            for name in report.rollouts.keys.sorted() {
+                report.rollouts[name]?.progress.clients = try reader.readOptional().map { Int($0) }
+            }
+            report.health.failedPulls = try FailedPull.read(from: &reader)
         }
         self.init(report: report, node: node, bytes: bytes)
     }

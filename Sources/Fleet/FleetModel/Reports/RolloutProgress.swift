@@ -34,6 +34,8 @@ package struct RolloutProgress: Codable, Sendable, Equatable {
     package var plainBytes: Int64?
     /// Nil if there are none, and from release 0.4.0 and earlier.
     package var wholeLayers: [WholeLayers]?
+    /// The number of clients that have pulled some of the active revision. Nil if it is not known.
+    package var clients: Int?
 
     package init(_ state: State, _ detail: String? = nil) { (self.state, self.detail) = (state, detail) }
 

@@ -40,6 +40,11 @@ package struct FleetStatus: Codable, Sendable, Equatable {
         package var warnings: [String] { nodes.flatMap { $0.warnings ?? [] } }
         package var alarms: Int { nodes.reduce(0) { $0 + ($1.health?.alarms ?? 0) } }
 
+        /// The pulls that have failed recently at the nodes that are online.
+        package var failedPulls: [FailedPull] {
+            nodes.filter { $0.state != .offline }.flatMap { $0.health?.failedPulls ?? [] }
+        }
+
         /// Sums a figure over the nodes. Returns nil if none reports it.
         package func total(_ figure: KeyPath<NodeReport.Health, Int64?>) -> Int64? {
             let known = nodes.compactMap { $0.health?[keyPath: figure] }
@@ -112,6 +117,11 @@ package struct FleetStatus: Codable, Sendable, Equatable {
         for (index, site) in sites.enumerated() {
             for (number, node) in site.nodes.enumerated() where node.health?.problem != nil {
                 view.sites[index].nodes[number].health?.problem = placeholder
+            }
+            for (number, node) in site.nodes.enumerated() {
+                view.sites[index].nodes[number].health?.failedPulls = node.health?.failedPulls?.map {
+                    $0.hiding(behind: placeholder)
+                }
             }
             view.sites[index].rollouts = site.rollouts.mapValues { $0.hidingFailure(behind: placeholder) }
         }

@@ -106,6 +106,7 @@ struct SiteReports {
             var all = counted.filter { rollout.targets(record?.identity ?? $0.report.site) }.map {
                 progress(of: $0, with: rollout)
             }
+            let clients = all.map { (revision: $0.activeRevision, count: $0.clients) }
             let (wan, plain) = (all.compactMap(\.wanBytes), all.compactMap(\.plainBytes))
             if let absence, rollout.targets(record?.identity ?? SiteIdentity(name: name)) {
                 all.append(RolloutProgress(.pending, absence))
@@ -121,6 +122,8 @@ struct SiteReports {
             worst?.plainBytes = plain.max()
             let whole = WholeLayers.merging(all.flatMap { $0.wholeLayers ?? [] })
             worst?.wholeLayers = whole.isEmpty ? nil : whole
+            let counts = clients.filter { $0.revision == worst?.activeRevision }.map(\.count)
+            worst?.clients = counts.isEmpty || counts.contains(nil) ? nil : counts.reduce(0) { $0 + ($1 ?? 0) }
             site.rollouts[rollout.name] = worst
         }
         site.state =

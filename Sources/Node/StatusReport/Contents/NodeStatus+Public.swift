@@ -33,6 +33,7 @@ extension NodeStatus {
                 rollouts: site.rollouts.mapValues { $0.hidingFailure(behind: Self.hiddenMessage) },
                 problems: site.problems.map { _ in "a problem with rollouts: \(Self.hiddenMessage)" })
         }
+        view.site?.failedPulls = site?.failedPulls?.map { $0.hiding(behind: Self.hiddenMessage) }
         view.keep = keep.map {
             Keep(
                 inUse: $0.inUse, stored: $0.stored, problems: $0.problem == nil ? [] : [Self.hiddenMessage],

@@ -7,9 +7,13 @@ extension NodeStatus {
         package var rollouts: [String: RolloutProgress]
         /// Problems other than failed rollouts.
         package var problems: [String]
+        /// The pulls that have failed recently. They are no problem of the node: a client can ask for any name.
+        package var failedPulls: [FailedPull]?
 
         package init(name: String, rollouts: [String: RolloutProgress], problems: [String]) {
-            (self.name, self.rollouts, self.problems) = (name, rollouts, problems)
+            self.name = name
+            self.rollouts = rollouts
+            self.problems = problems
         }
 
         var allProblems: [String] {
