@@ -1354,6 +1354,7 @@ components:
         wan_bytes: {type: integer, description: "The WAN traffic for this revision, in both directions."}
         plain_bytes: {type: integer, description: The bytes that one plain pull of this revision would have transferred.}
         clients: {type: integer, description: The number of clients that have pulled some of the active revision. Absent if unknown.}
+        run: {$ref: "#/components/schemas/RunStatus"}
         whole_layers:
           type: array
           description: >-
@@ -1366,6 +1367,18 @@ components:
               reason: {type: string, description: A value of the label `reason` of `edgenode_layers_whole_total`.}
               layers: {type: integer, description: The number of layers.}
               lasting: {type: boolean, description: "Whether later revisions will cross whole too, unless an operator acts."}
+
+    RunStatus:
+      type: object
+      description: How far the program of `edgenode rollout run` is with the active revision. Absent without a runner.
+      required: [state]
+      properties:
+        state:
+          type: string
+          enum: [failed, pending, running, succeeded]
+          description: From the most to the least urgent; a site has the first state that any of its runners has.
+        exit_status: {type: integer, description: The exit status of a failed program. Absent if it did not finish.}
+        output: {type: string, description: The last 400 bytes of a failed program's output.}
 
     RolloutSummary:
       type: object

@@ -46,6 +46,8 @@ package struct NodeReport: Sendable, Equatable {
     package var isRelay = false
     package var health = Health()
     package var rollouts: [String: Entry] = [:]
+    /// The rollouts that have a runner on the node, but no entry yet.
+    package var idleRunners: Set<String> = []
     /// Nil if this report does not say.
     package var namesInUse: NamesInUse?
     /// Nil in the reports of release 0.3 and earlier.
@@ -93,6 +95,9 @@ extension SignedReport {
             && (health.failedPulls != nil || report.rollouts.values.contains { $0.progress.clients != nil })
         var additions: UInt8 = (hasWholeLayers ? 8 : 0) | (hasLink ? 16 : 0)
         if hasClients { additions |= 32 }
+        var runs = report.rollouts.compactMapValues(\.progress.run)
+        for name in report.idleRunners { runs[name] = RunStatus(.pending) }
+        if !runs.isEmpty { additions |= 64 }
         writer.write(parts | additions | (report.isRelay ? 1 : 0))
         for text in [report.name, report.site.name, health.version] { writer.writeTruncated(text, limit: 63) }
         writer.writeNumber(report.site.labels.count)
@@ -128,6 +133,7 @@ extension SignedReport {
             for (_, entry) in entries { writer.writeOptional(entry.progress.clients.map { Int64($0) }) }
             FailedPull.write(health.failedPulls, to: &writer, detailLimit: detailLimit)
         }
+        if !runs.isEmpty { RunStatus.write(runs, to: &writer, detailLimit: detailLimit) }
         return writer.bytes
     }
 
@@ -189,6 +195,12 @@ extension SignedReport {
                 report.rollouts[name]?.progress.clients = try reader.readOptional().map { Int($0) }
             }
             report.health.failedPulls = try FailedPull.read(from: &reader)
+        }
+        if flags & 64 != 0 {
+            for (name, run) in try RunStatus.read(from: &reader) {
+                if report.rollouts[name] == nil { report.idleRunners.insert(name) }
+                report.rollouts[name]?.progress.run = run
+            }
         }
         self.init(report: report, node: node, bytes: bytes)
     }

@@ -36,6 +36,8 @@ package struct RolloutProgress: Codable, Sendable, Equatable {
     package var wholeLayers: [WholeLayers]?
     /// The number of clients that have pulled some of the active revision. Nil if it is not known.
     package var clients: Int?
+    /// The status of the program that runs the active revision. Nil without a runner.
+    package var run: RunStatus?
 
     package init(_ state: State, _ detail: String? = nil) { (self.state, self.detail) = (state, detail) }
 
@@ -55,6 +57,7 @@ package struct RolloutProgress: Codable, Sendable, Equatable {
     package func hidingFailure(behind placeholder: String) -> RolloutProgress {
         var view = self
         if state == .failed { view.detail = placeholder }
+        if run?.output != nil { view.run?.output = placeholder }
         return view
     }
 

@@ -116,6 +116,13 @@ struct SiteReports {
             {
                 all.append(RolloutProgress(.pending, obstacle))
             }
+            let targeted = sources.filter { rollout.targets(record?.identity ?? $0.report.site) }
+            let runners = targeted.map { (node: $0.node, progress: progress(of: $0, with: rollout)) }
+                .filter { $0.progress.run != nil }
+            if !online.isEmpty {
+                let isTrial = !rollout.promoted && rollout.isCanary(SiteIdentity(name: name, labels: site.labels))
+                all += runners.compactMap { Self.obstacle(fromRunner: $0.node, $0.progress, isTrial: isTrial) }
+            }
             var worst = all.min { ($0.state.rank, $0.percent ?? 0) < ($1.state.rank, $1.percent ?? 0) }
             if online.isEmpty { worst?.secondsLeft = nil }
             worst?.wanBytes = wan.isEmpty ? nil : wan.reduce(0, +)
@@ -124,6 +131,8 @@ struct SiteReports {
             worst?.wholeLayers = whole.isEmpty ? nil : whole
             let counts = clients.filter { $0.revision == worst?.activeRevision }.map(\.count)
             worst?.clients = counts.isEmpty || counts.contains(nil) ? nil : counts.reduce(0) { $0 + ($1 ?? 0) }
+            let run = worst?.combinedRun(of: runners.map(\.progress))
+            worst?.run = run
             site.rollouts[rollout.name] = worst
         }
         site.state =
@@ -143,6 +152,15 @@ struct SiteReports {
                 + (record == nil ? "" : ", or run edgenode site replace \(name) --node \(node.key)")
         }
         return sources.isEmpty ? "no node has joined; run edgenode join at the site" : nil
+    }
+
+    /// Other nodes can serve the content of one that is offline, but they cannot run its program.
+    private static func obstacle(fromRunner node: FleetStatus.Node, _ last: RolloutProgress, isTrial: Bool)
+        -> RolloutProgress?
+    {
+        guard node.state == .offline else { return nil }
+        if last.state == .failed, last.run?.state == .failed { return last }
+        return isTrial ? RolloutProgress(.pending, "node \(node.name) has a runner, but is offline") : nil
     }
 
     /// Why the site's reports must not release a revision to other sites.
@@ -177,6 +195,7 @@ struct SiteReports {
                 "fleet.site or fleet.labels on node \(source.node.name) differs from the inventory"
         }
         progress.activeRevision = entry?.progress.activeRevision
+        progress.run = source.report.idleRunners.contains(rollout.name) ? RunStatus(.pending) : entry?.progress.run
         return progress
     }
 }

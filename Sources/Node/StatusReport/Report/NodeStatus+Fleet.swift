@@ -57,6 +57,7 @@ extension RolloutProgress {
         var text = label
         if state == .fetching, let secondsLeft { text += ", \(time(secondsLeft)) left" }
         if let detail { text += (state == .waiting ? " " : ": ") + detail }
+        if let run, state == .complete || state == .rolledBack { text += "; \(run.summary)" }
         return text + (wholeLayersText.map { "; \($0)" } ?? "")
     }
 }

@@ -1,0 +1,97 @@
+import Support
+
+/// How far the program of `edgenode rollout run` is with the active revision (docs/how-to/run-a-release.md).
+package struct RunStatus: Codable, Sendable, Equatable {
+    /// Ordered from the most to the least urgent. A site has the first state that any of its runners has.
+    package enum State: String, Codable, Sendable, CaseIterable {
+        case failed
+        /// The runner has not started the program for this revision, and may itself be stopped.
+        case pending
+        case running
+        case succeeded
+
+        var rank: Int { Self.allCases.firstIndex(of: self) ?? 0 }
+    }
+
+    /// In bytes.
+    package static let outputLimit = RolloutProgress.detailLimit
+
+    package var state: State
+    /// Nil unless the program has exited with a failure.
+    package var exitStatus: Int?
+    /// The end of a failed program's output, followed by the reason if it has no exit status.
+    package var output: String?
+
+    package init(_ state: State, exitStatus: Int? = nil, output: String? = nil) {
+        self.state = state
+        self.exitStatus = exitStatus
+        self.output = output
+    }
+
+    /// The state as a clause, with the last line of the output.
+    package var summary: String {
+        switch state {
+        case .pending: return "the runner has not started the program"
+        case .running: return "the program is running"
+        case .succeeded: return "the program succeeded"
+        case .failed:
+            let cause = exitStatus.map { "exited with status \($0)" } ?? "did not finish"
+            let line = output?.split(whereSeparator: \.isNewline).last { !$0.allSatisfy(\.isWhitespace) }
+            return "the program \(cause)" + (line.map { ": \($0.trimmed(of: \.isWhitespace))" } ?? "")
+        }
+    }
+
+    /// - Parameter runs: by the rollout's name.
+    static func write(_ runs: [String: RunStatus], to writer: inout WireWriter, detailLimit: Int) {
+        let entries = runs.sorted { $0.key < $1.key }.prefix(2 * Rollout.countLimit)
+        writer.writeNumber(entries.count)
+        for (name, run) in entries {
+            writer.writeText(name)
+            writer.writeNumber(run.state.rank)
+            writer.writeOptional(run.exitStatus.map { Int64($0) })
+            writer.writeBlock((run.output ?? "").utf8.suffix(detailLimit))
+        }
+    }
+
+    /// Reads a state of a later release as `pending`.
+    static func read(from reader: inout WireReader) throws(WireError) -> [String: RunStatus] {
+        var runs: [String: RunStatus] = [:]
+        for _ in 0..<(try reader.readCount(limit: 2 * Rollout.countLimit)) {
+            let name = try reader.readText(limit: 63)
+            let rank = try reader.readCount(limit: 255)
+            var run = RunStatus(State.allCases.first { $0.rank == rank } ?? .pending)
+            run.exitStatus = try reader.readOptional().map { Int($0) }
+            run.output = try reader.readTruncated()
+            runs[name] = run
+        }
+        return runs
+    }
+}
+
+extension RolloutProgress {
+    /// Returns a node's progress with its runner's status. The state reflects the status too, so that head offices of
+    /// every release see a failure, and promote no candidate whose program has not succeeded.
+    package func adding(_ run: RunStatus, isCandidate: Bool) -> RolloutProgress {
+        var progress = self
+        progress.run = run
+        guard state == .complete else { return progress }
+        if run.state == .failed {
+            progress.state = .failed
+            progress.detail = run.summary
+        } else if isCandidate, run.state != .succeeded {
+            progress.state = .waiting
+            progress.detail = run.state == .running ? "for the program to finish" : "for the runner to start"
+        }
+        return progress
+    }
+
+    /// Returns the status of a site's runners for the revision that this progress has active; nil without a runner.
+    /// - Parameter nodes: the progress of each node, including those that are offline.
+    func combinedRun(of nodes: [RolloutProgress]) -> RunStatus? {
+        nodes.compactMap { node -> RunStatus? in
+            guard let run = node.run else { return nil }
+            let isBehind = node.state == .pending && state == .complete
+            return node.activeRevision == activeRevision && !isBehind ? run : RunStatus(.pending)
+        }.min { $0.state.rank < $1.state.rank }
+    }
+}
