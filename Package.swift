@@ -320,7 +320,7 @@ let node: [Target] = [
         [
             "Support", "Certificates", "HTTPFront", "Upstream", "OCI", "GoModule", "Access", "Routing",
             "ProxyFront", "NodeConfig", "NodeEnvironment", "CEmbeddedFiles", "Logging", "NIOPosix",
-            "FleetModel",
+            "FleetModel", "RegistryCore",
         ], compact),
     library(
         "ContentAdmin",

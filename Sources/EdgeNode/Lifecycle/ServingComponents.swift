@@ -50,6 +50,7 @@ struct PersistentComponents: Sendable {
     let failures = ServingFailures()
     let profiles = ProfileUpdater()
     let preloads = PreloadRegistry()
+    let pullCheck = PullCheck()
     let hosting: HostingService
     let deltas: DeltaService
     let history: TrafficHistory
@@ -260,7 +261,7 @@ struct ServingComponents: Sendable {
             ).routes
             + FleetResponder.routes(fleet.service, audit: persistent.audit) + [fetch]
             + NewMachineGate.guarding(contentRoutes, fleet.service.site)
-        var routes = pages + others
+        var routes = persistent.pullCheck.adding(to: pages + others)
         if configuration.access.settings.anonymousNetworks != nil {
             routes = PublicRoutes.closingOthers(routes, access: access)
         }
