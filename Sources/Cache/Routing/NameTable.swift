@@ -21,8 +21,11 @@ package struct NameTable: Sendable, Equatable {
             host: RegistryHost, aliases: [RegistryHost] = [], rewrites: RewriteChain = RewriteChain(),
             addsLibrary: Bool = false, isPrivate: Bool = true
         ) {
-            (self.host, self.aliases, self.rewrites) = (host, aliases, rewrites)
-            (self.addsLibrary, self.isPrivate) = (addsLibrary, isPrivate)
+            self.host = host
+            self.aliases = aliases
+            self.rewrites = rewrites
+            self.addsLibrary = addsLibrary
+            self.isPrivate = isPrivate
         }
 
         /// The registry's names that could be mistaken for the first segment of a repository.
@@ -40,12 +43,17 @@ package struct NameTable: Sendable, Equatable {
     package static let byteLimit = 1 << 20
 
     package var registries: [Registry] = []
+    /// The other registries that the node serves. They are public and do not affect how names resolve, so only client
+    /// settings use them.
+    package var mirrored: [RegistryHost] = []
     /// The DNS names that precede hosted registries in image names, as in `hq.example:4890/site/app`.
     package var hosts: [RegistryHost] = []
     /// The registry for image names that specify none, or nil if there is no default.
     package var defaultRegistry: Default?
     /// Modules that the node or its parents host.
     package var modules: [ModulePattern] = []
+    /// The other modules that are private on the node or its parents, such as those from Git.
+    package var privateModules: [ModulePattern] = []
     /// Hashes of the names that the caller is not allowed to see, and of those of other cluster members.
     package var hashed: [HashedNames] = []
     /// False while the node has parents and none of them has sent it a complete table.
@@ -60,6 +68,9 @@ package struct NameTable: Sendable, Equatable {
     }
 
     package var encoded: [UInt8] { RegistryJSON.encode(self) }
+
+    /// Whether the node has parents, and neither they nor former parents have sent any names.
+    package var isUnknown: Bool { !isComplete && registries.isEmpty && mirrored.isEmpty && hosts.isEmpty }
 }
 
 extension NameTable: Codable {
@@ -86,6 +97,8 @@ extension NameTable: Codable {
         var modules: [String]
         var hashed: [HashedNames]
         var hosts: [String]?
+        var mirrored: [String]?
+        var `private`: [String]?
     }
 
     private static let version = 1
@@ -112,6 +125,10 @@ extension NameTable: Codable {
             }
             return text
         }
+        func glob(_ pattern: String) throws -> ModulePattern {
+            guard !pattern.hasPrefix("re:") else { throw WireError.malformed("pattern is not a glob") }
+            return try ModulePattern(try text(pattern))
+        }
         self.init()
         isComplete = wire.complete
         defaultRegistry = try wire.default.map { $0.isEmpty ? .hidden : .registry(try RegistryHost($0)) }
@@ -130,10 +147,9 @@ extension NameTable: Codable {
             registries[registries.count - 1].isHosted = entry.hosted ?? false
         }
         hosts = try bounded(wire.hosts ?? []).map { try RegistryHost($0) }.filter { !$0.isShort }
-        for glob in try bounded(wire.modules) {
-            guard !glob.hasPrefix("re:") else { throw WireError.malformed("pattern is not a glob") }
-            modules.append(try ModulePattern(try text(glob)))
-        }
+        mirrored = try bounded(wire.mirrored ?? []).map { try RegistryHost($0) }
+        modules = try bounded(wire.modules).map(glob)
+        privateModules = try bounded(wire.private ?? []).map(glob)
         hashed = try bounded(wire.hashed, 64)
     }
 
@@ -153,7 +169,9 @@ extension NameTable: Codable {
             }
         try Wire(
             version: Self.version, complete: isComplete, default: name, registries: entries,
-            modules: modules.map(\.text), hashed: hashed, hosts: hosts.isEmpty ? nil : hosts.map(\.text)
+            modules: modules.map(\.text), hashed: hashed, hosts: hosts.isEmpty ? nil : hosts.map(\.text),
+            mirrored: mirrored.isEmpty ? nil : mirrored.map(\.text),
+            private: privateModules.isEmpty ? nil : privateModules.map(\.text)
         ).encode(to: encoder)
     }
 }

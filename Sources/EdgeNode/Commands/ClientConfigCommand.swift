@@ -4,6 +4,7 @@ import ClientConfig
 import FoundationEssentials
 import NodeConfig
 import NodeEnvironment
+import Support
 import Upstream
 
 struct ClientConfigCommand: AsyncParsableCommand {
@@ -60,19 +61,25 @@ struct ClientNodeOptions: ParsableArguments {
     /// is no configuration file.
     /// - Parameter caFile: the CA of the nodes' certificates.
     func metadata(caFile: String? = nil) async throws -> (ClientSetupInfo, urls: [String]) {
-        let (configuration, file) = try options.load()
+        let (loaded, file) = try options.load()
+        let configuration = try await loaded.withHeadOfficeNames()
         guard !url.isEmpty else {
             let facts = configuration.clientFacts
             return (facts, facts.nodes(startingWith: configuration.reachableFront()))
         }
         guard file == nil else { return (configuration.clientFacts, url) }
         var reasons: [String] = []
+        var unavailable: CommandFailure?
         for text in url {
             let node = try MirrorSettings.url(text).origin
             do { return (try await ClientSetupInfo.fetch(from: node, caFile: caFile), url) } catch {
+                if case UpstreamFailure.refused(let response) = error, response.status == 503 {
+                    unavailable = CommandFailure(.unavailable, "\(node): \(response.words)")
+                }
                 reasons.append("\(error)")
             }
         }
+        if let unavailable { throw unavailable }
         Terminal.printError(
             "note: private registries and modules are omitted because no node could be queried: "
                 + reasons.joined(separator: "; "))

@@ -1,8 +1,11 @@
+import ClientConfig
 import NodeCluster
 import NodeConfig
+import NodeEnvironment
 import OCI
 import Routing
 import Selectors
+import Support
 
 extension NodeConfiguration {
     /// Returns the configuration with the names that a running node has just checked with its parents. It is
@@ -22,6 +25,16 @@ extension NodeConfiguration {
         else { return self }
         var configuration = self
         configuration.inherited = table
+        return configuration
+    }
+
+    /// Makes a newly enrolled node fetch the head office's names if it has not stored them yet.
+    /// - Throws: `CommandFailure.unavailable` if they are still unknown.
+    func withHeadOfficeNames() async throws(CommandFailure) -> NodeConfiguration {
+        guard lacksHeadOfficeNames else { return self }
+        _ = await withCurrentNames(for: [])
+        let configuration = withStoredNames()
+        try configuration.checkHeadOfficeNames()
         return configuration
     }
 

@@ -197,7 +197,9 @@ struct ServingComponents: Sendable {
             table: try configuration.nameTable(logins: Set(secrets.registries.keys)),
             inherited: configuration.inherited, access: accessControls.access, learner: persistent.names)
         self.secrets = secrets
-        clientOffer = try ClientSetupProvider(configuration, secrets: secrets)
+        var offer = try ClientSetupProvider(configuration, secrets: secrets)
+        offer.fetchNames = { [names = persistent.names] in await names.fetchTable(for: configuration) }
+        clientOffer = offer
         (self.sums, self.configuration, self.clients, self.persistent) = (
             sums, configuration, clients, persistent
         )

@@ -44,7 +44,13 @@ package struct ClientConfigResponder: Responder {
                 && (accept ?? "application/json").contains("application/json")
             switch await access.scope(of: request) {
             case .success(let scope):
-                let metadata = offer.metadata(for: scope)
+                let metadata: ClientSetupInfo
+                do throws(CommandFailure) {
+                    metadata = try await offer.withParentNames().metadata(for: scope)
+                } catch {
+                    let text = isData ? error.message : ClientScript(refusal: error.message).text
+                    return .text(.serviceUnavailable, text, headers: ["Retry-After": "5"])
+                }
                 return isData ? json(metadata) : answer(request, metadata)
             case .failure(let refusal):
                 let text = isData ? refusal.reason : ClientScript(refusal: refusal.reason).text

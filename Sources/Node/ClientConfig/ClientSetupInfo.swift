@@ -97,19 +97,25 @@ extension NodeConfiguration {
         )
     }
 
-    /// Returns the DNS names of the parents' hosted registries.
+    /// Returns the registries that the node serves through its parents without listing them itself.
     private func parentRegistries(where isTold: (ClientSetupProvider.Part) -> Bool) -> [ClientSetupInfo
         .Registry]
     {
-        let hosted = inherited.registries.filter { $0.isHosted && isTold(.hostedRegistry($0.host)) }.map(
-            \.host)
-        let listed = Set(registry.entries.flatMap { [$0.upstream.host] + $0.upstream.aliases })
-        var names = hosted.filter { !$0.isShort }
-        // These names are in the parent's certificate, so they are no secret.
-        names += inherited.hosts.filter { !hosted.contains($0) }
-        return names.filter { !listed.contains($0) }.flatMap {
-            Self.registries(of: RegistryUpstream(host: $0, endpoints: upstream.parents))
+        let entries =
+            inherited.registries + inherited.mirrored.map { NameTable.Registry(host: $0, isPrivate: false) }
+        let own = registry.entries.map(\.upstream)
+        var seen = Set(own.flatMap { [$0.host] + $0.aliases })
+        var names: [RegistryHost] = []
+        for entry in entries {
+            let isServed = entry.isHosted || registry.takesOthers || own.contains { $0.host == entry.host }
+            let candidates = [entry.host] + (entry.host == .dockerHub ? [] : entry.aliases)
+            // Clients read a name without a dot or port as a Docker Hub user.
+            let added = candidates.filter { !$0.isShort && seen.insert($0).inserted }
+            if isServed, isTold(.parentRegistry(entry)) { names += added }
         }
+        // These names are in the parent's certificate, so they are no secret.
+        names += inherited.hosts.filter { !seen.contains($0) }
+        return names.flatMap { Self.registries(of: RegistryUpstream(host: $0, endpoints: upstream.parents)) }
     }
 
     /// Returns one entry for each name that clients use for the registry. Clients already know Docker Hub's

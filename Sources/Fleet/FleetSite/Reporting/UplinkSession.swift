@@ -86,9 +86,20 @@ struct UplinkSession: Sendable {
         return delay
     }
 
-    /// A site's labels decide which names it sees.
+    /// A site's labels and rollouts decide which names it sees.
     private var namesVersion: String? {
-        reply?.session.map { "\($0.configuration) \(reply?.profileHash ?? [])" }
+        reply?.session.map { "\($0.configuration) \(reply?.profileHash ?? []) \(rolledOutNames.hashValue)" }
+    }
+
+    /// The registries and private modules in the site's rollouts. Most revisions do not change them.
+    private var rolledOutNames: Set<String> {
+        let site = environment.site
+        let contents = reporter.library.rollouts.filter { $0.targets(site) }.map(\.namedContent)
+        let registries = contents.flatMap(\.imageReferences).map(\.repository.registry.text)
+        let modules = contents.flatMap(\.files).filter(\.isPrivate).map { file in
+            String(file.name.prefix { $0 != "@" })
+        }
+        return Set(registries + modules)
     }
 
     /// Backs off, except while a rollout waits for the link. The jitter spreads a fleet after a head office's restart.

@@ -93,6 +93,12 @@ package final class NameLearner: NameChecker {
         state.withLock { $0.known }.table(for: configuration)
     }
 
+    /// Like `table(for:)`, after asking the parents unless they were asked within the last second.
+    package func fetchTable(for configuration: NodeConfiguration) async -> NameTable {
+        _ = await check(NameCheck(maxAge: .seconds(1)), against: configuration.inherited)
+        return table(for: configuration)
+    }
+
     /// Switches to the parents of this configuration, and announces its names to the cluster.
     package func follow(_ configuration: NodeConfiguration, over transport: any UpstreamTransport) {
         let client = ParentNameClient(transport)

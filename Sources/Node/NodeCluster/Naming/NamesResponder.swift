@@ -21,7 +21,10 @@ package struct NamesResponder: Responder {
     package let learner: NameLearner
 
     package init(table: NameTable, inherited: NameTable, access: AccessRules, learner: NameLearner) {
-        (self.table, self.inherited, self.access, self.learner) = (table, inherited, access, learner)
+        self.table = table
+        self.inherited = inherited
+        self.access = access
+        self.learner = learner
     }
 
     package func respond(to request: Request) -> Answer {
@@ -53,7 +56,10 @@ package struct NamesResponder: Responder {
     private func table(for scope: AccessScope) -> NameTable {
         var shown = table
         var hidden = HashedNames(salt: learner.salt)
-        (shown.registries, shown.modules) = ([], [])
+        shown.registries = []
+        shown.modules = []
+        shown.mirrored = table.mirrored.filter { scope.gives(.public, of: $0) }
+        shown.privateModules = table.privateModules.filter { scope.gives(.private, of: $0) }
         for registry in table.registries {
             if scope.gives(registry.isPrivate ? .private : .public, of: registry.host) {
                 shown.registries.append(registry)

@@ -61,10 +61,14 @@ package struct LearnedNames: Codable, Sendable, Equatable {
                     NameTable.Registry(host: $0, isPrivate: registry.isPrivate)
                 }
             }
-            let hosts = merged.hosts
-            merged.hosts += table.hosts.filter { !hosts.contains($0) }
-            let modules = merged.modules
-            merged.modules += table.modules.filter { !modules.contains($0) }
+            let listed = Set(merged.registries.flatMap { [$0.host] + $0.aliases })
+            let others = table.registries.filter { !listed.contains($0.host) && !$0.host.isShort }
+            merged.registries += others.filter(\.isPrivate).map { NameTable.Registry(host: $0.host) }
+            merged.mirrored = merged.mirrored.followed(
+                by: others.filter { !$0.isPrivate }.map(\.host) + table.mirrored)
+            merged.hosts = merged.hosts.followed(by: table.hosts)
+            merged.modules = merged.modules.followed(by: table.modules)
+            merged.privateModules = merged.privateModules.followed(by: table.privateModules)
         }
         // A rule that names an alias would match nothing if the alias were resolved here.
         let inRules = configuration.registriesInRules

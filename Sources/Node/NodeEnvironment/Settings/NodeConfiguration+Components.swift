@@ -3,6 +3,7 @@ import ChunkStore
 import DeltaTransfer
 import FeatureSettings
 import GoGit
+import GoModule
 import GoProxyCore
 import Gossip
 import HTTPFront
@@ -115,7 +116,7 @@ extension NodeConfiguration {
         modules.git = go.git
         (modules.hosted, modules.workFolder) = (go.hosted, node.dataDirectory)
         modules.access = go.access
-        modules.privateModules = go.private
+        modules.privateModules = ModulePatterns(go.private.patterns.followed(by: inherited.privateModules))
         modules.remote = RemoteModules(inherited, parents: upstream.parents)
         modules.freshFor = go.freshFor
         // A user who has just pushed a commit expects a query for the branch to return it.

@@ -35,7 +35,7 @@ extension NodeConfiguration {
 
     private var dnsNames: [RegistryHost] {
         let own = registry.hosts.isEmpty ? [defaultDNSName].compactMap(\.self) : registry.hosts
-        return own + inherited.hosts.filter { !own.contains($0) }
+        return own.followed(by: inherited.hosts)
     }
 
     private var defaultDNSName: RegistryHost? {
@@ -47,10 +47,10 @@ extension NodeConfiguration {
         return try? RegistryHost(port == 443 && ImageReference.isHost(host) ? host : "\(host):\(port)")
     }
 
-    /// `go.private`, and the modules that parents host.
+    /// The modules that are private on this node or on a parent: `go.private`, which includes those from Git and the
+    /// hosted ones. Clients and child nodes get the same patterns.
     package var privateModules: ModulePatterns {
-        let own = go.private.patterns
-        return ModulePatterns(own + inherited.modules.filter { !own.contains($0) })
+        ModulePatterns(go.private.patterns.followed(by: inherited.modules + inherited.privateModules))
     }
 
     /// The registry for image names without a registry, or nil if there is no default.
@@ -138,9 +138,24 @@ extension NodeConfiguration {
         table.hosts = dnsNames
         let isHidden = registry.inheritsDefault && inherited.defaultRegistry == .hidden
         table.defaultRegistry = isHidden ? .hidden : defaultRegistry.map { .registry($0) }
-        let own = go.hosted.flatMap(\.modules.patterns)
-        table.modules = own + inherited.modules.filter { !own.contains($0) }
+        let listed = Set(table.registries.map(\.host))
+        table.mirrored = registry.entries.map(\.upstream.host)
+            .followed(by: registry.takesOthers ? inherited.mirrored : []).filter { !listed.contains($0) }
+        let hosted = go.hosted.flatMap(\.modules.patterns).followed(by: inherited.modules)
+        table.modules = hosted
+        // The go command accepts only globs.
+        table.privateModules = privateModules.patterns.filter {
+            !hosted.contains($0) && !$0.text.hasPrefix("re:")
+        }
         return table
+    }
+}
+
+extension Array where Element: Hashable {
+    /// Returns the array with those of `others` appended that it lacks.
+    func followed(by others: [Element]) -> [Element] {
+        var seen = Set(self)
+        return self + others.filter { seen.insert($0).inserted }
     }
 }
 
