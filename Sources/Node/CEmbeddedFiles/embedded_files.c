@@ -6,6 +6,9 @@
 
 // Pairs of a name and a NUL-terminated content.
 static const char *const files[][2] = {
+    {"ask-node.sh", (const char[]){
+#embed "scripts/ask-node.sh"
+    , 0}},
     {"containers.sh", (const char[]){
 #embed "scripts/containers.sh"
     , 0}},
@@ -23,6 +26,9 @@ static const char *const files[][2] = {
     , 0}},
     {"files.sh", (const char[]){
 #embed "scripts/files.sh"
+    , 0}},
+    {"find-nodes.sh", (const char[]){
+#embed "scripts/find-nodes.sh"
     , 0}},
     {"go.sh", (const char[]){
 #embed "scripts/go.sh"
@@ -56,6 +62,18 @@ static const char *const files[][2] = {
     , 0}},
     {"records.sh", (const char[]){
 #embed "scripts/records.sh"
+    , 0}},
+    {"refresh-data.awk", (const char[]){
+#embed "scripts/refresh-data.awk"
+    , 0}},
+    {"refresh.sh", (const char[]){
+#embed "scripts/refresh.sh"
+    , 0}},
+    {"relay-connection.sh", (const char[]){
+#embed "scripts/relay-connection.sh"
+    , 0}},
+    {"relay.sh", (const char[]){
+#embed "scripts/relay.sh"
     , 0}},
     {"site-containerd.sh", (const char[]){
 #embed "scripts/site-containerd.sh"

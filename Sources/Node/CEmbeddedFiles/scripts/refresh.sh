@@ -1,0 +1,118 @@
+# shellcheck shell=sh
+# Updates a client's settings from the data that a node of its site sends (docs/reference/clients.md). The data is only
+# ever an argument or an input of a command. The generated function update_clients has the templates of the clients' files.
+# shellcheck disable=SC2154 # The generated part of the script sets $site_ca_file.
+. ./find-nodes.sh
+. ./site-go.sh
+. ./system-ca.sh
+
+# field KEY DATA: prints the values of a key.
+field() { printf '%s\n' "$2" | sed -n "s/^$1 //p"; }
+# fill REGISTRIES SECURE [PLAIN]: prints a template once for each line "SCHEME NAME". PLAIN is the template for http.
+fill() {
+    printf '%s\n' "$1" | SECURE=$2 PLAIN=${3-$2} awk 'NF {
+        text = ENVIRON[$1 == "http" ? "PLAIN" : "SECURE"]
+        segment = $2
+        sub(/:/, "_", segment)
+        gsub(/@SEGMENT@/, segment, text)
+        gsub(/@SERVER@/, $2 == "docker.io" ? "registry-1.docker.io" : $2, text)
+        gsub(/@REGISTRY@/, $2, text)
+        printf "%s", text
+    }'
+}
+# fill_file HEAD SECURE PLAIN TAIL: prints a file that has a section for each registry.
+fill_file() { printf '%s' "$1" && fill "$registries" "$2" "$3" && printf '%s' "$4"; }
+# fill_nodes TEMPLATE: prints a template with the nodes' URLs as the strings of a JSON list.
+fill_nodes() {
+    printf '%s\n' "$site_nodes" | TEXT=$1 awk '
+        { list = list (NR > 1 ? "\", \"" : "") "https://" $0 }
+        END { text = ENVIRON["TEXT"]; gsub(/@NODES@/, list, text); print text }'
+}
+# each_registry FUNCTION: calls it with the line "SCHEME NAME" of each registry.
+each_registry() {
+    while IFS= read -r registry_line <&4; do [ -z "$registry_line" ] || "$1" "$registry_line"; done 4<<LIST
+$registries
+LIST
+}
+# Whether the last setup script pointed a client at the relay.
+uses_relay() {
+    [ -f "$state/clients/$1" ] && while IFS= read -r path; do
+        printf '%s\n' "$path" && cat "$state/written$path"
+    done <"$state/clients/$1" 2>/dev/null | grep -qF -e "${relay_url#*://}" -e "${relay_proxy#*://}"
+}
+# finish_refresh CLIENT: records the client's files, and releases those of the registries and nodes that the site no longer has.
+finish_refresh() {
+    claimed=$claimed$(GONE=$gone awk -F / 'NF < 4 || $(NF - 2) != "certs.d" || !index(ENVIRON["GONE"], " " $(NF - 1) " ")' "$state/clients/$1")$nl
+    finish "$1" prune
+}
+replace_site_ca() {
+    install_site_ca "$site_ca_file" "$1" system-site
+    remove_earlier_cas system-site
+}
+# with_go_patterns FILE_TEXT: prints go's environment file with the new patterns in place of the earlier ones.
+with_go_patterns() {
+    printf '%s\n' "$1" | EARLIER=,$earlier_patterns,$patterns, PATTERNS=$patterns awk '
+        /^GONOSUMDB=/ {
+            count = split(substr($0, 11), own, ",")
+            list = ENVIRON["PATTERNS"]
+            for (i = 1; i <= count; i++) if (!index(ENVIRON["EARLIER"], "," own[i] ",")) list = list (list == "" ? "" : ",") own[i]
+            $0 = "GONOSUMDB=" list
+        }
+        { print }'
+}
+update_go() {
+    patterns=$(field go "$data" | paste -s -d , -) earlier_patterns=$(field go "$applied" | paste -s -d , -)
+    [ "$applied" ] && [ "$patterns" != "$earlier_patterns" ] && uses_relay go || return 0
+    for user in $(go_users); do
+        current=$(read_go_env 2>/dev/null) || continue
+        case $current in *"GOPROXY=$relay_url"*) ;; *) continue ;; esac
+        with_go_patterns "$current" | as_user 'cat >~/.config/go/env' || refuse "cannot update the go settings of $user"
+        copy=$state/go/$user/written
+        [ ! -f "$copy" ] || store "$copy" "$(with_go_patterns "$(cat "$copy")")"
+    done
+    put /etc/skel/.config/go/env "$(with_go_patterns "$(cat "$state/written/etc/skel/.config/go/env")")"
+    finish go
+}
+# shellcheck disable=SC2034 # update_clients reads $registry_ca.
+apply_data() {
+    registries=$(field registry "$data")
+    registry_ca=$(field registry-ca "$data")
+    registry_ca=${registry_ca:+-----BEGIN CERTIFICATE-----$nl$registry_ca$nl-----END CERTIFICATE-----}
+    current=" $({ field 'registry [a-z]*' "$data" && printf '%s\n' "$site_nodes"; } | tr '\n' ' ')" gone=' '
+    for entry in $(field 'registry [a-z]*' "$applied") $(field uses "$applied"); do
+        case $current in *" $entry "*) ;; *) gone="$gone$entry " ;; esac
+    done
+    nodes=$relay_url
+    for entry in $site_nodes $(field uses "$applied"); do nodes="$nodes https://$entry"; done
+    docker_settings=$(cat /etc/docker/daemon.json 2>/dev/null)
+    update_clients
+    update_go
+    store_tunnels || refuse "cannot write $relay_dir/tunnels"
+    # A reload leaves the containers running.
+    [ "$docker_settings" = "$(cat /etc/docker/daemon.json 2>/dev/null)" ] || ! systemctl -q is-active docker ||
+        systemctl reload docker || refuse "cannot reload docker"
+    [ "$status" = 0 ]
+}
+refresh() {
+    lock_settings
+    [ -e "$relay_dir/nodes" ] || return 0
+    # The uninstall script of release 0.4.0 does not know the relay.
+    [ -d "$state" ] || { remove_relay; return; }
+    relay_url=https://localhost:4898 relay_proxy=http://127.0.0.1:4899
+    result=$(cat "$relay_dir/result" 2>/dev/null) applied=$(cat "$relay_dir/applied" 2>/dev/null)
+    find_nodes || { echo "${problem:-no node of the site answers}; the settings are unchanged" >&2 && return 1; }
+    store "$relay_dir/nodes" "$site_nodes" || problem="cannot write $relay_dir/nodes"
+    # Without new data, the list of nodes may still have changed.
+    [ "$has_data" ] || data=$(printf '%s\n' "$applied" | grep -v '^uses ')
+    wanted_state=$data$nl$(printf '%s\n' "$site_nodes" | sed 's/^/uses /')
+    if [ "$has_data$applied" ] && [ "$wanted_state" != "$applied" ]; then
+        { errors=$(apply_data 2>&1 >&5); } 5>&1 && store "$relay_dir/applied" "$wanted_state" ||
+            problem=$(printf '%s\n' "$errors" "cannot write $relay_dir/applied" | grep -v -m 1 -e '^note: ' -e '^$' | cut -c 1-200)
+        [ -z "$errors" ] || printf '%s\n' "$errors" >&2
+    fi
+    if [ "${problem:-ok}" != "$result" ]; then
+        store "$relay_dir/result" "${problem:-ok}"
+        for node in $verified; do ask_node "$node" "$site_ca_file" refresh=yes "${problem:-ok}"; done
+    fi
+    [ -z "$problem" ] || { printf '%s\n' "$problem" >&2 && return 1; }
+}
