@@ -21,7 +21,10 @@ public struct ServedCertificate: Sendable, Equatable {
     }
 
     /// Connects to a server only to obtain its certificate, which is not verified.
-    public init(of host: String, port: Int, timeout: Duration = .seconds(5)) async throws {
+    /// - Parameter serverName: the DNS name to ask for (SNI).
+    public init(of host: String, port: Int, serverName: String? = nil, timeout: Duration = .seconds(5))
+        async throws
+    {
         let context = try NIOSSLContext(configuration: .makeClientConfiguration())
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let shown = loop.makePromise(of: (NIOSSLCertificate, [NIOSSLCertificate]).self)
@@ -32,7 +35,7 @@ public struct ServedCertificate: Sendable, Equatable {
                 // Fail if the server closes the connection before it presents a certificate.
                 channel.closeFuture.whenComplete { _ in shown.fail(ChannelError.eof) }
                 return channel.eventLoop.makeCompletedFuture {
-                    let handler = try NIOSSLClientHandler(context: context, serverHostname: nil) {
+                    let handler = try NIOSSLClientHandler(context: context, serverHostname: serverName) {
                         certificates, verdict in
                         if let own = certificates.first {
                             shown.succeed((own, Array(certificates.dropFirst())))

@@ -8,12 +8,15 @@ package struct FleetSettings: Sendable, Equatable {
     package var site = ""
     package var labels: [String] = []
     package var trustedKeys: [NodeID] = []
-    /// Never empty.
-    package var platforms = [Platform.ofThisMachine]
+    /// Empty unless `fleet.platforms` is set.
+    package var listedPlatforms: [Platform] = []
     package var interval = Duration.seconds(30)
     package var reports = true
     package var requiresLogin = false
     package var acceptsSettings = true
+
+    /// Never empty. A site adds the platforms of its clients, unless some are listed.
+    package var platforms: [Platform] { listedPlatforms.isEmpty ? [.ofThisMachine] : listedPlatforms }
 }
 
 extension FleetSettings: KeyedSection {
@@ -24,9 +27,8 @@ extension FleetSettings: KeyedSection {
             SectionKey("site", \.site, .string, on: .reload),
             SectionKey("labels", \.labels, .strings, on: .reload),
             SectionKey("trusted_keys", \.trustedKeys, .nodeKeys, on: .reload),
-            SectionKey("platforms", \.platforms, on: .reload) { section, key, fallback in
-                let listed = section.read(key, SettingKind<Platform>.platform.list(), or: [])
-                return listed.isEmpty ? fallback : listed
+            SectionKey("platforms", \.listedPlatforms, on: .reload) { section, key, fallback in
+                section.read(key, SettingKind<Platform>.platform.list(), or: fallback)
             },
             SectionKey(
                 "interval", \.interval, .duration(.milliseconds(100)...Duration.seconds(86_400)), on: .reload),

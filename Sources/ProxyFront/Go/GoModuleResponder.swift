@@ -410,7 +410,7 @@ public final class GoModuleResponder: Responder {
     func allowed(
         _ resource: GoResource, _ request: Request, origin: String, digest: String?
     ) -> AuditEvent? {
-        guard resource.kind == .zip else { return nil }
+        guard resource.kind == .zip, request.method != .head || StoreUse.isRecorded else { return nil }
         let event = AuditEvent(
             .allow, resource.name.text, client: request.client, origin: origin, digest: digest)
         audit.record(event)

@@ -91,6 +91,8 @@ package struct NameGate: Responder {
     }
 
     package func respond(to request: Request) -> Answer {
+        // The node's check of a rollout must cause no request to a parent.
+        if request.method == .head, !StoreUse.isRecorded { return inner.respond(to: request) }
         checker.noteActivity()
         let answer = inner.respond(to: request)
         switch answer {
