@@ -117,8 +117,9 @@ class Scripts(Scenario):
             self.edge.stop()
             self.edge.start()
             self.script("k3s", "https")
-            (path,) = [path for path in self.files() if path.startswith("usr/local/share/ca-certificates")]
-            self.assertEqual(set(re.findall(r"usr/local/share/[^\"]*", self.files()[yaml])), {path})
+            (path,) = [path for path in self.files() if path.startswith("etc/edgenode-ca")]
+            self.assertEqual(set(re.findall(r"[\w/-]*edgenode-\w+[.]crt", self.files()[yaml])), {"/" + path})
+            self.assertEqual([text for name, text in self.files().items() if name.startswith("usr/")], [self.files()[path]])
             return path
 
         first = install()

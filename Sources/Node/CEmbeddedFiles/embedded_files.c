@@ -9,11 +9,11 @@ static const char *const files[][2] = {
     {"ask-node.sh", (const char[]){
 #embed "scripts/ask-node.sh"
     , 0}},
+    {"check.sh", (const char[]){
+#embed "scripts/check.sh"
+    , 0}},
     {"containers.sh", (const char[]){
 #embed "scripts/containers.sh"
-    , 0}},
-    {"cri-config-path.awk", (const char[]){
-#embed "scripts/cri-config-path.awk"
     , 0}},
     {"detect.sh", (const char[]){
 #embed "scripts/detect.sh"
@@ -57,6 +57,9 @@ static const char *const files[][2] = {
     {"merge-yaml.awk", (const char[]){
 #embed "scripts/merge-yaml.awk"
     , 0}},
+    {"preflight.sh", (const char[]){
+#embed "scripts/preflight.sh"
+    , 0}},
     {"prologue.sh", (const char[]){
 #embed "scripts/prologue.sh"
     , 0}},
@@ -74,6 +77,9 @@ static const char *const files[][2] = {
     , 0}},
     {"relay.sh", (const char[]){
 #embed "scripts/relay.sh"
+    , 0}},
+    {"set-config-path.awk", (const char[]){
+#embed "scripts/set-config-path.awk"
     , 0}},
     {"site-containerd.sh", (const char[]){
 #embed "scripts/site-containerd.sh"

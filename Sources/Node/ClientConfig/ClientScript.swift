@@ -22,6 +22,7 @@ package struct ClientScript: Sendable, Equatable {
                 "authority \(ShellText.argument($0.source)) \(ShellText.argument($0.path))"
             }
             lines += site.after
+            lines.append("configured=\"$configured \(client.rawValue)\"")
             lines.append(
                 "finish \(settings.recordName(of: client))\(settings.hasAllRegistries ? " prune" : "")")
             lines += settings.notes(for: client, isWritten: true).map {
@@ -34,7 +35,7 @@ package struct ClientScript: Sendable, Equatable {
 
     /// Creates the script for one client.
     package init(_ client: ContainerClient, _ settings: MirrorSettings) throws(CommandFailure) {
-        self.init(client.rawValue, settings, files: [client.scriptFile], try Part(client, settings).lines)
+        self.init(client, settings, files: [client.scriptFile], try Part(client, settings).lines)
     }
 
     /// Creates a script that sets up every client installed on the machine where it runs.
@@ -57,10 +58,13 @@ package struct ClientScript: Sendable, Equatable {
         lines +=
             "finish_detection \(ShellText.quoted(settings.site == nil ? TerminalText.lines(goCommand) : "")) \(ShellText.quoted(names))\n"
         let files = ContainerClient.allCases.map(\.scriptFile) + ["detect.sh"]
-        self.init("every client on this machine", settings, files: files, lines)
+        self.init(nil, settings, files: files, lines)
     }
 
-    private init(_ subject: String, _ settings: MirrorSettings, files: [String], _ lines: String) {
+    /// - Parameter client: nil for every client.
+    private init(_ client: ContainerClient?, _ settings: MirrorSettings, files: [String], _ lines: String) {
+        let subject = client?.rawValue ?? "every client on this machine"
+        let files = files + ["preflight.sh", "check.sh"]
         let nodes = settings.nodes.map(\.description)
         let functions = ScriptFiles.text(
             of: files + settings.siteScriptFiles + (settings.authority == nil ? [] : ["system-ca.sh"]))
@@ -68,7 +72,8 @@ package struct ClientScript: Sendable, Equatable {
             "Settings for \(subject): images are pulled from \(nodes.joined(separator: ", ")) first.",
             nodes: nodes,
             replaces: settings.replacesFiles,
-            functions + "\n" + settings.installingAuthority(around: lines))
+            functions + "\n" + settings.preflight(for: client) + settings.installingAuthority(around: lines)
+                + settings.finalCheck)
     }
 
     private init(_ comment: String, nodes: [String], replaces: Bool, _ lines: String) {
@@ -103,13 +108,14 @@ extension ClientFile {
 }
 
 extension MirrorSettings {
-    /// Adds the commands that put the node's built-in CA among the system's, where the clients' files refer to it,
+    /// Adds the commands that install the node's built-in CA, to which the clients' files refer,
     /// and that remove its earlier CAs. A machine has one record for the CA of its site, and one for each other URL.
     fileprivate func installingAuthority(around lines: String) -> String {
         guard let authority else { return lines }
         let ofURL = "system-" + "\(Digest(of: (nodes.first?.description ?? "").utf8))".suffix(12)
         let (install, record) = site == nil ? ("install_ca", ofURL) : ("install_site_ca", "system-site")
-        return "\(install) \(authority.arguments) \(ofURL)\n\(lines)remove_earlier_cas \(record)\n"
+        let marks = ShellText.quoted(authority.keyMarks.joined(separator: " "))
+        return "\(install) \(authority.arguments) \(ofURL) \(marks)\n\(lines)remove_earlier_cas \(record)\n"
     }
 
     /// The name under which the script records a client's files. Settings for another directory are independent.

@@ -1,4 +1,3 @@
-import Certificates
 import OCI
 import Support
 import Upstream
@@ -65,11 +64,7 @@ package struct MirrorSettings: Sendable, Equatable {
             }
         }
         let isSecure = caFile == nil && nodes.allSatisfy { $0.scheme == .https }
-        authority = (isSecure ? Certificate.all(pem: metadata.authority ?? "").first : nil).map {
-            ClientFile(
-                path: "/usr/local/share/ca-certificates/edgenode-\("\($0.fingerprint)".suffix(12)).crt",
-                text: $0.pem)
-        }
+        authority = isSecure ? ClientFile(authority: metadata.authority ?? "") : nil
         self.caFile = caFile ?? authority?.path
         (hostsImages, hasAllRegistries) = (metadata.hostsImages == true, names.isEmpty)
         site = metadata.site

@@ -5,8 +5,8 @@
 PATH=$PATH:/usr/local/bin:/usr/sbin:/sbin:/opt/rke2/bin:/snap/bin
 found=
 has() { command -v "$1" >/dev/null 2>&1; }
-# detect CLIENT [site]: prints a heading if the client is installed, and fails otherwise.
-detect() {
+# is_installed CLIENT [site]
+is_installed() {
     case $1 in
     docker) has dockerd ;;
     # Ignore the containerd that comes with docker, unless another program pulls through it or this is a site.
@@ -15,7 +15,11 @@ detect() {
     buildkit) has buildkitd ;;
     cri-o) has crio ;;
     *) has "$1" ;;
-    esac || return
+    esac
+}
+# detect CLIENT [site]: prints a heading if the client is installed, and fails otherwise.
+detect() {
+    is_installed "$@" || return
     found=yes brief=${2:+yes}
     echo "$1:"
 }

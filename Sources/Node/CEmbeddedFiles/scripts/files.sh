@@ -3,7 +3,7 @@
 # container client has.
 . ./records.sh
 
-wanted='' ca='' earlier_cas='' brief=''
+wanted='' ca='' earlier_cas='' brief='' refusal=''
 
 # Prints a message once.
 say() {
@@ -20,7 +20,7 @@ report() {
 }
 refuse() {
     say "$1"
-    status=73
+    status=73 refusal=${refusal:-$1}
 }
 # Whether a file contains the URL of a node, with either scheme.
 names_node() {

@@ -2,6 +2,7 @@
 # Updates a client's settings from the data that a node of its site sends (docs/reference/clients.md). The data is only
 # ever an argument or an input of a command. The generated function update_clients has the templates of the clients' files.
 # shellcheck disable=SC2154 # The generated part of the script sets $site_ca_file.
+. ./check.sh
 . ./find-nodes.sh
 . ./site-go.sh
 . ./system-ca.sh
@@ -110,6 +111,7 @@ refresh() {
             problem=$(printf '%s\n' "$errors" "cannot write $relay_dir/applied" | grep -v -m 1 -e '^note: ' -e '^$' | cut -c 1-200)
         [ -z "$errors" ] || printf '%s\n' "$errors" >&2
     fi
+    [ "$problem" ] || problem=$(repeat_failed_check "$site_ca_file")
     if [ "${problem:-ok}" != "$result" ]; then
         store "$relay_dir/result" "${problem:-ok}"
         for node in $verified; do ask_node "$node" "$site_ca_file" refresh=yes "${problem:-ok}"; done

@@ -31,6 +31,7 @@ own_go_env() {
 configure_go() {
     command -v go >/dev/null || return 0
     echo go:
+    configured="${configured-} go"
     if [ -z "$root" ] && make_state && mkdir -p "$state/go"; then configure_go_users "$1"; fi
     put /etc/skel/.config/go/env "$2"
     finish go prune

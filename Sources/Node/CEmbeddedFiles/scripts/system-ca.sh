@@ -1,53 +1,86 @@
 # shellcheck shell=sh
-# Puts the node's built-in CA among the system's, where the clients' files refer to it.
-. ./files.sh
+# Installs the node's built-in CA: below /etc for the container clients, and among the system's CAs for go and curl.
+. ./preflight.sh
 
-anchors=/etc/pki/ca-trust/source/anchors
-# install_ca PATH TEXT RECORD: runs before the clients' files are written.
+system_cas=/usr/local/share/ca-certificates anchors=/etc/pki/ca-trust/source/anchors
+# The CA of a site has the name site.edgenode.invalid. These are its encodings at the three offsets of base64.
+site_marks='c2l0ZS5lZGdlbm9kZS5pbnZhbGlk aXRlLmVkZ2Vub2RlLmludmFs dGUuZWRnZW5vZGUuaW52YWxp'
+# install_ca PATH TEXT RECORD [MARKS]: runs before the clients' files are written. The CA replaces every earlier one that
+# contains one of MARKS, the encodings of its key.
 install_ca() {
+    replace_cas "$2" "${4-}"
     put "$1" "$2"
-    [ ! -d "$root$anchors" ] || put "$anchors/${1##*/}" "$2"
+    [ "$(cat "$root$1" 2>/dev/null)" = "$2" ] || { say "no client was changed, because they need $root$1" && exit 73; }
+    trust_ca "${1##*/}" "$2"
     cas=$claimed ca=$1 earlier_cas=$(cat "$state/clients/$3" 2>/dev/null)
     finish "$3"
 }
-# Whether $file is the CA of a site. Such a CA has the name site.edgenode.invalid, at any of the three offsets of base64.
-is_site_ca() {
-    [ -f "$file" ] && [ "$(grep -c 'BEGIN CERTIFICATE' "$file")" = 1 ] &&
-        tr -d '\r\n' <"$file" | grep -qF -e c2l0ZS5lZGdlbm9kZS5pbnZhbGlk -e aXRlLmVkZ2Vub2RlLmludmFs -e dGUuZWRnZW5vZGUuaW52YWxp
+# trust_ca NAME TEXT: adds a CA to the system's.
+trust_ca() {
+    is_trusted=''
+    # A copy under another name stays, because a running client may still have settings that refer to it.
+    for copy in "$root$system_cas"/edgenode-*.crt; do
+        [ -f "$copy" ] && [ "$(cat "$copy")" = "$2" ] && put "${copy#"$root"}" "$2" && is_trusted=yes
+    done
+    [ "$is_trusted" ] || put_if_writable "$system_cas/$1" "$2"
+    [ ! -d "$root$anchors" ] || put_if_writable "$anchors/$1" "$2"
+    # With a read-only /usr, the place for local CAs is the directory that go reads.
+    [ "$is_trusted" ] || put_if_writable "/etc/ssl/certs/${1%.crt}.pem" "$2"
+    [ "$is_trusted" ] || say "note: the system's CA certificates cannot be written ($write_error), so go and curl do not trust the node"
+}
+put_if_writable() {
+    if can_write "$1"; then put "$1" "$2" && is_trusted=yes; fi
+    remove_probes
+}
+# Whether $file is a single certificate that contains one of the words of $1.
+has_mark() {
+    [ "$1" ] && [ -f "$file" ] && [ "$(grep -c 'BEGIN CERTIFICATE' "$file")" = 1 ] || return 1
+    encoded=$(tr -d '\r\n' <"$file")
+    for mark in $1; do
+        case $encoded in *"$mark"*) return 0 ;; esac
+    done
+    return 1
 }
 # Moves the entries of another record to that of the site.
 adopt_record() {
     [ ! -f "$1" ] || [ "${1##*/}" = system-site ] || { cat "$1" >>"$state/clients/system-site" && rm "$1"; }
 }
-# install_site_ca PATH TEXT RECORD: like install_ca, but the CA replaces that of any site. Release 0.4.0 kept a record for
-# each URL, and RECORD is the one for this node's.
+# install_site_ca PATH TEXT RECORD [MARKS]: like install_ca, but the CA replaces that of any site. Release 0.4.0 kept a
+# record for each URL, and RECORD is the one for this node's.
 install_site_ca() {
     make_state && adopt_record "$state/clients/$3"
     while IFS= read -r name; do
         file=$root$name
-        is_site_ca || continue
-        case $name in "${1%/*}"/* | "$anchors"/*)
-            for record in "$state/clients"/system-*; do ! grep -qsFx -e "$name" "$record" || adopt_record "$record"; done
-            { printf '%s\n' "$name" >>"$state/clients/system-site" && save written; } 2>/dev/null ;;
-        esac
-        [ "$(cat "$file")" = "$2" ] || overwrite_site_ca "$2"
+        case $name in */edgenode-*) has_mark "$site_marks" || continue ;; *) continue ;; esac
+        for record in "$state/clients"/system-*; do ! grep -qsFx -e "$name" "$record" || adopt_record "$record"; done
+        { printf '%s\n' "$name" >>"$state/clients/system-site" && save written; } 2>/dev/null
     done <<LIST
-$(site_ca_candidates "${1%/*}")
+$(installed_cas)
 LIST
-    install_ca "$1" "$2" system-site
+    install_ca "$1" "$2" system-site "$site_marks ${4-}"
 }
 # Prints the paths of the CAs that a script has installed, or that were saved by hand in its place.
-site_ca_candidates() {
-    for path in "$root$1"/edgenode-*.crt "$root$anchors"/edgenode-*.crt; do printf '%s\n' "${path#"$root"}"; done
-    (cd "$state/written" && find . -type f -name '*.crt') 2>/dev/null | sed 's/^[.]//'
+installed_cas() {
+    {
+        for path in "$root$system_cas"/edgenode-*.crt "$root$anchors"/edgenode-*.crt; do printf '%s\n' "${path#"$root"}"; done
+        (cd "$state/written" && find . -type f \( -name '*.crt' -o -name 'edgenode-*.pem' \)) 2>/dev/null | sed 's/^[.]//'
+    } | sort -u
 }
-# The earlier CA may have been stolen, so it must go even if a later step fails or a client's file still refers to $file.
-overwrite_site_ca() {
-    { printf '%s\n' "$1" >"$file" && save written; } || { refuse "cannot replace $file; run this as root" && return; }
-    rm -f "$state/original$name"
-    # Without its link, update-ca-certificates passes the new content on to Java.
-    case $name in */edgenode-*.crt) rm -f "$root/etc/ssl/certs/$(basename "$name" .crt).pem" ;; esac
-    say "note: the site's earlier CA was replaced; running programs, such as dockerd, trust it until you restart them"
+# replace_cas TEXT MARKS: overwrites the earlier CAs. One may have been stolen, so it must go even if a later step fails
+# or a client's file still refers to it.
+replace_cas() {
+    while IFS= read -r name; do
+        file=$root$name
+        [ -f "$file" ] && [ "$(cat "$file")" != "$1" ] || continue
+        has_mark "$2" || continue
+        { printf '%s\n' "$1" >"$file" && save written; } || { refuse "cannot replace the earlier CA in $file; remove that file" && continue; }
+        rm -f "$state/original$name"
+        # Without its link, update-ca-certificates passes the new content on to Java.
+        case $name in "$system_cas"/*) rm -f "$root/etc/ssl/certs/$(basename "$name" .crt).pem" ;; esac
+        say "note: the earlier CA was replaced; running programs, such as dockerd, trust it until you restart them"
+    done <<LIST
+$(installed_cas)
+LIST
 }
 # remove_earlier_cas RECORD: runs once the clients' files no longer refer to them.
 # shellcheck disable=SC2119 # The arguments of update_trust are optional.

@@ -8,7 +8,9 @@
 set_hosts ''
 restore_go
 for record in "$state/clients"/*; do [ ! -f "$record" ] || finish "${record##*/}" prune; done
-[ ! -d "$state/written/usr/local/share/ca-certificates" ] || update_trust --fresh
+for directory in /etc/edgenode-ca /usr/local/share/ca-certificates; do
+    [ ! -d "$state/written$directory" ] || { update_trust --fresh && break; }
+done
 [ -z "$incomplete" ] || status=73
 [ "$status" != 0 ] || rm -rf "$state"
 echo "note: now restart or reload the container clients" >&2
