@@ -319,7 +319,7 @@ let node: [Target] = [
         "ClientConfig",
         [
             "Support", "Certificates", "HTTPFront", "Upstream", "OCI", "GoModule", "Access", "Routing",
-            "ProxyFront", "NodeConfig", "NodeEnvironment", "CEmbeddedFiles", "Logging", "NIOPosix",
+            "AutoTLS", "ProxyFront", "NodeConfig", "NodeEnvironment", "CEmbeddedFiles", "Logging", "NIOPosix",
             "FleetModel", "RegistryCore",
         ], compact),
     library(

@@ -47,6 +47,13 @@ final class ConfigurationReloader: Sendable {
         return proxies.isEmpty ? router : TrustedProxyResponder(router, proxies: proxies)
     }
 
+    /// Applies the current configuration to the requests of clients, including those in tunnels.
+    func replaceResponders(of server: HTTPServer) {
+        let responder = responder()
+        server.replace(responder)
+        server.replace(tunnels: RegistryTunnels(parts.configuration, node: responder, access: parts.access))
+    }
+
     func controlResponder() throws(CommandFailure) -> any Responder {
         let routes = try parts.controlRoutes { [weak self] in
             guard let self else { throw CommandFailure(.unavailable, "the node is stopping") }
@@ -159,7 +166,7 @@ final class ConfigurationReloader: Sendable {
     /// Replaces the responders. This also drops the servers' cached responses and the request targets that
     /// the previous responders parsed.
     private func replace(_ fronts: Servers) throws {
-        fronts.server.replace(responder())
+        replaceResponders(of: fronts.server)
         fronts.control.replace(try controlResponder())
         fronts.warming.apply(parts.warmingEnvironment)
     }
@@ -194,7 +201,7 @@ final class ConfigurationReloader: Sendable {
                 return isReadable
             }
             // Drops the responses that connections have cached for those credentials.
-            self.fronts.withLock { $0 }?.server.replace(self.responder())
+            if let fronts = self.fronts.withLock({ $0 }) { self.replaceResponders(of: fronts.server) }
             if !names.isEmpty {
                 self.logger.critical(
                     "revoked the users and tokens whose credentials were removed, changed or are unreadable; new credentials apply only after a successful reload: run edgenode config check",

@@ -157,6 +157,7 @@ package final class Node: Sendable {
             server = try await listen(
                 configuration.frontConfiguration, reloader.responder(), metrics: parts.metrics.front,
                 accessLog: accessLog)
+            reloader.replaceResponders(of: server)
         } catch {
             await control.shutdown(grace: .zero)
             throw error

@@ -20,9 +20,17 @@ package struct AcceptedConnection: Sendable {
         case plain
         /// Plain HTTP although the server offers TLS.
         case plainByChoice
+        /// The head of a CONNECT request is arriving.
+        case connect
+
+        /// Whether an event loop cannot take over the connection yet.
+        var isUndecided: Bool { self == .unknown || self == .connect }
     }
 
     var transport = Transport.plain
+    var connect = ConnectParser()
+    /// Set if TLS follows a CONNECT request.
+    var tunnel: Tunnel?
     let descriptor: CInt
     let address: SocketAddress?
     let slot: ConnectionSlot

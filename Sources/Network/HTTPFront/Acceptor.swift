@@ -91,7 +91,7 @@ final class Acceptor {
             listen()
         }
         for (descriptor, arrival) in waiting {
-            let isSilent = arrival.transport == .unknown
+            let isSilent = arrival.transport.isUndecided
             let deadline = arrival.came + (isSilent ? serverContext.timeout[.request] : timeout)
             if now >= deadline {
                 waiting[descriptor] = nil
@@ -142,6 +142,7 @@ final class Acceptor {
                 if serverContext.refusesPlain.load(ordering: .relaxed) { return refusePlain(arrival) }
             }
         }
+        if arrival.transport == .connect { return receiveConnect(arrival, isWatched: isWatched) }
         guard arrival.transport != .tls, arrival.slot.verdict == .admitted else {
             return handOver(arrival, isWatched: isWatched)
         }
@@ -167,30 +168,70 @@ final class Acceptor {
         }
     }
 
-    /// Tells TLS from HTTP by the first byte, without consuming it. Returns nil if the client has disconnected.
+    /// Tells TLS, CONNECT and other HTTP apart by the first bytes, without consuming them. Returns nil if the client
+    /// has disconnected.
     private func transport(of descriptor: CInt) -> AcceptedConnection.Transport? {
         let handshakeRecord: UInt8 = 22
-        var byte: UInt8 = 0
-        let count = recv(descriptor, &byte, 1, CInt(MSG_PEEK))
-        guard count > 0 else { return count < 0 && (errno == EAGAIN || errno == EINTR) ? .unknown : nil }
-        return byte == handshakeRecord ? .tls : .plainByChoice
+        return withUnsafeTemporaryAllocation(of: UInt8.self, capacity: ConnectParser.prefix.count) { bytes in
+            let count = recv(descriptor, bytes.baseAddress, bytes.count, CInt(MSG_PEEK))
+            guard count > 0 else { return count < 0 && (errno == EAGAIN || errno == EINTR) ? .unknown : nil }
+            if bytes[0] == handshakeRecord { return .tls }
+            return ConnectParser.prefix.starts(with: bytes[..<count]) ? .connect : .plainByChoice
+        }
+    }
+
+    /// Reads a CONNECT request. Once it is accepted, the connection continues like any other with TLS.
+    private func receiveConnect(_ arrival: consuming AcceptedConnection, isWatched: Bool) {
+        var bytes = [UInt8](repeating: 0, count: Self.input)
+        let count = recv(arrival.descriptor, &bytes, bytes.count, CInt(MSG_PEEK))
+        guard count > 0 else {
+            guard count < 0, errno == EAGAIN || errno == EINTR else { return end(arrival) }
+            return wait(arrival, isWatched: isWatched)
+        }
+        let (outcome, consumed) = arrival.connect.append(bytes[..<count])
+        guard recv(arrival.descriptor, &bytes, consumed, 0) == consumed else { return end(arrival) }
+        switch outcome {
+        case .incomplete: wait(arrival, isWatched: isWatched)
+        case .malformed:
+            serverContext.metrics.rejected.add(.malformed)
+            refuse(arrival, "400 Bad Request", "The request must be CONNECT host:port HTTP/1.1.")
+        case .complete(let authority):
+            guard let certificate = serverContext.tunnels.withLock({ $0 })?.certificate(for: authority) else {
+                serverContext.metrics.rejected.add(.proxying)
+                // dockerd shows only the reason phrase.
+                return refuse(
+                    arrival, "405 edgenode does not serve \(authority)",
+                    "This node is a mirror, not a forward proxy.", headers: "Allow: GET, HEAD\r\n")
+            }
+            let response = "HTTP/1.1 200 OK\r\n\r\n"
+            _ = send(arrival.descriptor, response, response.utf8.count, CInt(MSG_NOSIGNAL))
+            arrival.tunnel = Tunnel(authority: authority, certificate: certificate)
+            arrival.transport = .tls
+            handOver(arrival, isWatched: isWatched)
+        }
     }
 
     private func refusePlain(_ arrival: AcceptedConnection) {
+        refuse(
+            arrival, "400 Bad Request",
+            "This node accepts only HTTPS: use https://, or set tls.allow_http = true on the node.")
+    }
+
+    private func refuse(_ arrival: AcceptedConnection, _ status: String, _ text: String, headers: String = "")
+    {
         // Closing a socket with unread data would discard the response.
         var request = [UInt8](repeating: 0, count: 4 * Self.input)
         _ = recv(arrival.descriptor, &request, request.count, 0)
-        let body = "This node accepts only HTTPS: use https://, or set tls.allow_http = true on the node.\n"
         let response =
-            "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\n"
-            + "Content-Length: \(body.utf8.count)\r\n\r\n\(body)"
+            "HTTP/1.1 \(status)\r\nContent-Type: text/plain\r\nConnection: close\r\n\(headers)"
+            + "Content-Length: \(text.utf8.count + 1)\r\n\r\n\(text)\n"
         _ = send(arrival.descriptor, response, response.utf8.count, CInt(MSG_NOSIGNAL))
         end(arrival)
     }
 
     private func wait(_ arrival: AcceptedConnection, isWatched: Bool) {
         if !isWatched, linux_watch(poll, arrival.descriptor, 0) != 0 {
-            return arrival.transport == .unknown ? end(arrival) : handOver(arrival, isWatched: false)
+            return arrival.transport.isUndecided ? end(arrival) : handOver(arrival, isWatched: false)
         }
         nextLook = min(nextLook, arrival.came + timeout)
         waiting[arrival.descriptor] = arrival

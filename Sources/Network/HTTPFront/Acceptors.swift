@@ -68,7 +68,8 @@ final class EventLoops: Sendable {
             .channelOption(.writeBufferWaterMark, value: .init(low: 256 << 10, high: 1 << 20))
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
-                    let secure = (arrival.transport == .tls ? loop.value.tls : nil).map {
+                    let context = arrival.tunnel?.certificate.context ?? loop.value.tls
+                    let secure = (arrival.transport == .tls ? context : nil).map {
                         NIOSSLServerHandler(context: $0)
                     }
                     if let secure {

@@ -68,10 +68,11 @@ extension HTTPConnection {
     }
 
     /// Whether the response cache may be used: there is no access log, the client has no certificate that rules
-    /// could name, and the connection stays open after the next response unless the request itself closes it.
+    /// could name, the connection is no tunnel, in which the same request has another meaning, and it stays open after
+    /// the next response unless the request itself closes it.
     var mayAnswerAgain: Bool {
         serverContext.accessLog == nil && !reader.hasEnded && !loop.isDraining && client.certificate == nil
-            && served + 1 < serverContext.limits.requestsPerConnection
+            && tunnel == nil && served + 1 < serverContext.limits.requestsPerConnection
     }
 
     /// Sends the cached response to an identical earlier request, if it is still valid.

@@ -33,6 +33,8 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
     /// The work that an acceptor started.
     var begun: AcceptedConnection.Begun?
     let wasAccepted: Bool
+    /// Set if the connection began with a CONNECT request.
+    private(set) var tunnel: Tunnel?
     /// Whether the connection counts in `PlainClients`.
     private var isPlainByChoice = false
 
@@ -57,6 +59,7 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
         slot = arrival.slot
         served = arrival.served
         begun = arrival.begun
+        tunnel = arrival.tunnel
         wasAccepted = true
         isPlainByChoice = arrival.transport == .plainByChoice
     }
@@ -262,7 +265,11 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
             exchange.forwardedClient = serverContext.responder.value.forwardedClient(of: exchange.request)
         }
         let answer =
-            if let responder = loop.responder { responder.respond(to: exchange.request) } else {
+            if let tunnel {
+                tunnel.respond(to: exchange.request, serverContext)
+            } else if let responder = loop.responder {
+                responder.respond(to: exchange.request)
+            } else {
                 serverContext.responder.value.respond(to: exchange.request)
             }
         begin(answer, exchange, again: again)

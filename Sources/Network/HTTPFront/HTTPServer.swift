@@ -169,6 +169,9 @@ public final class HTTPServer: Sendable {
         for bound in loops { bound.eventLoop.execute { bound.value.replace(responder) } }
     }
 
+    /// Sets the service for CONNECT requests, which only a server with TLS accepts. Nil refuses them all.
+    package func replace(tunnels: (any TunnelService)?) { serverContext.tunnels.withLock { $0 = tunnels } }
+
     /// Applies new connection limits. Existing connections stay open.
     public func limitConnections(by limits: HTTPServerLimits) { serverContext.counter.limit(limits) }
 

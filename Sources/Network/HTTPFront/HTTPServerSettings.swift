@@ -98,6 +98,7 @@ package final class HTTPServerContext: Sendable {
     let offersTLS = Atomic(false)
     let refusesPlain = Atomic(false)
     let plainClients = PlainClients()
+    let tunnels = Mutex<(any TunnelService)?>(nil)
 
     package init(
         responder: any Responder, limits: HTTPServerLimits, timeouts: HTTPServerTimeouts,

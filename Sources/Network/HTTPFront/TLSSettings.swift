@@ -47,7 +47,7 @@ public struct TLSSettings: Sendable, Equatable {
         }
     }
 
-    private static func context(
+    static func context(
         _ chain: [NIOSSLCertificate], _ key: NIOSSLPrivateKey, clientCAs: [NIOSSLCertificate]? = nil
     ) throws -> NIOSSLContext {
         var configuration = TLSConfiguration.makeServerConfiguration(

@@ -18,8 +18,14 @@ static const char *const files[][2] = {
     {"detect.sh", (const char[]){
 #embed "scripts/detect.sh"
     , 0}},
+    {"docker-proxy.sh", (const char[]){
+#embed "scripts/docker-proxy.sh"
+    , 0}},
     {"docker.sh", (const char[]){
 #embed "scripts/docker.sh"
+    , 0}},
+    {"dockerd.sh", (const char[]){
+#embed "scripts/dockerd.sh"
     , 0}},
     {"etc-hosts.sh", (const char[]){
 #embed "scripts/etc-hosts.sh"
@@ -42,6 +48,9 @@ static const char *const files[][2] = {
     {"json-list.awk", (const char[]){
 #embed "scripts/json-list.awk"
     , 0}},
+    {"json-proxy.awk", (const char[]){
+#embed "scripts/json-proxy.awk"
+    , 0}},
     {"json.awk", (const char[]){
 #embed "scripts/json.awk"
     , 0}},
@@ -60,8 +69,14 @@ static const char *const files[][2] = {
     {"preflight.sh", (const char[]){
 #embed "scripts/preflight.sh"
     , 0}},
+    {"no-proxy.awk", (const char[]){
+#embed "scripts/no-proxy.awk"
+    , 0}},
     {"prologue.sh", (const char[]){
 #embed "scripts/prologue.sh"
+    , 0}},
+    {"proxy-variable.awk", (const char[]){
+#embed "scripts/proxy-variable.awk"
     , 0}},
     {"records.sh", (const char[]){
 #embed "scripts/records.sh"

@@ -119,6 +119,7 @@ package struct ClientConfigResponder: Responder {
         }
         settings.fallsBack = !fields.values("fallback").contains("no")
         settings.replacesFiles = fields.values("replace") == ["yes"]
+        settings.restartsDocker = fields.values("restart") == ["yes"]
         if let client { return try ClientScript(client, settings) }
         observer?.noteSettings(sentTo: request, nodes: urls, registries: settings.registries.map(\.name.text))
         let query = request.query.map { "?" + $0 } ?? ""

@@ -1,3 +1,4 @@
+import AutoTLS
 import FleetModel
 import FoundationEssentials
 import Logging
@@ -46,6 +47,8 @@ package struct ClientSetupInfo: Codable, Sendable, Equatable {
     /// The built-in CA that has issued the node's certificate, as PEM.
     package var authority: String?
     package var site: Site?
+    /// The site's `RegistryAuthority`, as PEM. It must never be added to the system's CAs.
+    package var registryAuthority: String?
 
     /// Returns a node's URL, followed by those of the site's other nodes, which are assumed to use the same port.
     package func nodes(startingWith url: String) -> [String] {
@@ -62,6 +65,7 @@ extension NodeConfiguration {
     package var clientFacts: ClientSetupInfo {
         var facts = clientFacts { _ in true }
         (facts.authority, facts.site) = (builtInAuthority, clientSite)
+        facts.registryAuthority = RegistryAuthority(tlsDirectory)?.pem
         return facts
     }
 

@@ -1,4 +1,5 @@
 import Access
+import AutoTLS
 import GoModule
 import NodeConfig
 import NodeEnvironment
@@ -22,6 +23,7 @@ package struct ClientSetupProvider: Sendable {
     /// Asks the parents for their names, and returns those that the node then knows.
     package var fetchNames: (@Sendable () async -> NameTable)?
     package let authority: String?
+    private let registryAuthority: String?
     private let site: ClientSetupInfo.Site?
     private var configuration: NodeConfiguration
     /// The non-public registries for which the node has credentials, and the names of such checksum
@@ -32,6 +34,7 @@ package struct ClientSetupProvider: Sendable {
     package init(_ configuration: NodeConfiguration, secrets: NodeSecrets) throws {
         (self.configuration, authority) = (configuration, configuration.builtInAuthority)
         site = configuration.clientSite
+        registryAuthority = RegistryAuthority(configuration.tlsDirectory)?.pem
         closedRegistries = Set(
             configuration.registry.entries.map(\.upstream).filter {
                 !Self.wellKnown.contains($0.host)
@@ -64,7 +67,8 @@ package struct ClientSetupProvider: Sendable {
                 scope.gives(closedRegistries.contains(upstream.host) ? .private : .public, of: upstream.host)
             case .parentRegistry(let entry):
                 scope.gives(
-                    entry.isPrivate && !Self.wellKnown.contains(entry.host) ? .private : .public, of: entry.host)
+                    entry.isPrivate && !Self.wellKnown.contains(entry.host) ? .private : .public,
+                    of: entry.host)
             case .privateModules(let pattern): scope.gives(.private, of: pattern)
             case .sumDatabase(let database):
                 !closedDatabases.contains(database.name)
@@ -72,6 +76,7 @@ package struct ClientSetupProvider: Sendable {
             }
         }
         (facts.authority, facts.site) = (authority, site)
+        facts.registryAuthority = registryAuthority
         return facts
     }
 }
@@ -85,6 +90,7 @@ extension NodeConfiguration {
         throw CommandFailure(
             .unavailable,
             "the node has not yet learned the head office's registries and modules, so the settings would be incomplete; "
-                + "try again once it runs and has reached the head office (on the node: sudo edgenode doctor)")
+                + "try again once it runs and has reached the head office (on the node: sudo edgenode doctor)"
+        )
     }
 }

@@ -1,3 +1,4 @@
+import OCI
 import Support
 
 // The additional steps of the setup script at an enrolled site (docs/reference/clients.md).
@@ -11,15 +12,21 @@ extension MirrorSettings {
     func siteCommands(for client: ContainerClient) -> (before: [String], after: [String]) {
         guard let site else { return ([], []) }
         if client == .containerd, hostsFolder == Self.standardHostsFolder { return ([], ["configure_cri"]) }
-        guard client == .docker else { return ([], []) }
-        let names = redirectableRegistries.map(\.text)
-        guard let authority, hasAllRegistries || !names.isEmpty else { return ([], ["reload_docker"]) }
-        // dockerd reads the system's CAs only once. The copies come first, because hosts.toml lists them.
-        let copies = names.map { ["authority", authority.path, "/etc/docker/certs.d/\($0)/edgenode.crt"] }
-        let mapping = ["map_registries", site.ports.map(String.init).joined(separator: " ")] + names
-        func command(_ words: [String]) -> String {
-            words.map { ShellText.argument($0) }.joined(separator: " ")
-        }
-        return (copies.map(command), [command(mapping), "reload_docker"])
+        return client == .docker ? dockerCommands(at: site) : ([], [])
+    }
+
+    /// Settings for some registries leave dockerd without a proxy, which would apply to all.
+    private func dockerCommands(at site: ClientSetupInfo.Site) -> (before: [String], after: [String]) {
+        guard let registryAuthority, hasAllRegistries else { return ([], ["reload_docker"]) }
+        func list(_ words: [String]) -> String { ShellText.quoted(words.joined(separator: " ")) }
+        let names = registries.map(\.name).filter { $0 != .dockerHub }.map(\.text)
+        let headOffice = list(redirectableRegistries.map(\.text))
+        let pem = ShellText.quoted(String(registryAuthority.dropLast()))
+        let ports = list(site.ports.map(String.init))
+        return (
+            ["configure_docker_proxy \(list(names)) \(headOffice)", "registry_ca=\(pem)"]
+                + names.map { "trust_registry_ca \(ShellText.argument($0)) \"$registry_ca\"" },
+            ["activate_docker_proxy \(ports) \(headOffice)\(restartsDocker ? " restart" : "")"]
+        )
     }
 }

@@ -21,6 +21,10 @@ package struct MirrorSettings: Sendable, Equatable {
     let hostsImages: Bool
     /// Set at an enrolled site, where the script leaves no step to the user.
     let site: ClientSetupInfo.Site?
+    /// The CA of the nodes' certificates for registries, as PEM.
+    let registryAuthority: String?
+    /// Whether the script restarts dockerd even if that stops containers.
+    package var restartsDocker = false
     /// Whether the user has not restricted the settings to some registries.
     let hasAllRegistries: Bool
     /// Whether the script replaces other files without asking.
@@ -68,6 +72,7 @@ package struct MirrorSettings: Sendable, Equatable {
         self.caFile = caFile ?? authority?.path
         (hostsImages, hasAllRegistries) = (metadata.hostsImages == true, names.isEmpty)
         site = metadata.site
+        registryAuthority = Certificate.all(pem: metadata.registryAuthority ?? "").first?.pem
         isHubDefault = metadata.defaultRegistry == RegistryHost.dockerHub.text
         var known: [Registry] = []
         for registry in metadata.registries {

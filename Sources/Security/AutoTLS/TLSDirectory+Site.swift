@@ -20,6 +20,7 @@ extension TLSDirectory {
         try write(shared.certificate.pem, to: authorityFile)
         try write(try Self.siteServerKey(secret: secret).pem, to: settings.keyFile)
         try write(key.pem, to: authorityKeyFile)
+        try RegistryAuthority.install(in: self, secret: secret)
     }
 
     /// Serves a certificate from the head office. The shared CA stays on disk unused, so that its clients work again

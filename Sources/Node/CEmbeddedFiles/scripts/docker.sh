@@ -8,6 +8,8 @@ merge_json() {
     file=$root$1 wanted=$2
     find_base
     text=$([ ! -s "$base" ] || printf '%s\n' "$wanted" | awk "$json_functions""$(cat merge-json.awk)" - "$base") || text=
+    # docker-proxy.sh sets $docker_proxy.
+    if [ "${docker_proxy-}" ]; then wanted=$(with_proxy "$wanted") text=${text:+$(with_proxy "$text")}; fi
     merged
 }
 # Prints the distinct strings of a list in daemon.json, without a trailing slash.

@@ -14,7 +14,7 @@ say() {
 # report BEFORE AFTER: prints a message about $file. With $brief, one line stands for all registries.
 report() {
     case $brief$file in
-    yes*/hosts.toml) say "$1${file%/*/*}/*/hosts.toml$2" 2>&1 ;;
+    yes*/hosts.toml | yes*/edgenode.crt) say "$1${file%/*/*}/*/${file##*/}$2" 2>&1 ;;
     *) printf '%s\n' "$1$file$2" ;;
     esac
 }

@@ -9,6 +9,11 @@ tls_keys() {
     authorities='' pairs='' keys=''
     for path in "$root$1"/* "$root$1"/.*; do
         case $path in *.crt | *.cert) [ -f "$path" ] || continue ;; *) continue ;; esac
+        # Only dockerd needs the CAs of site-docker.sh, and a listed file that is removed would make all pulls fail.
+        case $1/${path##*/} in
+        /etc/docker/certs.d/*/site-ca.crt) continue ;;
+        /etc/docker/certs.d/*/edgenode.crt) [ -z "$2" ] && [ "${docker_proxy-}" ] || continue ;;
+        esac
         name=$2${path##*/}
         case $name in
         *[\"\\[:cntrl:]]*)

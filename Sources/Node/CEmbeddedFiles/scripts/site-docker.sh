@@ -1,82 +1,126 @@
 # shellcheck shell=sh
-# Makes docker pull hosted images from the nodes of an enrolled site (docs/reference/clients.md).
+# Makes docker pull every registry's images from the nodes of an enrolled site (docs/reference/clients.md).
+. ./docker-proxy.sh
+. ./dockerd.sh
 . ./etc-hosts.sh
 
-docker_remedy='Use docker 29 or later with the containerd image store, and run this again'
 # Whether the running dockerd reads hosts.toml. Otherwise it mirrors only Docker Hub.
 docker_has_mirrors() {
-    [ -z "$root" ] && info=$(docker info --format '{{.ServerVersion}} {{.DriverStatus}}' 2>/dev/null) || return
-    case $info in *io.containerd.snapshotter*) [ "${info%%.*}" -ge 29 ] 2>/dev/null ;; *) false ;; esac
+    case $dockerd_store in *io.containerd.snapshotter*) [ "${dockerd_version%%.*}" -ge 29 ] 2>/dev/null ;; *) false ;; esac
 }
-node_addresses() {
-    for node in $nodes; do
-        host=${node#*://}
-        case $host in
-        \[*) host=${host#\[} && echo "${host%%\]*}" ;;
-        *[!0-9.:]*) getent ahostsv4 "${host%:*}" ;;
-        *) echo "${host%:*}" ;;
-        esac
-    done | awk '!seen[$1]++ { print $1 }'
-}
-# Whether edgenode may run on this machine, and so must reach the real head office.
-runs_node() {
-    [ ! -d "$root/etc/edgenode" ] || return 0
-    [ -z "$root" ] || return 1
-    for address in $addresses; do
-        case $address in 127.* | ::1) return 0 ;; esac
-        case " $(hostname -I 2>/dev/null) " in *" $address "*) return 0 ;; esac
-    done
-    return 1
-}
-# In /etc/hosts, Go's resolver matches a name with a trailing dot and glibc does not. Such an entry therefore applies
-# to dockerd and not to the node, unless Go defers to glibc or a local DNS server republishes the file.
-has_separate_resolvers() {
-    case $1 in *.local) return 1 ;; *.*) ;; *) return 1 ;; esac
-    cat "$root/etc/nsswitch.conf" "$root/etc/resolv.conf" 2>/dev/null | awk '
-        function require(pattern) { for (i = 2; i <= NF; i++) if ($i !~ pattern) exit 1 }
-        { sub(/#.*/, "") }
-        $1 == "hosts:" { require("^(files|dns|myhostname|mdns4_minimal|.NOTFOUND=return.)$"); if ($2 != "files") exit 1 }
-        $1 == "options" { require("^(ndots:|timeout:|attempts:|rotate)") }
-        $1 == "nameserver" && $2 ~ /^(127[.]|::1$)/ { exit 1 }'
-}
-# map_registries PORTS REGISTRY...: points the registries' host names at the nodes, which listen on PORTS.
-map_registries() {
-    ports=$1 entries='' mapped='' addresses=$(node_addresses) && shift
-    ! docker_has_mirrors || set --
-    for registry in "$@"; do
-        host=${registry%:*} port=443 dot=''
-        [ "$host" = "$registry" ] || port=${registry##*:}
-        problem="docker will not pull $registry from the site's nodes, because it mirrors only Docker Hub and"
-        case ${host%%\[*} in *[!0-9.]*) ;; *)
-            refuse "$problem /etc/hosts cannot redirect an IP address. $docker_remedy, or give the head office a DNS name"
-            continue ;;
-        esac
-        case " $ports " in *" $port "*) ;; *)
-            refuse "$problem the nodes do not listen on port $port. $docker_remedy, or add that port to node.listen on the site's nodes"
-            continue ;;
-        esac
-        [ "$addresses" ] || { refuse "$problem the nodes' names have no IPv4 address. Run this with a node's address in the URL" && continue; }
-        if runs_node; then
-            dot=.
-            has_separate_resolvers "$host" || {
-                refuse "$problem an entry in /etc/hosts would cut off edgenode on this machine from the head office. $docker_remedy"
-                continue
-            }
-        fi
-        for address in $addresses; do entries="$entries$address $host$dot # edgenode$nl"; done
-        mapped="$mapped $host"
-    done
-    set_hosts "$entries" || return
-    for host in $mapped; do
-        printf '%s\n' "$root/etc/hosts maps $host to the site's nodes, because this docker mirrors only Docker Hub; other programs on this machine may use that entry too"
-    done
-}
-# A reload leaves the containers running.
-reload_docker() {
-    [ -z "$root" ] || return 0
-    if systemctl -q is-active docker 2>/dev/null && systemctl reload docker; then
-        echo "reloaded docker"
+choose_proxy_method() {
+    if [ "$root" ]; then
+        [ -x "$root/etc/init.d/docker" ] && [ ! -d "$root/usr/lib/systemd/system" ] && echo init || echo systemd
+    elif has_docker_unit; then
+        echo systemd
+    elif [ "$(dockerd --version 2>/dev/null | sed 's/^[^0-9]*//; s/[.].*//')" -ge 23 ] 2>/dev/null; then
+        echo json
+    elif [ -x /etc/init.d/docker ]; then
+        echo init
     else
-        say "note: if dockerd is running, reload it"
+        echo manual
+    fi
+}
+# Prints the places where the user may have given dockerd a proxy, without the script's own changes.
+proxy_sources() {
+    if has_docker_unit; then
+        systemctl show-environment
+        systemctl show -p Environment docker
+        systemctl show -p EnvironmentFiles docker | sed 's/^[^=]*=//; s/ (.*//' | while IFS= read -r path; do
+            [ "$path" = "$proxy_file" ] || awk 1 "$path"
+        done
+    else
+        for path in "$root"/etc/systemd/system/docker.service.d/*.conf "$root"/etc/default/docker "$root"/etc/conf.d/docker; do
+            awk 1 "$path"
+        done
+    fi
+    name=/etc/docker/daemon.json file=$root/etc/docker/daemon.json
+    if is_own; then cat "$state/original$name"; else cat "$file"; fi
+}
+earlier_value() { proxy_sources 2>/dev/null | awk -v name="$1" "$(cat proxy-variable.awk)"; }
+# choose_proxy REGISTRIES: sets $docker_proxy and $docker_no_proxy, unless dockerd would lose its own proxy.
+choose_proxy() {
+    earlier_proxy=$(earlier_value HTTPS_PROXY) earlier_list=$(earlier_value NO_PROXY) direct=localhost
+    case $earlier_proxy in '' | *://*) ;; *) earlier_proxy=http://$earlier_proxy ;; esac
+    if [ "${relay_proxy-}" ]; then
+        # If the user has edited daemon.json, it shows only the script's proxy.
+        [ "$earlier_proxy" = "$relay_proxy" ] || keep_earlier_proxy "$earlier_proxy" "$earlier_list" || {
+            refuse "docker pulls only Docker Hub's images from the nodes, because its own proxy has no http:// URL. Give it one, and run this again"
+            return 1
+        }
+        docker_proxy=$relay_proxy
+    else
+        [ "$docker_proxy" ] || earlier_proxy=${earlier_proxy:-$dockerd_proxy}
+        if [ "$earlier_proxy" ] && [ -z "$docker_proxy$replace" ]; then
+            refuse "docker pulls only Docker Hub's images from the nodes, because it has a proxy of its own and this machine has no relay. To replace that proxy with the node, add ?replace=yes to the URL"
+            return 1
+        fi
+        for node in $nodes; do direct=$direct,${node#*://}; done
+        # Docker Hub stays reachable for logins, pushes and as a fallback.
+        direct=$direct,docker.io,docker.com,r2.cloudflarestorage.com
+        address=${nodes%% *} && address=${address#*://}
+        case $address in *\] | *[!0-9]) address=$address:443 ;; *:*) ;; *) address=$address:443 ;; esac
+        docker_proxy=http://$address
+        say "note: without a relay, docker depends on the node $address, and reaches no other HTTPS server but Docker Hub and those in its NO_PROXY"
+    fi
+    [ "$(without_registries "$earlier_list" "$1")" = "$(without_registries "$earlier_list" '')" ] ||
+        say "note: dockerd no longer uses the entries of its NO_PROXY that match a registry of the site"
+    docker_no_proxy=$(without_registries "$direct,$earlier_list" "$1")
+}
+install_proxy() {
+    put "$proxy_file" "# The proxy through which dockerd pulls from the site's nodes. Written by edgenode's client script.
+HTTPS_PROXY=$docker_proxy
+NO_PROXY=$docker_no_proxy"
+    case $proxy_method in
+    systemd)
+        # The last environment file overrides all other variables of a unit.
+        put /etc/systemd/system/docker.service.d/zz-edgenode.conf "[Service]${nl}EnvironmentFile=-$proxy_file"
+        [ "$root" ] || systemctl daemon-reload ;;
+    init | manual)
+        file=$root/etc/conf.d/docker
+        [ -e "$file" ] || file=$root/etc/default/docker
+        claim
+        text=$(sed '/ # edgenode$/d' "$file" 2>/dev/null
+            echo "[ ! -r $proxy_file ] || { . $proxy_file && export HTTPS_PROXY NO_PROXY; } # edgenode")
+        [ "$text" = "$(cat "$file" 2>/dev/null)" ] || { write '' && report 'added the proxy to ' ''; } ;;
+    esac
+}
+# configure_docker_proxy REGISTRIES HEAD_OFFICE_NAMES: runs before docker's other files are written.
+configure_docker_proxy() {
+    inspect_dockerd
+    if docker_has_mirrors; then
+        docker_proxy=''
+    elif choose_proxy "$1"; then
+        proxy_method=$(choose_proxy_method)
+        install_proxy
+        # An entry in /etc/hosts leads to the site's own certificate, and dockerd reads the system's CAs only once.
+        if [ "$ca" ] && { [ "$proxy_method" = manual ] || has_hosts; }; then
+            for registry in $2; do authority "$ca" "/etc/docker/certs.d/$registry/site-ca.crt"; done
+        fi
+    fi
+    finish docker-proxy prune
+}
+dockerd_uses_proxy() { [ "$dockerd_proxy $dockerd_no_proxy" = "$docker_proxy $docker_no_proxy" ]; }
+# activate_docker_proxy PORTS HEAD_OFFICE_NAMES [restart]: runs after docker's files are written. The entries that
+# release 0.4.0 made in /etc/hosts stay until dockerd no longer needs them.
+activate_docker_proxy() {
+    if [ -z "$proxy_method" ] || dockerd_uses_proxy; then
+        [ -z "$proxy_method" ] && ! docker_has_mirrors || set_hosts ''
+        reload_docker
+    elif [ "$proxy_method" = manual ]; then
+        say "note: docker cannot pull from the nodes what is neither on Docker Hub nor at the head office. Run '. /etc/default/docker' in the shell that starts dockerd, and restart dockerd"
+        map_head_office "$1" "$2"
+    elif [ -z "$dockerd_version" ]; then
+        set_hosts ''
+        [ -z "$root" ] || say "note: if dockerd is running, restart it"
+    elif [ -z "$3" ] && ! can_restart_dockerd; then
+        reload_docker
+        refuse "docker pulls from the nodes only after a restart of dockerd, which stops the running containers. Restart it at a convenient time, or add ?restart=yes to the URL"
+    elif ! restart_dockerd; then
+        refuse "docker pulls from the nodes only after a restart of dockerd, and the script could not restart it. Restart it yourself"
+    elif dockerd_uses_proxy; then
+        set_hosts ''
+    else
+        refuse "dockerd does not use the proxy $docker_proxy. Remove its options --https-proxy and --no-proxy, if any, and restart it"
     fi
 }

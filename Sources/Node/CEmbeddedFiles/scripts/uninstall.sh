@@ -1,5 +1,6 @@
 # shellcheck shell=sh
 # Undoes the changes of all earlier scripts.
+. ./dockerd.sh
 . ./etc-hosts.sh
 . ./site-go.sh
 
@@ -13,4 +14,5 @@ for directory in /etc/edgenode-ca /usr/local/share/ca-certificates; do
 done
 [ -z "$incomplete" ] || status=73
 [ "$status" != 0 ] || rm -rf "$state"
+forget_docker_proxy
 echo "note: now restart or reload the container clients" >&2
