@@ -1,6 +1,7 @@
 import Access
 import FoundationEssentials
 import HTTPFront
+import NodeConfig
 import Support
 
 /// Serves client settings as shell scripts: `/client-config/<client>` for one client, and `/client-config`
@@ -51,6 +52,7 @@ package struct ClientConfigResponder: Responder {
                     let text = isData ? error.message : ClientScript(refusal: error.message).text
                     return .text(.serviceUnavailable, text, headers: ["Retry-After": "5"])
                 }
+                if request.target == RefreshData.path { return refreshData(request, metadata) }
                 return isData ? json(metadata) : answer(request, metadata)
             case .failure(let refusal):
                 let text = isData ? refusal.reason : ClientScript(refusal: refusal.reason).text
@@ -65,6 +67,17 @@ package struct ClientConfigResponder: Responder {
         } catch {
             return .text(.internalServerError, "Failed to encode the settings as JSON: \(error)")
         }
+    }
+
+    private func refreshData(_ request: Request, _ metadata: ClientSetupInfo) -> Response {
+        guard metadata.site != nil, let address = request.ownAddress else {
+            return .text(.notFound, "only the nodes of an enrolled site have refresh data")
+        }
+        observer?.noteSettings(
+            sentTo: request, nodes: metadata.nodes(startingWith: address),
+            registries: metadata.registries.map(\.name))
+        let data = RefreshData(metadata, hostName: ProcessInfo.processInfo.hostName)
+        return .text(.ok, data.text, headers: ["Cache-Control": "no-store"])
     }
 
     private func answer(_ request: Request, _ metadata: ClientSetupInfo) -> Response {
@@ -95,7 +108,7 @@ package struct ClientConfigResponder: Responder {
                 throw CommandFailure(
                     .usage, "specify the URL that clients use to reach the node: ?url=http://<host>:<port>")
             }
-            urls = metadata.nodes(startingWith: address)
+            urls = metadata.nodes(startingWith: address, isLocal: request.isFromThisMachine)
         }
         let name = request.target.dropFirst(ClientSetupInfo.path.count + 1)
         if name == "go" {
@@ -118,6 +131,8 @@ package struct ClientConfigResponder: Responder {
             throw CommandFailure(.usage, "fallback must be yes or no")
         }
         settings.fallsBack = !fields.values("fallback").contains("no")
+        // A refresh sends no credentials, so it would remove the registries that only this user is told.
+        settings.followsSite = fields.values("url").isEmpty && !request.bringsCredentials
         settings.replacesFiles = fields.values("replace") == ["yes"]
         settings.restartsDocker = fields.values("restart") == ["yes"]
         if let client { return try ClientScript(client, settings) }
@@ -128,5 +143,16 @@ package struct ClientConfigResponder: Responder {
             goCommand:
                 "eval \"$(curl -fsS \(ShellText.argument("\(settings.nodes[0])\(ClientSetupInfo.path)/go\(query)")))\""
         )
+    }
+}
+
+extension Request {
+    /// Whether the client has connected to one of this machine's addresses from that address. A reverse proxy on this
+    /// machine has another source address than the one that its clients use.
+    fileprivate var isFromThisMachine: Bool {
+        guard let source = remoteAddress?.ipAddress,
+            headers["Host"]?.split(separator: ":").first == source[...]
+        else { return false }
+        return NetworkInterfaces.addresses.contains(source)
     }
 }

@@ -35,7 +35,10 @@ package struct ClientScript: Sendable, Equatable {
 
     /// Creates the script for one client.
     package init(_ client: ContainerClient, _ settings: MirrorSettings) throws(CommandFailure) {
-        self.init(client, settings, files: [client.scriptFile], try Part(client, settings).lines)
+        let lines = try settings.withRelay { settings throws(CommandFailure) in
+            try Part(client, settings).lines
+        }
+        self.init(client, settings, files: [client.scriptFile], lines)
     }
 
     /// Creates a script that sets up every client installed on the machine where it runs.
@@ -43,6 +46,18 @@ package struct ClientScript: Sendable, Equatable {
     ///   - go: the settings that the script stores for all users at an enrolled site.
     ///   - goCommand: the command that the script tells go users to run elsewhere.
     package init(everyClientOf settings: MirrorSettings, go: ClientSettings, goCommand: String) {
+        var lines = settings.withRelay { version in
+            Self.everyClient(
+                of: version, go: version.nodes == settings.nodes ? go : go.using(MirrorSettings.relay))
+        }
+        let names = ContainerClient.allCases.map(\.rawValue).joined(separator: ", ")
+        lines +=
+            "finish_detection \(ShellText.quoted(settings.site == nil ? TerminalText.lines(goCommand) : "")) \(ShellText.quoted(names))\n"
+        let files = ContainerClient.allCases.map(\.scriptFile) + ["detect.sh"]
+        self.init(nil, settings, files: files, lines)
+    }
+
+    private static func everyClient(of settings: MirrorSettings, go: ClientSettings) -> String {
         var lines = ""
         for client in ContainerClient.allCases {
             lines += "\nif detect \(client.rawValue)\(settings.site == nil ? "" : " site"); then\n"
@@ -54,11 +69,7 @@ package struct ClientScript: Sendable, Equatable {
             lines += "fi\n"
         }
         if settings.site != nil { lines += Self.configuringAllUsers(go) }
-        let names = ContainerClient.allCases.map(\.rawValue).joined(separator: ", ")
-        lines +=
-            "finish_detection \(ShellText.quoted(settings.site == nil ? TerminalText.lines(goCommand) : "")) \(ShellText.quoted(names))\n"
-        let files = ContainerClient.allCases.map(\.scriptFile) + ["detect.sh"]
-        self.init(nil, settings, files: files, lines)
+        return lines
     }
 
     /// - Parameter client: nil for every client.
@@ -102,7 +113,7 @@ package struct ClientScript: Sendable, Equatable {
 }
 
 extension ClientFile {
-    fileprivate var arguments: String {
+    var arguments: String {
         "\(ShellText.argument(path)) \(ShellText.quoted(String(decoding: text.utf8.dropLast(), as: UTF8.self)))"
     }
 }
@@ -126,7 +137,7 @@ extension MirrorSettings {
     }
 
     /// Returns the shell function call that installs a file.
-    fileprivate func command(installing file: ClientFile, for client: ContainerClient) -> String {
+    func command(installing file: ClientFile, for client: ContainerClient) -> String {
         let arguments = file.arguments
         return switch client {
         case .docker: "\(file == dockerDaemon ? "merge_json" : "put_docker_hosts") \(arguments)"
@@ -141,7 +152,7 @@ extension MirrorSettings {
     }
 
     /// Returns the command that must succeed before any of a client's files is changed.
-    fileprivate func check(for client: ContainerClient) -> String? {
+    func check(for client: ContainerClient) -> String? {
         switch client {
         case .docker: "check_docker"
         case .k3s, .rke2:
@@ -154,7 +165,7 @@ extension MirrorSettings {
 
 extension ContainerClient {
     /// The file with the shell functions that set up the client.
-    fileprivate var scriptFile: String {
+    var scriptFile: String {
         switch self {
         case .docker: "docker.sh"
         case .containerd, .k0s, .microk8s: "hosts.sh"

@@ -19,7 +19,7 @@ package struct ClientSettings: Sendable {
     /// Further notes for the user.
     package private(set) var notes: [String] = []
     /// The nodes' origins, excluding public proxies that are listed as fallbacks.
-    package let own: [UpstreamOrigin]
+    package private(set) var own: [UpstreamOrigin]
 
     /// - Parameter bases: the nodes' URLs. The go command tries the next one after any error.
     package init(_ metadata: ClientSetupInfo, nodes bases: [String]) {
@@ -75,6 +75,14 @@ package struct ClientSettings: Sendable {
                 "go would reach \(node) through the proxy set in the environment: add \(node.host) to NO_PROXY"
             )
         }
+    }
+
+    /// Returns the settings with another server as the only proxy.
+    func using(_ proxy: UpstreamOrigin) -> ClientSettings {
+        var settings = self
+        settings.variables = variables.map { $0.name == "GOPROXY" ? (name: $0.name, value: "\(proxy)") : $0 }
+        settings.own = [proxy]
+        return settings
     }
 
     /// go's own values of the variables that the node's settings replace.

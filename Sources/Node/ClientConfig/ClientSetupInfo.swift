@@ -34,6 +34,10 @@ package struct ClientSetupInfo: Codable, Sendable, Equatable {
         package var registryHosts: [String]
         /// The ports on which the node serves clients.
         package var ports: [Int]
+        /// Those of the ports that are open on 127.0.0.1.
+        package var loopbackPorts: [Int]?
+        /// Whether the node has the key of the site's CA, and so can reissue it for any name.
+        package var sharesAuthority: Bool?
     }
 
     package var registries: [Registry]
@@ -51,9 +55,13 @@ package struct ClientSetupInfo: Codable, Sendable, Equatable {
     package var registryAuthority: String?
 
     /// Returns a node's URL, followed by those of the site's other nodes, which are assumed to use the same port.
-    package func nodes(startingWith url: String) -> [String] {
+    /// - Parameter isLocal: whether the client is on the node's machine. It then uses loopback, which outlasts a change
+    ///   of the machine's address.
+    package func nodes(startingWith url: String, isLocal: Bool = false) -> [String] {
         guard let site, let first = try? UpstreamURL(parsing: url).origin else { return [url] }
-        return [url]
+        let usesLoopback = isLocal && authority != nil && site.loopbackPorts?.contains(first.port) == true
+        let loopback = UpstreamOrigin(scheme: first.scheme, host: "127.0.0.1", port: first.port)
+        return [usesLoopback ? "\(loopback)" : url]
             + site.peers.filter { $0 != first.host }.map {
                 "\(UpstreamOrigin(scheme: first.scheme, host: $0, port: first.port))"
             }
@@ -79,7 +87,11 @@ extension NodeConfiguration {
         // Few clients accept an IPv6 address.
         return ClientSetupInfo.Site(
             peers: Set(addresses).subtracting(own).filter { !$0.contains(":") }.sorted(),
-            registryHosts: siteProfile.registryHosts, ports: node.listen.map { Int($0.port) })
+            registryHosts: siteProfile.registryHosts, ports: node.listen.map { Int($0.port) },
+            loopbackPorts: node.listen.filter { ["0.0.0.0", "::", "127.0.0.1"].contains($0.host) }.map {
+                Int($0.port)
+            },
+            sharesAuthority: tlsDirectory.isIssuer)
     }
 
     /// The CA of the node's certificate as PEM, unless that is the operator's own. Blocks.

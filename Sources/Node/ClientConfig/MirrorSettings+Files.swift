@@ -5,11 +5,12 @@ import Support
 extension MirrorSettings {
     /// Docker's daemon.json. Docker uses these mirrors only for Docker Hub's images, and only at the root of
     /// a host. Non-loopback nodes on plain HTTP are also listed as insecure, so that other registries' images
-    /// can be pulled with the node's address as a prefix.
+    /// can be pulled with the node's address as a prefix. The relay is never listed, because Docker does not verify
+    /// the certificate of a mirror on loopback.
     var dockerDaemon: ClientFile {
         func list(_ texts: [String]) -> String { texts.map(Self.quoted).joined(separator: ", ") }
-        var lines = ["  \"registry-mirrors\": [\(list(nodes.map(\.description)))]"]
-        let insecure = nodes.filter { $0.scheme == .http && !$0.isLoopback }
+        var lines = ["  \"registry-mirrors\": [\(list(directNodes.map(\.description)))]"]
+        let insecure = directNodes.filter { $0.scheme == .http && !$0.isLoopback }
         if !insecure.isEmpty {
             lines.append("  \"insecure-registries\": [\(list(insecure.map(\.authority)))]")
         }
@@ -27,15 +28,22 @@ extension MirrorSettings {
             "server = \(Self.quoted(fallsBack ? "\(registry.server)" : "\(nodes[0])/v2/\(registry.name)"))",
         ]
         if !fallsBack { lines.append("override_path = true") }
-        for node in nodes {
-            lines += [
-                "", "[host.\(Self.quoted("\(node)/v2/\(registry.name)"))]",
-                "  capabilities = [\"pull\", \"resolve\"]",
-                "  override_path = true", "  dial_timeout = \"2s\"",
-            ]
-            if let caFile { lines.append("  ca = \(Self.quoted(caFile))") }
-        }
+        lines += nodes.flatMap { hostTable("\($0)/v2/\(registry.name)", overridesPath: true) }
         return Self.file(path, lines)
+    }
+
+    /// The hosts.toml that containerd 1.7 and later read for a registry that has none of its own.
+    var defaultHosts: ClientFile {
+        let path = "\(hostsFolder)/_default/hosts.toml"
+        return Self.file(path, ["# \(path)"] + nodes.flatMap { hostTable("\($0)", overridesPath: false) })
+    }
+
+    private func hostTable(_ url: String, overridesPath: Bool) -> [String] {
+        var lines = ["", "[host.\(Self.quoted(url))]", "  capabilities = [\"pull\", \"resolve\"]"]
+        if overridesPath { lines.append("  override_path = true") }
+        lines.append("  dial_timeout = \"2s\"")
+        if let caFile { lines.append("  ca = \(Self.quoted(caFile))") }
+        return lines
     }
 
     /// Returns the hosts.toml files for the nodes' own addresses.
@@ -135,7 +143,7 @@ extension MirrorSettings {
     /// - Parameter isWritten: whether the files and the CA certificate are installed rather than printed.
     package func notes(for client: ContainerClient, isWritten: Bool = false) -> [String] {
         var notes: [String] = []
-        if let node = nodes.first(where: \.isLoopback) {
+        if let node = nodes.first(where: \.isLoopback), site == nil || !isWritten {
             notes.append(
                 "\(node) is reachable only from this machine; for other machines use --url http://<host>:<port>"
             )
@@ -197,6 +205,7 @@ extension MirrorSettings {
             if !isWritten {
                 notes.append("for rootless podman, put the file in ~/.config/containers/registries.conf.d/")
             }
+            guard nodes != [Self.relay] else { break }
             notes.append(
                 "podman waits 30 s for each connection to a node that is powered off; reduce this to 7 s with"
                     + " sysctl -w net.ipv4.tcp_syn_retries=2")
@@ -234,6 +243,6 @@ extension MirrorSettings {
         case .buildkit, .k3s, .rke2: return []
         }
         guard let caFile else { return [] }
-        return nodes.map { (caFile, "\(folder)/\($0.authority)/ca.crt") }
+        return (client == .docker ? directNodes : nodes).map { (caFile, "\(folder)/\($0.authority)/ca.crt") }
     }
 }

@@ -5,13 +5,17 @@ import Support
 
 extension MirrorSettings {
     var siteScriptFiles: [String] {
-        site == nil ? [] : ["site-docker.sh", "site-containerd.sh", "site-go.sh"]
+        site == nil ? [] : ["relay.sh", "site-docker.sh", "site-containerd.sh", "site-go.sh"]
     }
 
     /// Returns the commands that run before and after a client's files are written.
     func siteCommands(for client: ContainerClient) -> (before: [String], after: [String]) {
         guard let site else { return ([], []) }
-        if client == .containerd, hostsFolder == Self.standardHostsFolder { return ([], ["configure_cri"]) }
+        if client == .containerd, hostsFolder == Self.standardHostsFolder {
+            let fallback =
+                "put_default_hosts \(hostsFolder) \(ShellText.quoted(String(defaultHosts.text.dropLast())))"
+            return ([], (hasAllRegistries && fallsBack ? [fallback] : []) + ["configure_cri"])
+        }
         return client == .docker ? dockerCommands(at: site) : ([], [])
     }
 

@@ -1,3 +1,4 @@
+import Certificates
 import OCI
 import Support
 import Upstream
@@ -11,8 +12,10 @@ package struct MirrorSettings: Sendable, Equatable {
     }
 
     /// The nodes, in the order in which clients try them. Never empty.
-    package let nodes: [UpstreamOrigin]
-    package let registries: [Registry]
+    package internal(set) var nodes: [UpstreamOrigin]
+    /// The nodes' own addresses, which differ from `nodes` if that is the relay.
+    var directNodes: [UpstreamOrigin]
+    package internal(set) var registries: [Registry]
     /// The CA file for the nodes' certificates, as a path on the client's machine.
     package let caFile: String?
     /// The node's built-in CA, if the script installs it as `caFile`.
@@ -27,6 +30,8 @@ package struct MirrorSettings: Sendable, Equatable {
     package var restartsDocker = false
     /// Whether the user has not restricted the settings to some registries.
     let hasAllRegistries: Bool
+    /// Whether the site decides which nodes the clients use. Otherwise the user has chosen them, or has logged in.
+    package var followsSite = false
     /// Whether the script replaces other files without asking.
     package var replacesFiles = false
     /// Whether clients ask the registry itself if no node serves an image, also because the policy denies it.
@@ -54,9 +59,14 @@ package struct MirrorSettings: Sendable, Equatable {
                     .usage,
                     "--url: container clients do not support a path in a registry URL; use \(url.origin)")
             }
+            guard url.origin != Self.relay else {
+                throw CommandFailure(
+                    .usage, "\(Self.relay) is this machine's relay; use the address of a node")
+            }
             if !nodes.contains(url.origin) { nodes.append(url.origin) }
         }
         self.nodes = nodes
+        directNodes = nodes
         if let caFile {
             if let node = nodes.first(where: { $0.scheme == .http }) {
                 throw CommandFailure(.usage, "--ca: \(node) is plain http and has no certificate")

@@ -1,45 +1,55 @@
 # shellcheck shell=sh
-# Finds the nodes of the site for a refresh. The generated part of the script sets $site_ca_file and $may_extend_ca.
+# Finds the nodes of the site for a refresh. The generated part of the script sets $site_ca_file and $may_extend_ca,
+# and refresh.sh sets $applied and $result.
 # shellcheck disable=SC2154
 . ./relay.sh
+. ./system-ca.sh
 
 # The nodes as HOST:PORT, by the outcome of their last request.
 verified='' unreachable='' asked=' '
 # The first valid refresh data, and the last reason for which data or a CA was not accepted.
 data='' has_data='' problem=''
+candidate_ca=/run/edgenode-refresh.crt
 
-# Prints the CA of a node if it is this site's CA with other name constraints. Its signature authenticates it.
-reissued_ca() {
-    offered=$(curl_node "$1" /client-config/ca.crt -k | openssl x509 2>/dev/null) || return
-    for field in -pubkey -subject; do
-        [ "$(printf '%s\n' "$offered" | openssl x509 -noout "$field")" = "$(openssl x509 -noout "$field" <"$site_ca_file")" ] || return
-    done
-    printf '%s\n' "$offered" >"$candidate_ca" &&
-        openssl verify -no_check_time -check_ss_sig -CAfile "$candidate_ca" "$candidate_ca" >/dev/null 2>&1 && printf '%s\n' "$offered"
+# field KEY DATA: prints the values of a key.
+field() { printf '%s\n' "$2" | sed -n "s/^$1 //p"; }
+# certificate KEY: prints a certificate of the data as PEM, if it has one.
+certificate() {
+    encoded=$(field "$1" "$data")
+    [ -z "$encoded" ] || printf '%s\n' '-----BEGIN CERTIFICATE-----' "$encoded" '-----END CERTIFICATE-----'
 }
-# Installs the reissued CA of a node whose certificate was rejected, and asks the node again.
-follow_reissued_ca() {
-    candidate_ca=/run/edgenode-refresh.crt outcome=2
-    if new_ca=$(reissued_ca "$1"); then
-        if [ -z "$may_extend_ca" ]; then
-            # Every node has the key of a shared CA, so a stolen one could make this machine trust it for any name.
-            problem="the site's shared CA has changed; run the client command again"
-            ask_node "$1" "$candidate_ca" refresh=yes "$problem"
-        elif ask_node "$1" "$candidate_ca" refresh=yes "$result"; then
-            replace_site_ca "$new_ca"
-            outcome=0
-        fi
+# is_reissued PEM: whether a certificate is this site's CA with other name constraints. Its signature authenticates it.
+# Sets $new_ca to it, and writes it to $candidate_ca.
+is_reissued() {
+    new_ca=$(printf '%s\n' "$1" | openssl x509 2>/dev/null) && [ "$new_ca" != "$(cat "$site_ca_file")" ] &&
+        [ "$(printf '%s\n' "$new_ca" | openssl x509 -noout -pubkey -subject)" = "$(openssl x509 -noout -pubkey -subject <"$site_ca_file")" ] &&
+        printf '%s\n' "$new_ca" >"$candidate_ca" &&
+        openssl verify -no_check_time -check_ss_sig -CAfile "$candidate_ca" "$candidate_ca" >/dev/null 2>&1
+}
+# adopt_ca HOST:PORT PEM: installs a reissued CA that verifies this node, and sets $answer. Returns 2 otherwise.
+# shellcheck disable=SC2119 # The arguments of update_trust are optional.
+adopt_ca() {
+    is_reissued "$2" || return 2
+    if [ -z "$may_extend_ca" ]; then
+        # Every node has the key of a shared CA, so a stolen one could make this machine trust it for any name.
+        problem="the site's shared CA has changed; run the client command again"
+        ask_node "$1" "$candidate_ca" refresh=yes "$problem"
+        return 2
     fi
-    rm -f "$candidate_ca"
-    return "$outcome"
+    ask_node "$1" "$candidate_ca" refresh=yes "$result" || return 2
+    replace_cas "$new_ca" "$site_marks"
+    update_trust
+    [ "$status" = 0 ] || problem="cannot install the site's reissued CA"
 }
 # survey HOST:PORT...: asks the nodes that have not been asked yet. One that clients would reject is left out.
 survey() {
     for candidate; do
         case $asked in *" $candidate "*) continue ;; esac
         asked="$asked$candidate "
-        ask_node "$candidate" "$site_ca_file" refresh=yes "$result" || { [ $? = 2 ] && follow_reissued_ca "$candidate"; }
-        case $? in
+        ask_node "$candidate" "$site_ca_file" refresh=yes "$result"
+        outcome=$?
+        [ $outcome != 2 ] || ! adopt_ca "$candidate" "$(curl_node "$candidate" /client-config/ca.crt -k)" || outcome=0
+        case $outcome in
         0) verified="$verified $candidate" && take_answer ;;
         1) unreachable="$unreachable $candidate" ;;
         esac
@@ -49,6 +59,9 @@ take_answer() {
     [ "$answer" ] && [ -z "$has_data" ] || return 0
     if checked=$(printf '%s\n' "$answer" | awk "$(cat refresh-data.awk)"); then
         data=$checked has_data=yes
+        # A node shows its earlier certificate for the earlier names, so a reissued CA may cause no error.
+        offered=$(certificate site-ca)
+        [ -z "$may_extend_ca" ] || [ "$offered" = "$(cat "$site_ca_file")" ] || adopt_ca "$candidate" "$offered"
     else
         problem="a node sent refresh data with $checked"
     fi
@@ -72,7 +85,7 @@ scan() {
 # discover PORT: looks for a node that has a new address, by its host name and then in the private networks of the known nodes.
 # shellcheck disable=SC2046 # The commands print lists of addresses.
 discover() {
-    host=$(sed -n 's/^host //p' "$relay_dir/applied" 2>/dev/null)
+    host=$(field host "$applied")
     [ -z "$host" ] || survey $(timeout 5 getent ahostsv4 "$host" | awk -v port="$1" '$1 !~ /^127[.]/ && NR <= 12 { print $1 ":" port }')
     [ -z "$verified" ] && is_scan_due || return 0
     for prefix in $(grep -E '^(10[.][0-9]+|192[.]168|172[.](1[6-9]|2[0-9]|3[01]))[.][0-9]+[.][0-9]+:' "$relay_dir/nodes" |
@@ -87,7 +100,7 @@ find_nodes() {
     survey $known
     [ "$verified" ] || discover "$port"
     [ "$verified" ] || return
-    rm -f /run/edgenode-refresh.scan
+    rm -f /run/edgenode-refresh.scan "$candidate_ca"
     listed=$(printf '%s\n' "$data" | awk -v port="$port" '$1 == "node" { print $2 ":" port }')
     survey $listed
     [ "$has_data" ] || listed=$known

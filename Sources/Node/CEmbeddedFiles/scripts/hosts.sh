@@ -27,6 +27,20 @@ tls_keys() {
     done
     keys="${authorities:+${nl}ca = [$authorities]}${pairs:+${nl}client = [$pairs]}"
 }
+# has_own_default DIR: whether the _default entry is only the script's, so that a registry's own entry disables nothing.
+has_own_default() {
+    name=$1/_default/hosts.toml file=$root$1/_default/hosts.toml
+    [ "$(ls -A "${file%/*}" 2>/dev/null)" = hosts.toml ] && is_own
+}
+# put_default_hosts DIR TEXT: makes the nodes a mirror for the registries that have no entry, unless that would hide the
+# user's settings in _default or in docker's directory.
+put_default_hosts() {
+    [ ! -e "$root$1/_default" ] || has_own_default "$1" || return 0
+    for path in "$root"/etc/docker/certs.d/*/*; do
+        [ ! -e "$path" ] || [ -e "$state/written${path#"$root"}" ] || return 0
+    done
+    put "$1/_default/hosts.toml" "$2"
+}
 # put_hosts PATH TEXT [DIR]: the client falls back to DIR if the directory of PATH has no entry for the registry.
 put_hosts() {
     own=${1%/*} && folder=${own%/*} registry=${own##*/}
@@ -36,6 +50,7 @@ put_hosts() {
     for place in "$own" "$folder/_default" ${3:+"$3/$renamed" "$3/$registry" "$3/_default"}; do
         other=$root$place/hosts.toml
         case $place in "$own") prefix= ;; "$folder/_default") prefix=../_default/ ;; *) prefix=$place/ ;; esac
+        [ "$place" != "$folder/_default" ] || ! has_own_default "$folder" || continue
         tls_keys "$place" "$prefix" || return
         if [ -s "$other" ] && ! names_node "$other"; then
             [ "$place" != "$own" ] || break

@@ -20,13 +20,13 @@ function isNodeAddress(address,    parts, i) {
     for (i = 1; i <= 4; i++) if (parts[i] !~ /^(0|[1-9][0-9]?[0-9]?)$/ || parts[i] + 0 > 255) return 0
     return address !~ /^(0|127|169[.]254)[.]/ && parts[1] + 0 < 224
 }
-# A pattern such as "*" would turn off the checksum database for all modules.
+# Other patterns are ignored. One such as "*" would turn off the checksum database for all modules.
 function isModulePattern(pattern) {
     return pattern ~ "^([*][.][a-z0-9-]+[.])?[a-z0-9][a-z0-9.-]*(/[A-Za-z0-9._~*?+-]+)*$" && length(pattern) <= 200
 }
 function keep(isValid, limit) {
     if (!isValid) fail("an invalid " $1 " line")
-    if ($1 != "registry-ca" && seen[$1, $NF]++) return
+    if ($1 !~ /-ca$/ && seen[$1, $NF]++) return
     if (++count[$1] > limit) fail("more than " limit " " $1 " lines")
     lines = lines $0 "\n"
 }
@@ -35,9 +35,9 @@ isComplete || $0 !~ /^[a-z-]+( [!-~]+)*$/ { fail("an invalid line") }
 $0 == "end" { isComplete = 1 }
 $1 == "host" { keep(NF == 2 && isHostName($2), 1) }
 $1 == "node" { keep(NF == 2 && isNodeAddress($2), 16) }
-$1 == "registry" { keep(NF == 3 && $2 ~ /^https?$/ && isRegistry($3), 128) }
-$1 == "go" { keep(NF == 2 && isModulePattern($2), 128) }
-$1 == "registry-ca" { keep(NF == 2 && $2 ~ "^[A-Za-z0-9+/=]+$" && length($2) <= 76, 256) }
+$1 == "registry" { keep(NF == 3 && $2 ~ /^https?$/ && isRegistry($3), 256) }
+$1 == "go" && isModulePattern($2) { keep(NF == 2, 256) }
+$1 == "site-ca" || $1 == "registry-ca" { keep(NF == 2 && $2 ~ "^[A-Za-z0-9+/=]+$" && length($2) <= 76, 256) }
 END {
     if (!failure && !isComplete) failure = "no end line"
     printf "%s", failure ? failure "\n" : lines

@@ -5,10 +5,8 @@
 . ./check.sh
 . ./find-nodes.sh
 . ./site-go.sh
-. ./system-ca.sh
+. ./docker-proxy.sh
 
-# field KEY DATA: prints the values of a key.
-field() { printf '%s\n' "$2" | sed -n "s/^$1 //p"; }
 # fill REGISTRIES SECURE [PLAIN]: prints a template once for each line "SCHEME NAME". PLAIN is the template for http.
 fill() {
     printf '%s\n' "$1" | SECURE=$2 PLAIN=${3-$2} awk 'NF {
@@ -46,10 +44,6 @@ finish_refresh() {
     claimed=$claimed$(GONE=$gone awk -F / 'NF < 4 || $(NF - 2) != "certs.d" || !index(ENVIRON["GONE"], " " $(NF - 1) " ")' "$state/clients/$1")$nl
     finish "$1" prune
 }
-replace_site_ca() {
-    install_site_ca "$site_ca_file" "$1" system-site
-    remove_earlier_cas system-site
-}
 # with_go_patterns FILE_TEXT: prints go's environment file with the new patterns in place of the earlier ones.
 with_go_patterns() {
     printf '%s\n' "$1" | EARLIER=,$earlier_patterns,$patterns, PATTERNS=$patterns awk '
@@ -63,11 +57,13 @@ with_go_patterns() {
 }
 update_go() {
     patterns=$(field go "$data" | paste -s -d , -) earlier_patterns=$(field go "$applied" | paste -s -d , -)
-    [ "$applied" ] && [ "$patterns" != "$earlier_patterns" ] && uses_relay go || return 0
+    [ "$patterns" != "$earlier_patterns" ] && uses_relay go || return 0
     for user in $(go_users); do
         current=$(read_go_env 2>/dev/null) || continue
         case $current in *"GOPROXY=$relay_url"*) ;; *) continue ;; esac
-        with_go_patterns "$current" | as_user 'cat >~/.config/go/env' || refuse "cannot update the go settings of $user"
+        text=$(with_go_patterns "$current")
+        [ "$text" != "$current" ] || continue
+        printf '%s\n' "$text" | as_user 'cat >~/.config/go/env' || refuse "cannot update the go settings of $user"
         copy=$state/go/$user/written
         [ ! -f "$copy" ] || store "$copy" "$(with_go_patterns "$(cat "$copy")")"
     done
@@ -77,9 +73,9 @@ update_go() {
 # shellcheck disable=SC2034 # update_clients reads $registry_ca.
 apply_data() {
     registries=$(field registry "$data")
-    registry_ca=$(field registry-ca "$data")
-    registry_ca=${registry_ca:+-----BEGIN CERTIFICATE-----$nl$registry_ca$nl-----END CERTIFICATE-----}
-    current=" $({ field 'registry [a-z]*' "$data" && printf '%s\n' "$site_nodes"; } | tr '\n' ' ')" gone=' '
+    registry_names=$(field 'registry [a-z]*' "$data")
+    registry_ca=$(certificate registry-ca)
+    current=" $(printf '%s\n' "$registry_names" "$site_nodes" | tr '\n' ' ')" gone=' '
     for entry in $(field 'registry [a-z]*' "$applied") $(field uses "$applied"); do
         case $current in *" $entry "*) ;; *) gone="$gone$entry " ;; esac
     done

@@ -116,7 +116,8 @@ connect_through_proxy() {
 }
 serve_proxy() {
     local wanted node index
-    read_head 30 && [[ ${first[0]} == CONNECT && ${first[1]} =~ ^[][A-Za-z0-9._:-]+:[0-9]{1,5}$ ]] || reject '405 Only CONNECT is supported'
+    read_head 30 || exit 0
+    [[ ${first[0]} == CONNECT && ${first[1]} =~ ^[][A-Za-z0-9._:-]+:[0-9]{1,5}$ ]] || reject '405 Only CONNECT is supported'
     wanted=${first[1],,}
     # dockerd's mirrors are the nodes themselves. It tries the next one after an error.
     for index in "${!nodes[@]}"; do

@@ -6,7 +6,7 @@
 
 # The relay's URLs for clients and for dockerd's HTTPS proxy setting. They are empty on a machine without a relay.
 relay_url='' relay_proxy=''
-relay_dir=/etc/edgenode-client
+relay_dir=/etc/edgenode-relay
 relay_units='edgenode-relay.socket edgenode-relay-proxy.socket edgenode-refresh.timer edgenode-refresh.path'
 
 # store PATH TEXT: replaces a file atomically, unless it is up to date.
@@ -54,11 +54,11 @@ relay_obstacle() {
         echo "this machine lacks curl, or bash 4.3 or later"
     fi
 }
-# start_relay NODE CA: starts the relay for the node at HOST:PORT, and sets $relay_url and $relay_proxy if it works.
+# start_relay NODE CA_FILE: starts the relay for the node at HOST:PORT, and sets $relay_url and $relay_proxy if it works.
 # The generated functions print_relay and print_refresh print the programs.
 start_relay() {
-    first_node=$1 site_ca=$2 obstacle=$(relay_obstacle)
-    if [ -z "$obstacle" ] && [ -z "${dry_run-}" ] && ! install_relay; then
+    first_node=$1 site_ca_file=$2 obstacle=$(relay_obstacle)
+    if [ -z "$obstacle" ] && ! install_relay; then
         obstacle="the relay on ports 4898 and 4899 did not work (see journalctl -u 'edgenode-relay*')"
         [ -e "$relay_dir/refresh.sh" ] || remove_relay >/dev/null
     fi
@@ -78,8 +78,7 @@ install_relay() {
         store_socket /etc/systemd/system edgenode-relay-proxy 4899 "$relay_dir/relay.sh" proxy &&
         store_refresh_units /etc/systemd/system && systemctl daemon-reload &&
         systemctl -q start edgenode-relay.socket edgenode-relay-proxy.socket || return
-    # The answer proves that the relay runs and reaches this site. The clients verify the certificate themselves.
-    [ "$(curl -q -fsk --noproxy '*' -m 30 https://localhost:4898/client-config/ca.crt)" = "$site_ca" ] &&
+    curl -q -fs --noproxy '*' -m 30 --cacert "$site_ca_file" -o /dev/null https://localhost:4898/client-config/ca.crt &&
         systemctl -q --no-reload enable edgenode-relay.socket edgenode-relay-proxy.socket
 }
 # keep_earlier_proxy URL NO_PROXY: makes the relay use this proxy for the connections of dockerd that no node serves.
@@ -87,7 +86,7 @@ keep_earlier_proxy() {
     case $1 in http://* | '') ;; *://*) return 1 ;; esac
     case $1$2 in *\'* | *"$nl"*) return 1 ;; esac
     # The URL may contain a password.
-    [ "${dry_run-}" ] || (umask 077 && store "$relay_dir/earlier-proxy" "EARLIER_PROXY='$1'${nl}EARLIER_NO_PROXY='$2'")
+    (umask 077 && store "$relay_dir/earlier-proxy" "EARLIER_PROXY='$1'${nl}EARLIER_NO_PROXY='$2'")
 }
 # Lists the registries whose connections go to a node. The relay itself may not be able to read /etc/docker.
 store_tunnels() {
@@ -95,11 +94,10 @@ store_tunnels() {
         [ ! -f "$path" ] || basename "${path%/*}"
     done)"
 }
-# finish_relay CA_FILE: runs after the clients' files are written. It refreshes them once, and tells the node about this machine.
+# Runs after the clients' files are written. It refreshes them once, which adds the other nodes to the relay.
 finish_relay() {
-    [ -z "$root${dry_run-}" ] || return 0
-    [ "$relay_url" ] || { ask_node "$first_node" "$1" refresh=no ''; return 0; }
-    rm -f "$relay_dir/applied" "$relay_dir/result"
+    [ "$relay_url" ] || return 0
+    rm -f "$relay_dir/applied" "$relay_dir/result" "$relay_dir/failed-check"
     # shellcheck disable=SC2086 # A list of units.
     if store_tunnels && store "$relay_dir/refresh.sh" "$(print_refresh)" && systemctl -q --no-reload enable --now $relay_units; then
         exec 9>&-
@@ -123,7 +121,7 @@ remove_relay() {
     systemctl -q stop edgenode-refresh.timer edgenode-refresh.path edgenode-relay.socket 'edgenode-relay@*' 2>/dev/null
     keep_proxy_for_dockerd || systemctl -q stop edgenode-relay-proxy.socket 'edgenode-relay-proxy@*' 2>/dev/null
     rm -rf "$relay_dir" /etc/systemd/system/edgenode-relay*.socket /etc/systemd/system/edgenode-relay*@.service \
-        /etc/systemd/system/edgenode-refresh.* /run/edgenode-refresh.scan
+        /etc/systemd/system/edgenode-refresh.* /run/edgenode-refresh.*
     systemctl daemon-reload
     echo "removed the relay and the refresh timer"
 }

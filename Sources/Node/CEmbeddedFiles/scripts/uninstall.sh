@@ -2,10 +2,12 @@
 # Undoes the changes of all earlier scripts.
 . ./dockerd.sh
 . ./etc-hosts.sh
+. ./relay.sh
 . ./site-go.sh
 
 [ -e "$state" ] || { echo "no client settings of edgenode are recorded on this machine"; exit 0; }
 [ -w "$state" ] || { echo "cannot read $state; run this as root" >&2; exit 73; }
+[ "$root" ] || [ ! -d "$relay_dir" ] || lock_settings
 set_hosts ''
 restore_go
 for record in "$state/clients"/*; do [ ! -f "$record" ] || finish "${record##*/}" prune; done
@@ -15,4 +17,5 @@ done
 [ -z "$incomplete" ] || status=73
 [ "$status" != 0 ] || rm -rf "$state"
 forget_docker_proxy
+remove_relay
 echo "note: now restart or reload the container clients" >&2
