@@ -28,16 +28,21 @@ struct ClientConfigCommand: AsyncParsableCommand {
                 EXAMPLES
                   eval "$(edgenode client-config go)"          this shell only
                   edgenode client-config go --form go-env | sh   permanently, in the user's go environment
+                  docker build $(edgenode client-config go --form build-args) .
                   edgenode client-config go --url http://edge.example:4890
                 """)
 
-        @Option(help: "\"shell\" (export lines) or \"go-env\" (one `go env -w` line).")
+        @Option(
+            help: ArgumentHelp(
+                "\"shell\" (export lines), \"go-env\" (one `go env -w` line) or \"build-args\" (options for a "
+                    + "container build)."))
         var form = ClientSettings.Form.shell
         @OptionGroup var nodes: ClientNodeOptions
 
         func run() async throws {
-            let (metadata, urls) = try await nodes.metadata()
+            let (metadata, urls) = try await nodes.metadata(for: form == .buildArguments ? .build : .printing)
             var settings = ClientSettings(metadata, nodes: urls)
+            guard form != .buildArguments else { return Terminal.show(settings.text(form)) }
             settings.check(ProcessInfo.processInfo.environment, form: form)
             settings.keep(ProcessInfo.processInfo.environment)
             for note in settings.notes { Terminal.printError("note: \(note)") }
@@ -57,15 +62,30 @@ struct ClientNodeOptions: ParsableArguments {
     var url: [String] = []
     @OptionGroup var options: ConfigurationOptions
 
+    /// What the settings are for, which decides the node's URL unless `--url` gives it.
+    enum Purpose {
+        case printing
+        /// The script installs the CA, so a site's clients get the URL that `edgenode join` prints.
+        case script
+        case build
+    }
+
     /// Returns the setup information from this machine's configuration, or from a node at the URLs if there
     /// is no configuration file.
     /// - Parameter caFile: the CA of the nodes' certificates.
-    func metadata(caFile: String? = nil) async throws -> (ClientSetupInfo, urls: [String]) {
+    func metadata(for purpose: Purpose, caFile: String? = nil) async throws -> (ClientSetupInfo, urls: [String]) {
         let (loaded, file) = try options.load()
         let configuration = try await loaded.withHeadOfficeNames()
         guard !url.isEmpty else {
             let facts = configuration.clientFacts
-            return (facts, facts.nodes(startingWith: configuration.reachableFront()))
+            let front = configuration.reachableFront()
+            let first =
+                switch purpose {
+                case .script where facts.site != nil: configuration.secureOrigin?.description ?? front
+                case .build: configuration.buildURL(for: front, hasBuiltInCA: facts.authority != nil)
+                case .script, .printing: front
+                }
+            return (facts, facts.nodes(startingWith: first, isLocal: purpose == .script))
         }
         guard file == nil else { return (configuration.clientFacts, url) }
         var reasons: [String] = []

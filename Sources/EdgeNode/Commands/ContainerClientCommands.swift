@@ -16,11 +16,14 @@ extension ContainerClientCommand {
     var hostsDir: String? { nil }
 
     func run() async throws {
-        let (metadata, urls) = try await choice.nodes.metadata(caFile: choice.ca)
+        let (metadata, urls) = try await choice.nodes.metadata(
+            for: choice.into == nil ? .printing : .script, caFile: choice.ca)
         var settings = try MirrorSettings(
             metadata, nodes: urls, registries: choice.registry, caFile: choice.ca)
         if let hostsDir { try settings.look(in: hostsDir) }
-        (settings.replacesFiles, settings.fallsBack) = (choice.replace, !choice.noFallback)
+        settings.replacesFiles = choice.replace
+        settings.fallsBack = !choice.noFallback
+        settings.followsSite = choice.into != nil && choice.nodes.url.isEmpty
         if let root = choice.into { try ClientScript(Self.client, settings).run(below: root) }
         let files = try settings.files(for: Self.client) + settings.ownHosts(for: Self.client)
         // Print daemon.json alone, so that the output can be redirected to that file.

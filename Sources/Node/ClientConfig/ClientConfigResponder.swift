@@ -94,6 +94,8 @@ package struct ClientConfigResponder: Responder {
     {
         let fields = QueryFields(request.query)
         var urls = fields.values("url")
+        let name = request.target.dropFirst(ClientSetupInfo.path.count + 1)
+        let form = fields.values("form").first.flatMap(ClientSettings.Form.init) ?? .shell
         // This route needs no login, and a script repeats the values for each pair of a URL and a registry.
         let values = urls + fields.values("ca") + fields.values("hosts-dir") + [request.ownAddress ?? ""]
         guard urls.count <= 16, fields.values("registry").count <= 64,
@@ -108,12 +110,13 @@ package struct ClientConfigResponder: Responder {
                 throw CommandFailure(
                     .usage, "specify the URL that clients use to reach the node: ?url=http://<host>:<port>")
             }
-            urls = metadata.nodes(startingWith: address, isLocal: request.isFromThisMachine)
+            urls =
+                name == "go" && form == .buildArguments
+                ? metadata.nodes(startingWith: offer.buildURL(for: address))
+                : metadata.nodes(startingWith: address, isLocal: request.isFromThisMachine)
         }
-        let name = request.target.dropFirst(ClientSetupInfo.path.count + 1)
         if name == "go" {
             for url in urls { _ = try MirrorSettings.url(url) }
-            let form = fields.values("form").first.flatMap(ClientSettings.Form.init) ?? .shell
             return ClientScript(ClientSettings(metadata, nodes: urls), form: form)
         }
         let client = ContainerClient(rawValue: String(name))

@@ -7,6 +7,10 @@ extension ClientScript {
     /// Creates a script that sets the variables in the shell that evaluates it, or permanently for the user's
     /// go command. The user's own private modules keep their settings, unless the node serves them.
     package init(_ settings: ClientSettings, form: ClientSettings.Form) {
+        guard form != .buildArguments else {
+            text = settings.text(form)
+            return
+        }
         let warnings = ClientSettings.defaults.map { name, standard in
             "edgenode_warn \(name) \"${\(name)-}\" \(ShellText.quoted(standard)) \(ShellText.quoted(settings.value(of: name)))"
         }

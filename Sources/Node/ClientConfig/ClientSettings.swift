@@ -12,6 +12,8 @@ package struct ClientSettings: Sendable {
         case shell
         /// One `go env -w` command.
         case goEnv = "go-env"
+        /// Options for a container build.
+        case buildArguments = "build-args"
     }
 
     /// Names and values, in the order in which they are shown.
@@ -131,6 +133,7 @@ package struct ClientSettings: Sendable {
         case .goEnv:
             "go env -w "
                 + variables.map { ShellText.everywhere("\($0.name)=\($0.value)") }.joined(separator: " ")
+        case .buildArguments: buildArguments
         }
     }
 }

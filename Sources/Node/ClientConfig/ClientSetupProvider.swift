@@ -60,6 +60,10 @@ package struct ClientSetupProvider: Sendable {
         return provider
     }
 
+    func buildURL(for url: String) -> String {
+        configuration.buildURL(for: url, hasBuiltInCA: authority != nil)
+    }
+
     package func metadata(for scope: AccessScope) -> ClientSetupInfo {
         var facts = configuration.clientFacts { part in
             switch part {
