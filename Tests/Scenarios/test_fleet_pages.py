@@ -24,7 +24,7 @@ document.title = JSON.stringify({
   overflow: page.documentElement.scrollWidth - page.documentElement.clientWidth,
   rows: all('#sites tbody tr').map(row => row.cells[0].innerText),
   clipped: all('.wide').filter(e => e.scrollWidth > e.clientWidth + 1).map(e => e.id),
-  tables: all('table').length, resources: contentWindow.performance.getEntriesByType('resource').length,
+  height: page.documentElement.scrollHeight, tables: all('table').length, resources: contentWindow.performance.getEntriesByType('resource').length,
   banner: all('.banner').map(e => ({top: e.offsetTop, text: e.innerText, color: getComputedStyle(e).color}))[0]
 })"></iframe>"""
 
@@ -36,12 +36,20 @@ class Pages(RolloutScenario):
             chance = random.Random(number)
             figures = [chance.randrange(low << 28, high << 28) for low, high in ((8, 40), (80, 81), (90, 300), (4, 20), (1, 9))]
             site = SimulatedSite(f"shop-{number:03}", 100 if number == 7 else 86_000_000, ["region=north" if number % 2 else "region=south"], figures=figures)
+            site.link, site.address = figures[3], f"10.{number // 250}.{number % 250}.2:4891"
             for name, serial in offers(self.expect(self.hq.ask("GET", site.report()), 200).body).items():
-                site.rollouts[name] = Progress(serial)
-                if name == "till" and number % 6 in (2, 3):
-                    site.rollouts[name] = Progress(serial, "fetching", chance.randrange(250 << 20))
+                site.rollouts[name] = Progress(serial, clients=chance.randrange(2, 9))
+            till = site.rollouts["till"]
+            till.active, till.run = 2, ("succeeded", None, "")
+            if number % 6 in (2, 3):
+                till.state, till.done, till.active = "fetching", chance.randrange(250 << 20), 1
             if detail := {12: "the disk is full", 50: "<script>no space</script>"}.get(number):
-                site.rollouts["till"].state, site.rollouts["till"].detail = "failed", detail
+                till.state, till.detail, till.active = "failed", detail, 1
+            elif number % 42 in (20, 27, 32):
+                till.state, till.detail, till.active = "failed", "the program exited with status 1: container till is unhealthy", 2
+                till.run = ("failed", 1, "Container till  Started\nContainer till  Waiting\ncontainer till is unhealthy")
+            if number % 100 == 99:
+                site.failed_pulls = [("quay.io/team/exporter:1", "the registry is unreachable", 2)]
             self.expect(self.hq.ask("GET", site.report()), 200)
 
     def view(self, name, path, width):
@@ -84,13 +92,15 @@ class Pages(RolloutScenario):
                     self.assertEqual(seen["rows"][:2], ["shop-007", "shop-012"])
                     self.assertIn("Offline: shop-007", seen["banner"]["text"])
                     self.assertEqual(seen["banner"]["color"], "rgb(160, 21, 21)")
-        rows = self.view("fleet", "/?fleet&sort=sites.0r", 1280)["rows"]
-        self.assertEqual((len(rows), rows[0]), (1000, "shop-999"))
+        for width in 1280, 390:
+            seen = self.view("fleet", "/?fleet&sort=sites.0r", width)
+            self.assertEqual((len(seen["rows"]), seen["rows"][0]), (50, "shop-999"))
+            self.assertLess(seen["height"], 15_000)
         for query, expected in {
             "fleet&state=offline": ["007"],
             "fleet&state=offline&label=region%3Dsouth": [],
             "fleet&label=region=south&name=P-00&sort=sites.0r": ["008", "006", "004", "002"],
-            "rollout=till&state=failed": ["050", "012"],  # The least progress comes first.
+            "rollout=till&state=failed&name=shop-01": ["012"],
             "fleet&name=%22%3E%3Cscript%3E&label=%3Cscript%3E": [],
         }.items():
             page = self.expect(self.hq.ask("GET", f"/?{query}", token("operator")), 200).body.decode()
@@ -98,7 +108,7 @@ class Pages(RolloutScenario):
             self.assertNotIn("<script", page)
         self.assertIn("96 % less at 665 complete sites", self.hq.ask("GET", "/?rollout=till").body.decode())
         self.assertIn("&amp;state=offline&amp;sort=sites.0", self.hq.ask("GET", "/?fleet&state=offline").body.decode())
-        self.assertEqual(self.view("site", "/?site=shop-012", 390)["tables"], 2)
+        self.assertEqual(self.view("site", "/?site=shop-020", 390)["tables"], 2)
         self.assertEqual(self.view("image", f"/?image={APP}", 390)["tables"], 1)
         page = self.hq.ask("GET", f"/?image={APP}").body.decode()
         for text in Image("a").digest, "linux/amd64", f"docker pull 127.0.0.1:{self.hq.port}/{APP}":

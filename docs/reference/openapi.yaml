@@ -1300,6 +1300,9 @@ components:
         health: {$ref: "#/components/schemas/NodeHealth"}
         clock_skew_seconds: {type: integer, description: How far the node's clock is ahead of this one's.}
         time_zone: {type: string, description: "The time zone, such as `Europe/Oslo`."}
+        address:
+          type: string
+          description: Where the site's other nodes reach this one, as `host:port`. Absent for callers who may not read messages.
         cloned: {type: boolean, description: Whether several machines have used the key.}
         warnings:
           type: array
@@ -1395,6 +1398,15 @@ components:
           type: array
           items: {type: string}
           description: The images, each with its digest. Absent for callers that may not see the content of rollouts.
+        tags:
+          type: array
+          description: The [tag](fleet.md#see-the-fleet) of each recent revision that has images. Absent for the same callers.
+          items:
+            type: object
+            required: [revision, tag]
+            properties:
+              revision: {type: integer, description: The revision's number.}
+              tag: {type: string, description: "The name and tag of its main image, such as `till:1.4`."}
         modules: {type: integer, description: The number of modules.}
         sites: {type: integer, description: The number of targeted sites.}
         states:

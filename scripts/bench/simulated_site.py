@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 SODIUM = ctypes.CDLL("libsodium.so")
 SODIUM.sodium_init()
 STATES = ["failed", "rolled_back", "pending", "fetching", "waiting", "complete", "untargeted"]
+RUN_STATES = ["failed", "pending", "running", "succeeded"]
 SYNC = "/api/v1/fleet/sync"
 
 
@@ -62,9 +63,14 @@ class Progress:
     detail: str = ""
     wan: int | None = 3 << 20
     plain: int | None = 90 << 20
+    active: int | None = None
+    clients: int | None = None
+    # The program's state, exit status and output.
+    run: tuple[str, int | None, str] | None = None
 
     def encoded(self) -> bytes:
-        figures = [1 if self.state == "complete" else None, self.done, self.total, 300 if self.state == "fetching" else None]
+        active = self.active or (1 if self.state == "complete" else None)
+        figures = [active, self.done, self.total, 300 if self.state == "fetching" else None]
         return number(self.serial) + number(STATES.index(self.state)) + b"".join(map(optional, figures)) + text(self.detail)
 
 
@@ -79,22 +85,44 @@ class SimulatedSite:
     rollouts: dict[str, Progress] = field(default_factory=dict)
     sequence: int = 0
     time_zone: str = "Europe/Oslo"
+    address: str = ""
+    # The WAN traffic in both directions, which release 0.4.0 does not report.
+    link: int | None = None
+    # The name, the reason and the number of clients.
+    failed_pulls: Sequence[tuple[str, str, int]] = ()
 
     def __post_init__(self) -> None:
         self.public, self.secret = ctypes.create_string_buffer(32), ctypes.create_string_buffer(64)
         SODIUM.crypto_sign_seed_keypair(self.public, self.secret, hashlib.sha256(self.name.encode()).digest())
 
+    def _additions(self) -> dict[int, bytes]:
+        """Returns the optional parts at the end of the report, by their flags."""
+        entries = sorted(self.rollouts.items())
+        parts = {}
+        if self.link is not None:
+            parts[16] = optional(self.link) + optional(86_400)
+        if self.failed_pulls or any(entry.clients is not None for _, entry in entries):
+            parts[32] = b"".join(optional(entry.clients) for _, entry in entries) + optional(len(self.failed_pulls))
+            parts[32] += b"".join(text(name) + text(reason) + optional(clients) for name, reason, clients in self.failed_pulls)
+        if runs := [(name, *entry.run) for name, entry in entries if entry.run]:
+            parts[64] = number(len(runs)) + b"".join(
+                text(name) + number(RUN_STATES.index(state)) + optional(status) + text(output) for name, state, status, output in runs
+            )
+        return parts
+
     def report(self) -> str:
         """Returns the request target of the next report."""
         self.sequence += 1
         entries = sorted(self.rollouts.items())
-        body = b"\1" + self.public.raw + number(self.sequence) + number(self.interval_ms) + b"\4"
+        additions = self._additions()
+        body = b"\1" + self.public.raw + number(self.sequence) + number(self.interval_ms) + bytes([4 + sum(additions)])
         body += text(self.name) * 2 + text("0.2.0") + number(len(self.labels)) + b"".join(map(text, self.labels))
         body += b"".join(map(optional, self.figures)) + number(bool(self.problem)) + text(self.problem)
         body += number(len(self.rollouts)) + b"".join(text(name) + entry.encoded() for name, entry in entries)
         process, machine = self.public.raw[:8], number(2) + self.public.raw[8:16]
-        body += number(int(time.time())) + process + machine + text(self.time_zone) + text("")
+        body += number(int(time.time())) + process + machine + text(self.time_zone) + text(self.address)
         body += b"".join(optional(entry.wan) + optional(entry.plain) for _, entry in entries)
+        body += b"".join(additions.values())
         message, signature = b"edgenode-report-v1\n" + body, ctypes.create_string_buffer(64)
         SODIUM.crypto_sign_detached(signature, None, message, ctypes.c_ulonglong(len(message)), self.secret)
         return f"{SYNC}?report={base64.urlsafe_b64encode(body + signature.raw).decode().rstrip('=')}"

@@ -25,7 +25,8 @@ struct FleetCommand: AsyncParsableCommand {
     struct Show: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "show",
-            abstract: "List each site with its state, version, disk, traffic and rollouts.")
+            abstract: "List the sites' problems, and each site with its state, traffic and active revisions.",
+            discussion: "On a terminal, long lists are shortened. A pipe and --json get everything.")
 
         @OptionGroup var options: FleetOptions
 
@@ -33,7 +34,7 @@ struct FleetCommand: AsyncParsableCommand {
             let fleet = try await options.location.client().fleet()
             let none =
                 "no site has reported; sites report to their parent, and to members with the role rollout"
-            let sites = fleet.sites.isEmpty ? [none] : FleetText.sites(fleet)
+            var sites: [String] { fleet.sites.isEmpty ? [none] : FleetText.sites(fleet) }
             try options.show(fleet, lines: sites + FleetText.candidates(fleet.candidates ?? []))
         }
     }

@@ -16,25 +16,33 @@ enum FleetText {
         Terminal.show(String(decoding: try encoder.encode(value), as: UTF8.self))
     }
 
-    static func sites(_ fleet: FleetStatus) -> [String] {
+    /// The problems, and then the sites with the most urgent first.
+    static func sites(_ fleet: FleetStatus, _ layout: FleetLayout = FleetLayout()) -> [String] {
         func size(_ bytes: Int64?) -> String { bytes.map(ByteSize.rounded) ?? "unknown" }
-        let head =
-            ["SITE", "STATE", "LAST SEEN", "VERSION", "STORE", "WAN", "SAVED", "ALARMS"]
-            + fleet.rollouts.map(\.name)
-        let rows = fleet.sites.map { site in
-            [
-                site.name, state(of: site), age(site.lastSeenSeconds),
-                site.versions.joined(separator: ","),
-                size(site.total(\.storeBytes)) + (site.total(\.storeLimit).map { " of \(size($0))" } ?? ""),
-                site.usage?.text(size: ByteSize.rounded, time: WarmProgress.time) ?? "unknown",
-                size(site.usage?.savedBytes),
-                site.lastSeenSeconds == nil ? "unknown" : "\(site.alarms)",
-            ] + fleet.rollouts.map { site.rollouts[$0.name]?.label ?? "-" }
+        var summary =
+            layout.lines(of: ProblemGroup.problems(at: fleet.sites), noun: "problem")
+            + layout.lines(of: ProblemGroup.failedPulls(at: fleet.sites), noun: "failed pull")
+        if !summary.isEmpty || fleet.sites.contains(where: { $0.state != .ok }) {
+            summary = [fleet.stateSummary] + summary + [""]
         }
-        return TextTable.lines([head] + rows)
-            + fleet.sites.flatMap { site in
-                (site.state == .problem ? site.problems : site.warnings).map { "\(site.name): \($0)" }
+        let head =
+            ["SITE", "STATE", "LAST SEEN", "EDGENODE", "STORE", "WAN", "SAVED", "ALARMS"]
+            + fleet.rollouts.map(\.name)
+        let sites = FleetStatus.State.allCases.flatMap { state in fleet.sites.filter { $0.state == state } }
+        let table = layout.table(head, sites, state: \.state.rawValue) { site in
+            let rollouts = fleet.rollouts.map { rollout -> String in
+                guard let progress = site.rollouts[rollout.name] else { return "-" }
+                return ([progress.label] + progress.facts(in: rollout)).joined(separator: ", ")
             }
+            let limit = site.total(\.storeLimit).map { " of \(size($0))" } ?? ""
+            return [
+                site.name, state(of: site), age(site.lastSeenSeconds), site.versions.joined(separator: ","),
+                size(site.total(\.storeBytes)) + limit,
+                site.usage?.text(size: ByteSize.rounded, time: WarmProgress.time) ?? "unknown",
+                size(site.usage?.savedBytes), site.lastSeenSeconds == nil ? "unknown" : "\(site.alarms)",
+            ] + rollouts
+        }
+        return summary + table
     }
 
     static func candidates(_ candidates: [FleetStatus.Candidate]) -> [String] {
@@ -60,7 +68,7 @@ enum FleetText {
             [["NAME", "REVISION", "CREATED", "TARGETS", "COMPLETE", "FAILED"]]
                 + rollouts.map { rollout in
                     [
-                        rollout.name, "\(rollout.revision)",
+                        rollout.name, rollout.label(ofRevision: rollout.revision),
                         age(max(0, Int(time(nil)) - Int(rollout.created))),
                         rollout.delivery.targets.map(\.rawValue).joined(separator: " "),
                         "\(rollout.complete) of \(rollout.sites)", "\(rollout.states["failed"] ?? 0)",
@@ -68,21 +76,44 @@ enum FleetText {
                 })
     }
 
-    static func status(_ status: RolloutStatus) -> [String] {
-        let rows = status.sites.map { site in
-            [
-                site.name, site.progress.activeRevision.map(String.init) ?? "-",
-                age(site.lastSeenSeconds) + (site.offline ? " (offline)" : ""),
-                site.progress.summary(time: WarmProgress.time),
-            ]
-        }
+    /// The failures, and then the sites with the most urgent first.
+    static func status(_ status: RolloutStatus, _ layout: FleetLayout = FleetLayout()) -> [String] {
         var head = [headline(status)]
         if let wan = status.rollout.wanBytes, let plain = status.rollout.plainBytes, plain > 0 {
             let crossed = (status.rollout.wanIsPartial == true ? "at least " : "") + ByteSize.rounded(wan)
             head.append("\(crossed) crossed the WAN; plain pulls would take \(ByteSize.rounded(plain))")
         }
-        return head
-            + (rows.isEmpty ? [] : TextTable.lines([["SITE", "ACTIVE", "LAST SEEN", "STATE"]] + rows))
+        if let release = status.rollout.tags?.last(where: { $0.revision == status.rollout.revision }) {
+            head.append("release tag: \(release.tag)")
+        }
+        let failures = ProblemGroup.failures(of: status.rollout.name, at: status.targets)
+        let problems =
+            layout.lines(of: failures, noun: "failure", details: output)
+            + layout.lines(of: ProblemGroup.failedPulls(at: status.targets), noun: "failed pull")
+        let sites = RolloutProgress.State.allCases.flatMap { state in
+            let sites = status.sites.filter { $0.progress.state == state }
+            return sites.filter(\.offline) + sites.filter { !$0.offline }
+        }
+        let table = layout.table(
+            ["SITE", "ACTIVE", "CLIENTS PULLED", "LAST SEEN", "STATE"], sites,
+            state: \.progress.state.rawValue
+        ) { site in
+            var progress = site.progress
+            // The reason is listed above the table.
+            if progress.state == .failed { progress.detail = nil }
+            return [
+                site.name, progress.activeLabel(in: status.rollout), progress.clientsLabel,
+                age(site.lastSeenSeconds) + (site.offline ? " (offline)" : ""),
+                progress.summary(time: WarmProgress.time),
+            ]
+        }
+        return head + (problems.isEmpty ? [] : problems + [""]) + table
+    }
+
+    private static func output(of group: ProblemGroup) -> [String] {
+        guard let output = group.output, let site = group.members.first?.site else { return [] }
+        return ["  the end of the output at \(site):"]
+            + output.split(whereSeparator: \.isNewline).map { "    \($0)" }
     }
 
     static func headline(_ status: RolloutStatus) -> String {
@@ -122,16 +153,17 @@ struct RolloutStatus: Encodable {
     let rollout: FleetStatus.Summary
     let sites: [Site]
     let canarySites: [String]
+    /// Not encoded.
+    let targets: [FleetStatus.Site]
+
+    private enum CodingKeys: CodingKey { case rollout, sites, canarySites }
 
     init?(_ name: String, in fleet: FleetStatus) {
         guard let rollout = fleet.rollouts.first(where: { $0.name == name }) else { return nil }
         self.rollout = rollout
-        canarySites = fleet.sites.filter { site in
-            rollout.delivery.canaries.contains {
-                $0.matches(SiteIdentity(name: site.name, labels: site.labels))
-            }
-        }.map(\.name)
-        sites = fleet.sites.compactMap { site in
+        canarySites = fleet.sites.filter(rollout.isCanary).map(\.name)
+        targets = fleet.sites.filter { $0.rollouts[name] != nil }
+        sites = targets.compactMap { site in
             site.rollouts[name].map {
                 Site(
                     name: site.name, offline: site.state == .offline, lastSeenSeconds: site.lastSeenSeconds,

@@ -140,7 +140,9 @@ package final class FleetService: Sendable {
                 ($0.site, $0.key) < ($1.site, $1.key)
             }
         }
-        for (index, summary) in status.rollouts.enumerated() where !summary.promoted {
+        for (index, summary) in status.rollouts.enumerated() {
+            status.rollouts[index].tags = publisher.history(of: summary.name)?.releaseTags
+            guard !summary.promoted else { continue }
             status.rollouts[index].canarySecondsLeft = publisher.canarySecondsLeft(summary.name)
         }
         return status

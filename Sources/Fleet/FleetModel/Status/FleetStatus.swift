@@ -18,6 +18,8 @@ package struct FleetStatus: Codable, Sendable, Equatable {
         /// How far the node's clock is ahead of this one's.
         package var clockSkewSeconds: Int?
         package var timeZone: String?
+        /// Where the site's other nodes reach this one, as `host:port`. Nil for callers that may not read messages.
+        package var address: String?
         /// Whether several machines have used the key.
         package var cloned: Bool?
         /// The problems that the head office has detected, each with its remedy. They name no content.
@@ -77,6 +79,8 @@ package struct FleetStatus: Codable, Sendable, Equatable {
         package var promoted: Bool
         /// Each with its digest. Nil for callers that may not read all names.
         package var images: [String]?
+        /// The tags of the recent revisions. Nil for the same callers.
+        package var tags: [ReleaseTag]?
         package var modules: Int
         /// The number of targeted sites, and of those in each state.
         package var sites: Int
@@ -90,6 +94,18 @@ package struct FleetStatus: Codable, Sendable, Equatable {
         package var canarySecondsLeft: Int?
 
         package var complete: Int { states[RolloutProgress.State.complete.rawValue] ?? 0 }
+
+        package func isCanary(_ site: Site) -> Bool {
+            delivery.canaries.contains { $0.matches(SiteIdentity(name: site.name, labels: site.labels)) }
+        }
+
+        /// The summary without the names of content.
+        package var hidingContent: Summary {
+            var view = self
+            view.images = nil
+            view.tags = nil
+            return view
+        }
     }
 
     /// A node that reports, but does not count until it is adopted. All but the key and the address are its claims.
@@ -109,12 +125,13 @@ package struct FleetStatus: Codable, Sendable, Equatable {
 
     package init() {}
 
-    /// The status without text that can name content, and without the addresses of candidates.
+    /// The status without text that can name content, and without the addresses of nodes.
     package func hidingMessages(behind placeholder: String) -> FleetStatus {
         var view = self
-        for index in rollouts.indices { view.rollouts[index].images = nil }
+        view.rollouts = rollouts.map(\.hidingContent)
         for index in (candidates ?? []).indices { view.candidates?[index].address = nil }
         for (index, site) in sites.enumerated() {
+            for number in site.nodes.indices { view.sites[index].nodes[number].address = nil }
             for (number, node) in site.nodes.enumerated() where node.health?.problem != nil {
                 view.sites[index].nodes[number].health?.problem = placeholder
             }

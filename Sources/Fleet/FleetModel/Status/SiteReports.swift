@@ -29,8 +29,11 @@ struct SiteReports {
     /// Has no effect on a node that was added before.
     mutating func expect(key: String, name: String) {
         guard sources[key] == nil else { return }
-        silent.append(FleetStatus.Node(key: key, name: name, state: .unknown))
+        silent.append(
+            FleetStatus.Node(key: key, name: name, state: .unknown, address: enrolledAddress(of: key)))
     }
+
+    private func enrolledAddress(of key: String) -> String? { record?.nodes.first { $0.key == key }?.address }
 
     mutating func add(_ row: FleetRow, key: String) {
         let reports = row.reports.filter { record != nil || $0.report.site.name == name }
@@ -41,6 +44,7 @@ struct SiteReports {
             health: report.health)
         node.clockSkewSeconds = report.origin.map { Int($0.time - last.received / 1000) }
         node.timeZone = report.origin?.timeZone
+        node.address = report.origin?.address ?? enrolledAddress(of: key)
         node.cloned = row.isCloned ? true : report.origin == nil ? nil : false
         let warnings = [keyWarning(node, row), Self.clockWarning(node, report), timeZoneWarning(node)]
             .compactMap { $0 }
@@ -120,8 +124,11 @@ struct SiteReports {
             let runners = targeted.map { (node: $0.node, progress: progress(of: $0, with: rollout)) }
                 .filter { $0.progress.run != nil }
             if !online.isEmpty {
-                let isTrial = !rollout.promoted && rollout.isCanary(SiteIdentity(name: name, labels: site.labels))
-                all += runners.compactMap { Self.obstacle(fromRunner: $0.node, $0.progress, isTrial: isTrial) }
+                let isTrial =
+                    !rollout.promoted && rollout.isCanary(SiteIdentity(name: name, labels: site.labels))
+                all += runners.compactMap {
+                    Self.obstacle(fromRunner: $0.node, $0.progress, isTrial: isTrial)
+                }
             }
             var worst = all.min { ($0.state.rank, $0.percent ?? 0) < ($1.state.rank, $1.percent ?? 0) }
             if online.isEmpty { worst?.secondsLeft = nil }
@@ -130,7 +137,8 @@ struct SiteReports {
             let whole = WholeLayers.merging(all.flatMap { $0.wholeLayers ?? [] })
             worst?.wholeLayers = whole.isEmpty ? nil : whole
             let counts = clients.filter { $0.revision == worst?.activeRevision }.map(\.count)
-            worst?.clients = counts.isEmpty || counts.contains(nil) ? nil : counts.reduce(0) { $0 + ($1 ?? 0) }
+            worst?.clients =
+                counts.isEmpty || counts.contains(nil) ? nil : counts.reduce(0) { $0 + ($1 ?? 0) }
             let run = worst?.combinedRun(of: runners.map(\.progress))
             worst?.run = run
             site.rollouts[rollout.name] = worst
@@ -195,7 +203,8 @@ struct SiteReports {
                 "fleet.site or fleet.labels on node \(source.node.name) differs from the inventory"
         }
         progress.activeRevision = entry?.progress.activeRevision
-        progress.run = source.report.idleRunners.contains(rollout.name) ? RunStatus(.pending) : entry?.progress.run
+        progress.run =
+            source.report.idleRunners.contains(rollout.name) ? RunStatus(.pending) : entry?.progress.run
         return progress
     }
 }

@@ -94,7 +94,7 @@ extension StatusViewer {
             view.rollouts = fleet.rollouts
             for index in view.sites.indices { view.sites[index].rollouts = fleet.sites[index].rollouts }
         } else {
-            for index in view.rollouts.indices { view.rollouts[index].images = nil }
+            view.rollouts = view.rollouts.map(\.hidingContent)
         }
         return view
     }

@@ -2,8 +2,10 @@ import FleetModel
 
 /// The sites and rollouts: a section of the status page, and a page with all sites.
 struct FleetPage {
-    /// The numbers of sites and of problems on the status page.
-    private static let (fewSites, fewProblems) = (20, 5)
+    /// The numbers of sites, of problems and of failed pulls on the status page.
+    private static let fewSites = 20
+    private static let fewProblems = 5
+    private static let fewPulls = 3
 
     let fleet: FleetStatus
     let order: Table.Order
@@ -11,74 +13,86 @@ struct FleetPage {
     /// The bytes that this node has sent to cluster members.
     var sentToPeers: Int64?
 
-    /// One line for each site with a problem. Offline sites share a line.
-    var problems: [String] {
-        func link(_ site: FleetStatus.Site) -> String {
-            Markup.link(Table.link("site", site.name), site.name)
-        }
-        func rest(_ sites: [FleetStatus.Site], _ query: String = "") -> String {
-            Markup.link("/?fleet\(query)", "\(sites.count - Self.fewProblems) more")
-        }
-        let (offline, troubled) = (
-            fleet.sites.filter { $0.state == .offline },
-            fleet.sites.filter { $0.state == .problem || !$0.warnings.isEmpty }
-        )
-        var lines = troubled.prefix(Self.fewProblems).map {
-            "\(link($0)): \(Markup.escaped($0.problems.first ?? ""))"
-        }
-        if troubled.count > Self.fewProblems { lines.append("Problems at \(rest(troubled))") }
-        if !offline.isEmpty {
-            let names = offline.prefix(Self.fewProblems).map(link).joined(separator: ", ")
-            lines.insert(
-                "Offline: \(names)"
-                    + (offline.count > Self.fewProblems ? " and \(rest(offline, "&state=offline"))" : ""),
-                at: 0)
-        }
-        return lines
+    /// The headline of the status page, with the most common problems. Empty without sites.
+    var banner: String {
+        let problems = ProblemList(groups: ProblemGroup.problems(at: fleet.sites))
+        let pulls = ProblemList(groups: ProblemGroup.failedPulls(at: fleet.sites))
+        return banner(
+            with: problems.lines(limit: Self.fewProblems, noun: "problem")
+                + pulls.lines(limit: Self.fewPulls, noun: "failed pull"))
     }
+
+    /// Whether the section has the fleet's figure for the saved traffic.
+    var showsSavings: Bool { fleet.sites.contains { $0.usage?.savedBytes != nil } }
 
     var section: String {
         guard !fleet.sites.isEmpty else { return overview }
-        let more =
-            fleet.sites.count > Self.fewSites
-            ? "<p><a href=\"/?fleet\">All \(fleet.sites.count) sites</a></p>" : ""
-        return overview + Markup.section("Sites", sites(limit: Self.fewSites) + more)
+        return overview + Markup.section("Sites", sites(pageSize: Self.fewSites, problems: []))
             + "<h2 class=\"part\">This node</h2>"
     }
 
     var page: Page {
         let none =
             "<p>This node has no sites. To enroll one, run on the head office:</p><code>sudo edgenode site add NAME</code>"
+        let problems = ProblemGroup.problems(at: fleet.sites)
+        let pulls = ProblemGroup.failedPulls(at: fleet.sites)
+        let summary =
+            banner(with: []) + ProblemList(groups: problems).section("Problems", id: "problems", order)
+            + ProblemList(groups: pulls).section("Failed pulls", id: "pulls", order) + overview
+        let list = fleet.sites.isEmpty ? none : sites(pageSize: Table.pageSize, problems: problems + pulls)
         return Page(
             title: "Fleet", refresh: true,
-            "<h1>Fleet</h1>\(overview)\(Markup.section("Sites", fleet.sites.isEmpty ? none : sites(limit: .max)))"
-        )
+            "<h1>Fleet</h1>\(filter.query.isEmpty ? summary : "")\(Markup.section("Sites", list))")
+    }
+
+    private func banner(with problems: [String]) -> String {
+        guard !fleet.sites.isEmpty else { return "" }
+        let offline = fleet.sites.filter { $0.state == .offline }.map(\.name)
+        let lines =
+            (offline.isEmpty
+                ? [] : ["Offline: \(ProblemList.links(to: offline, all: "/?fleet&state=offline"))"])
+            + problems
+        let states = Set(fleet.sites.map(\.state))
+        let tone: Table.Tone =
+            if states.contains(.offline) || states.contains(.problem) {
+                .bad
+            } else if fleet.sites.contains(where: { !$0.failedPulls.isEmpty }) {
+                .warn
+            } else { states.contains(.unknown) ? .soft : .good }
+        return Markup.banner(tone, fleet.stateSummary + ".", lines: lines)
     }
 
     private var overview: String {
         guard !fleet.sites.isEmpty || !fleet.rollouts.isEmpty else { return "" }
         let cards =
             [FleetCards.sites(fleet.sites), FleetCards.savings(fleet.sites, sentToPeers: sentToPeers)]
-            + fleet.rollouts.map { FleetCards.progress(of: $0, title: "\($0.name), revision \($0.revision)") }
+            + fleet.rollouts.map {
+                FleetCards.progress(
+                    of: $0, title: "\($0.name), revision \($0.label(ofRevision: $0.revision))")
+            }
         return "<div class=\"cards\">\(cards.joined())</div>"
     }
 
     /// The sites with the most urgent state come first.
-    private func sites(limit: Int) -> String {
-        let shown = fleet.sites.filter { filter.matches($0, in: $0.state.rawValue) }
+    private func sites(pageSize: Int, problems: [ProblemGroup]) -> String {
+        let shown = filter.select(from: fleet.sites, problems: problems) { $0.state.rawValue }
         let table = Table(
             id: "sites",
             heads: ["site", "state"] + fleet.rollouts.map(\.name) + [
-                "last seen", "version", "store", "WAN", "saved", "alarms", "labels",
+                "last seen", "edgenode", "store", "WAN", "saved", "alarms", "labels",
             ], rows: shown.map(row))
-        let states = FleetStatus.State.allCases.map(\.rawValue)
-        return filter.form(page: ("fleet", ""), states: states, sites: fleet.sites, matching: shown.count)
-            + table.sorted(by: 1).html(order, limit: limit)
+        let form = filter.form(
+            page: ("fleet", ""), states: FleetStatus.State.allCases.map(\.rawValue), sites: fleet.sites,
+            problems: problems, matching: shown.count)
+        return form + table.sorted(by: 1).html(order, pageSize: pageSize)
     }
 
     private func row(_ site: FleetStatus.Site) -> [Table.Cell] {
-        let rollouts = fleet.rollouts.map {
-            site.rollouts[$0.name].map { Table.Cell(progress: $0) } ?? Table.Cell("", number: 1000)
+        let rollouts = fleet.rollouts.map { rollout -> Table.Cell in
+            guard let progress = site.rollouts[rollout.name] else { return Table.Cell("", number: 1000) }
+            var cell = Table.Cell(progress: progress)
+            cell.notes = progress.facts(in: rollout)
+            return cell
         }
         let labels = site.labels + (site.enrolled == false ? ["(not enrolled)"] : [])
         let figures = [

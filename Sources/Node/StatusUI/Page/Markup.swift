@@ -23,6 +23,8 @@ package enum Markup {
         "<a href=\"\(escaped(target))\">\(escaped(text))</a>"
     }
 
+    static func code(_ text: String) -> String { "<code>\(escaped(text))</code>" }
+
     /// Formats seconds since 1970 to the minute.
     static func time(_ seconds: Int64) -> String {
         let text = Date(timeIntervalSince1970: Double(seconds)).ISO8601Format()
@@ -39,6 +41,12 @@ package enum Markup {
             \(body)
             </tbody></table></div>
             """
+    }
+
+    /// - Parameter lines: HTML, which is not escaped.
+    static func banner(_ tone: Table.Tone, _ headline: String, lines: [String] = []) -> String {
+        "<div class=\"banner \(tone.rawValue)\"><p class=\"state\">\(escaped(headline))</p>"
+            + lines.map { "<p>\($0)</p>" }.joined() + "</div>"
     }
 
     /// Returns a section of the page, or an empty string if it has no content.

@@ -3,7 +3,8 @@ import Support
 
 /// The page of one rollout: the progress of its newest revision, the content of any revision, and its history.
 struct RolloutPage {
-    private static let (fewSites, nameLimit) = (20, 1000)
+    private static let fewSites = 20
+    private static let namesPerPage = 1000
 
     let rollout: FleetStatus.Summary
     /// The targeted sites.
@@ -16,54 +17,89 @@ struct RolloutPage {
 
     private var link: String { Table.link("rollout", rollout.name) }
 
+    private var actions: RolloutActions { RolloutActions(rollout: rollout, history: history) }
+    private var newest: RolloutHistory.Revision? {
+        history?.revisions.last { $0.revision == rollout.revision }
+    }
+
     var page: Page {
+        let failures = ProblemGroup.failures(of: rollout.name, at: sites)
+        let pulls = ProblemGroup.failedPulls(at: sites)
+        let list = Markup.section("Sites", siteList(problems: failures + pulls))
+        var body = list
+        if filter == nil {
+            let canaries = table(of: sites.filter(rollout.isCanary), id: "canaries")
+            body = [
+                ProblemList(groups: failures, sitesLink: link).section("Failures", id: "failures", order),
+                ProblemList(groups: pulls, sitesLink: link)
+                    .section("Failed pulls at its sites", id: "pulls", order),
+                cards, actions.section,
+                Markup.section("Canaries", canaries.html(order, pageSize: Self.fewSites)),
+                list, newestContent, revisions,
+            ].joined()
+        }
+        return Page(
+            title: rollout.name, refresh: true,
+            "<h1>\(Markup.escaped(rollout.name)) <small>rollout</small></h1>\(banner)\(body)")
+    }
+
+    private var banner: String {
         let released = history?.revisions.last { $0.outcome == .released }
         let state =
             rollout.promoted
             ? "is released"
             : "is on trial at the canary sites"
-                + (released.map { "; the others get revision \($0.revision)" } ?? "")
-        let newest = history?.revisions.last { $0.revision == rollout.revision }
+                + (released.map { "; the others get revision \(rollout.label(ofRevision: $0.revision))" }
+                    ?? "")
+        let failed = rollout.states[RolloutProgress.State.failed.rawValue] ?? 0
+        let tone: Table.Tone =
+            failed > 0 ? .bad : rollout.sites > 0 && rollout.complete == rollout.sites ? .good : .busy
+        let failures = "It failed at \(Markup.link(link + "&state=failed", pluralize(failed, "site")))."
+        let lines = [
+            failed > 0 ? failures : nil, trial,
+            Self.origin(created: rollout.created, restores: rollout.restores, newest),
+        ]
+        return Markup.banner(
+            tone, "Revision \(rollout.label(ofRevision: rollout.revision)) \(state).",
+            lines: lines.compactMap(\.self))
+    }
+
+    /// What the other sites are waiting for.
+    private var trial: String? {
+        guard !rollout.promoted else { return nil }
+        if let seconds = rollout.canarySecondsLeft { return "Canary time left: \(Markup.duration(seconds))." }
+        guard sites.contains(where: rollout.isCanary) else {
+            return "No site matches the canaries. Create the rollout again, or promote it."
+        }
+        return newest?.canarySeconds.map {
+            "The canary time of \(Markup.duration($0)) starts when all canaries are complete and online."
+        }
+    }
+
+    private var cards: String {
+        """
+        <div class="cards">\(FleetCards.progress(of: rollout, title: "Sites"))\(FleetCards.transfer(of: rollout, sites.map(progress)))\
+        <article><h2>Delivery</h2>\(Self.describe(rollout.delivery))</article></div>
+        """
+    }
+
+    private var newestContent: String {
         let hidden =
             "<p>To see the content and the history, \(Markup.link("/?login", "log in")) as a user who may pull all content.</p>"
-        let content =
-            newest.map(content(of:))
+        return newest.map(content(of:))
             ?? Markup.section(
                 "Content", rollout.images.map { Markup.table(["image"], $0.map { [$0] }) } ?? hidden)
-        let canaries = table(of: sites.filter(isCanary), id: "canaries")
-        let details =
-            Markup.section(
-                "Canaries",
-                canaries.html(order, limit: Self.fewSites) + Self.rest(of: canaries, after: Self.fewSites))
-            + content + revisions
-        let failed = rollout.states[RolloutProgress.State.failed.rawValue] ?? 0
-        let failures =
-            failed == 0
-            ? "" : " It failed at \(Markup.link(link + "&state=failed", pluralize(failed, "site")))."
-        let tone: Table.Tone =
-            failed > 0
-            ? .bad : rollout.sites > 0 && rollout.complete == rollout.sites ? .good : .busy
-        return Page(
-            title: rollout.name, refresh: true,
-            """
-            <h1>\(Markup.escaped(rollout.name)) <small>rollout</small></h1>
-            <div class="banner \(tone.rawValue)"><p class="state">Revision \(rollout.revision) \(state).\(failures)</p>\
-            \(Self.origin(created: rollout.created, restores: rollout.restores, newest))</div>
-            <div class="cards">\(FleetCards.progress(of: rollout, title: "Sites"))\(FleetCards.transfer(of: rollout, sites.map(progress)))\
-            <article><h2>Delivery</h2>\(Self.describe(rollout.delivery))</article></div>
-            \(filter == nil ? details : "")\(Markup.section("Sites", siteList))
-            """)
     }
 
     /// Returns nil if the history does not have the revision.
     func page(ofRevision number: Int) -> Page? {
         guard let revision = history?.revisions.last(where: { $0.revision == number }) else { return nil }
+        let origin = Self.origin(created: revision.created, restores: revision.restores, revision)
         return Page(
             title: "\(rollout.name), revision \(number)", refresh: false,
             """
             <h1>\(Markup.link(link, rollout.name)) <small>revision \(number)</small></h1>
-            <div class="banner \(Table.Tone(revision.outcome).rawValue)"><p class="state">\(revision.outcome.label)</p>\
-            \(Self.origin(created: revision.created, restores: revision.restores, revision))</div>
+            \(Markup.banner(Table.Tone(revision.outcome), revision.outcome.label, lines: [origin]))\(actions.section(restoring: number))
             \(Markup.section("Delivery", Self.describe(revision.delivery)))\(content(of: revision))\(revisions)
             """)
     }
@@ -74,7 +110,7 @@ struct RolloutPage {
         if let author = revision?.author { text += " by \(author)" }
         if let restores { text += " with the content of revision \(restores)" }
         if let promoter = revision?.promotedBy { text += ", promoted by \(promoter)" }
-        return "<p>\(Markup.escaped(text)).</p>"
+        return Markup.escaped(text + ".")
     }
 
     private static func describe(_ delivery: Rollout.Delivery) -> String {
@@ -89,15 +125,9 @@ struct RolloutPage {
         return "<dl>\(rows.map { "<dt>\($0.0)</dt><dd>\(Markup.escaped($0.1))</dd>" }.joined())</dl>"
     }
 
-    private static func rest(of table: Table, after limit: Int) -> String {
-        table.rows.count > limit ? "<p class=\"soft\">and \(table.rows.count - limit) more</p>" : ""
-    }
-
     // MARK: revisions
 
-    private func html(_ table: Table) -> String {
-        table.html(order, limit: Self.nameLimit) + Self.rest(of: table, after: Self.nameLimit)
-    }
+    private func html(_ table: Table) -> String { table.html(order, pageSize: Self.namesPerPage) }
 
     private func content(of revision: RolloutHistory.Revision) -> String {
         let images = Table(
@@ -111,11 +141,11 @@ struct RolloutPage {
         let modules = html(
             Table(id: "modules", heads: ["module"], rows: revision.modules.map { [Table.Cell($0)] }))
         let folded =
-            "<details><summary>\(pluralize(revision.modules.count, "module"))</summary>\(modules)</details>"
+            "<details\(order.page.hasPrefix("modules.") ? " open" : "")><summary>\(pluralize(revision.modules.count, "module"))</summary>\(modules)</details>"
         return [
             changes(of: revision), Markup.section("Images", html(images)),
             Markup.section("Modules", revision.modules.count > 10 ? folded : modules),
-            Markup.section("Settings", revision.settings.map { "<code>\(Markup.escaped($0))</code>" } ?? ""),
+            Markup.section("Settings", revision.settings.map(Markup.code) ?? ""),
         ].joined()
     }
 
@@ -147,7 +177,8 @@ struct RolloutPage {
                 let changes = history.diff(of: revision)?.summary ?? "unknown"
                 return [
                     Table.Cell(
-                        "revision \(number)", link: "\(link)&revision=\(number)", number: Int64(number)),
+                        "revision \(rollout.label(ofRevision: number))", link: "\(link)&revision=\(number)",
+                        number: Int64(number)),
                     Table.Cell(revision.outcome.label, tone: Table.Tone(revision.outcome)),
                     Table.Cell(Markup.time(revision.created)), Table.Cell(revision.author ?? "unknown"),
                     Table.Cell(history.restorable.contains(number) ? "possible" : ""),
@@ -163,31 +194,30 @@ struct RolloutPage {
         site.rollouts[rollout.name] ?? RolloutProgress(.pending)
     }
 
-    private func isCanary(_ site: FleetStatus.Site) -> Bool {
-        rollout.delivery.canaries.contains { $0.matches(SiteIdentity(name: site.name, labels: site.labels)) }
-    }
-
-    private var siteList: String {
+    private func siteList(problems: [ProblemGroup]) -> String {
         guard !sites.isEmpty else { return "<p>No site matches the targets.</p>" }
-        let (limit, filter) = (self.filter == nil ? Self.fewSites : .max, self.filter ?? SiteFilter())
-        let shown = sites.filter { filter.matches($0, in: progress(at: $0).state.rawValue) }
+        let pageSize = self.filter == nil ? Self.fewSites : Table.pageSize
+        let filter = self.filter ?? SiteFilter()
+        let shown = filter.select(from: sites, problems: problems) { progress(at: $0).state.rawValue }
         let states = RolloutProgress.State.allCases.filter { $0 != .untargeted }.map(\.rawValue)
-        let more =
-            shown.count > limit ? "<p>\(Markup.link(link + "&state=", "All \(shown.count) sites"))</p>" : ""
-        return filter.form(
-            page: ("rollout", rollout.name), states: states, sites: sites, matching: shown.count)
-            + table(of: shown, id: "sites").html(order, limit: limit) + more
+        let form = filter.form(
+            page: ("rollout", rollout.name), states: states, sites: sites, problems: problems,
+            matching: shown.count)
+        return form + table(of: shown, id: "sites").html(order, pageSize: pageSize)
     }
 
     private func table(of sites: [FleetStatus.Site], id: String) -> Table {
         Table(
-            id: id, heads: ["site", "progress", "state", "active revision", "sent", "plain pull", "details"],
+            id: id,
+            heads: ["site", "progress", "state"] + Table.outcomeHeads + ["sent", "plain pull", "details"],
             rows: sites.map { site in
                 let progress = progress(at: site)
-                return [
+                let states = [
                     Table.Cell(site: site), Table.Cell(progress: progress), Table.Cell(state: site.state),
-                    Table.Cell(revisionOf: progress), Table.Cell(bytes: progress.wanBytes),
-                    Table.Cell(bytes: progress.plainBytes), Table.Cell(detailOf: progress),
+                ]
+                return states + Table.outcome(of: progress, in: rollout) + [
+                    Table.Cell(bytes: progress.wanBytes), Table.Cell(bytes: progress.plainBytes),
+                    Table.Cell(detailOf: progress),
                 ]
             }
         ).sorted(by: 1)

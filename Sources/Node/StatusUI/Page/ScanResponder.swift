@@ -7,13 +7,14 @@ import class FoundationEssentials.JSONEncoder
 /// Serves the vulnerable and outdated modules, as JSON or as a page.
 package struct ScanResponder: Responder {
     package static let pagePath = "/scan"
-    private static let rowLimit = 2000
+    private static let pageSize = 2000
 
     private let access: AccessRules
     private let scan: @Sendable (StatusViewer) async throws -> ScanReport
 
     package init(access: AccessRules, scan: @escaping @Sendable (StatusViewer) async throws -> ScanReport) {
-        (self.access, self.scan) = (access, scan)
+        self.access = access
+        self.scan = scan
     }
 
     package func respond(to request: Request) -> Answer {
@@ -23,21 +24,19 @@ package struct ScanResponder: Responder {
                 guard request.target == Self.pagePath else {
                     return .json(Array(try JSONEncoder().encode(report)))
                 }
-                return page(report, sort: QueryFields(request.query).values("sort").last ?? "").response(
-                    for: viewer)
+                return page(report, QueryFields(request.query)).response(for: viewer)
             } catch { return .text(.internalServerError, "failed to scan the store: \(error)") }
         }
     }
 
-    private func page(_ report: ScanReport, sort: String) -> Page {
+    private func page(_ report: ScanReport, _ fields: QueryFields) -> Page {
         let rows = report.rows.map {
             $0.enumerated().map { Table.Cell($1, tone: $0 == 3 && !$1.isEmpty ? .bad : nil) }
         }
         let table = Table(id: "scan", heads: ScanReport.columns, rows: rows).html(
-            Table.Order(sort: sort, path: Self.pagePath), limit: Self.rowLimit)
-        let more = rows.count > Self.rowLimit ? "<p><code>edgenode scan</code> shows all rows.</p>" : ""
+            Table.Order(fields, path: Self.pagePath), pageSize: Self.pageSize)
         return Page(
             title: "Vulnerabilities", refresh: false,
-            "<h1>Vulnerable and outdated modules</h1><p>\(Markup.escaped(report.summary))</p>\(table)\(more)")
+            "<h1>Vulnerable and outdated modules</h1><p>\(Markup.escaped(report.summary))</p>\(table)")
     }
 }

@@ -9,37 +9,61 @@ struct SiteFilter {
     var label = ""
     /// A part of the site's name.
     var name = ""
+    /// The ID of a `ProblemGroup`.
+    var problem = ""
 
     init() {}
 
     init(_ fields: QueryFields) {
-        (state, label) = (fields.values("state").last ?? "", fields.values("label").last ?? "")
+        state = fields.values("state").last ?? ""
+        label = fields.values("label").last ?? ""
         name = TextDecoding.trimmed((fields.values("name").last ?? "")[...])
+        problem = fields.values("problem").last ?? ""
     }
 
     /// The fields to append to a query.
     var query: String {
-        [("state", state), ("label", label), ("name", name)].filter { !$0.1.isEmpty }
+        [("state", state), ("label", label), ("name", name), ("problem", problem)].filter { !$0.1.isEmpty }
             .map { "&" + Table.query($0.0, $0.1) }.joined()
     }
 
-    func matches(_ site: FleetStatus.Site, in state: String) -> Bool {
-        (self.state.isEmpty || self.state == state) && (label.isEmpty || site.labels.contains(label))
-            && (name.isEmpty || site.name.lowercased().contains(name.lowercased()))
+    func select(
+        from sites: [FleetStatus.Site], problems: [ProblemGroup], stateOf: (FleetStatus.Site) -> String
+    ) -> [FleetStatus.Site] {
+        let affected = Set(group(in: problems)?.members.map(\.site) ?? [])
+        let part = name.lowercased()
+        return sites.filter { site in
+            (state.isEmpty || state == stateOf(site)) && (label.isEmpty || site.labels.contains(label))
+                && (part.isEmpty || site.name.lowercased().contains(part))
+                && (problem.isEmpty || affected.contains(site.name))
+        }
+    }
+
+    private func group(in problems: [ProblemGroup]) -> ProblemGroup? {
+        problem.isEmpty ? nil : problems.first { $0.id == problem }
     }
 
     /// - Parameter page: the query field that selects the page, and its value.
     func form(
-        page: (key: String, value: String), states: [String], sites: [FleetStatus.Site], matching count: Int
+        page: (key: String, value: String), states: [String], sites: [FleetStatus.Site],
+        problems: [ProblemGroup], matching count: Int
     ) -> String {
         let labels = Set(sites.flatMap(\.labels) + (label.isEmpty ? [] : [label])).sorted()
         let all = Markup.link(Table.link(page.key, page.value), "Clear")
+        let text = group(in: problems)?.text ?? "No site has this problem any more."
+        let chosen =
+            problem.isEmpty
+            ? "" : Self.hidden("problem", problem) + "<p class=\"bad\">\(Markup.escaped(text))</p>"
         return """
-            <form class="filter" action="/"><input type="hidden" name="\(page.key)" value="\(Markup.escaped(page.value))">\
+            <form class="filter" action="/">\(Self.hidden(page.key, page.value))\(chosen)\
             \(Self.select("state", states, chosen: state))\(Self.select("label", labels, chosen: label))\
             <input name="name" type="search" size="12" aria-label="part of a site's name" placeholder="name" value="\(Markup.escaped(name))">\
             <button>Filter</button>\(query.isEmpty ? "" : "<span>\(count) of \(pluralize(sites.count, "site")). \(all)</span>")</form>
             """
+    }
+
+    private static func hidden(_ field: String, _ value: String) -> String {
+        "<input type=\"hidden\" name=\"\(field)\" value=\"\(Markup.escaped(value))\">"
     }
 
     private static func select(_ field: String, _ values: [String], chosen: String) -> String {

@@ -22,7 +22,8 @@ struct StatusPage {
     let extras: Extras
 
     init(_ report: NodeStatusReport, _ extras: Extras = Extras()) {
-        (self.report, self.extras) = (report, extras)
+        self.report = report
+        self.extras = extras
     }
 
     private var fleet: FleetPage {
@@ -31,15 +32,22 @@ struct StatusPage {
 
     var page: Page {
         let node = report.node
+        let state = self.state
+        let own = Markup.banner(
+            state.isWell ? .good : .bad, (extras.fleet.sites.isEmpty ? "" : "This node: ") + state.headline,
+            lines: state.problems.map(Markup.escaped))
+        // The fleet's state is the headline. The node's own follows it only if something is wrong.
+        let isOwnAbove = extras.fleet.sites.isEmpty || !state.isWell
         return Page(
             title: node.name ?? "edgenode", refresh: true,
             """
             <h1>\(Markup.escaped(node.name ?? "edgenode")) \
             <small>edgenode \(Markup.escaped(node.version)), up \(Markup.duration(node.uptimeSeconds))</small></h1>
-            \(state)
+            \(fleet.banner)\(isOwnAbove ? own : "")
             \(alarms)
-            \(fleet.section)\
-            \(Markup.section("Rollouts", SitePage.table(of: node.site?.rollouts ?? [:], isLinked: false).html(extras.order)))\
+            \(fleet.section)\(isOwnAbove ? "" : own)\
+            \(Markup.section("Rollouts", SitePage.table(of: node.site?.rollouts ?? [:], summaries: []).html(extras.order)))\
+            \(SitePage.failedPulls(node.site?.failedPulls ?? []))\
             \(Markup.section("Images in use", node.keep.map { "<p>\($0.summary)</p>" } ?? ""))\
             \(Markup.section("Services", checks))\
             \(Markup.section("Nodes", peers))\
@@ -53,16 +61,12 @@ struct StatusPage {
             """)
     }
 
-    /// A one-sentence summary, followed by a line for each problem.
-    private var state: String {
+    /// The node's own state: a one-sentence summary, and a line for each problem.
+    private var state: (isWell: Bool, headline: String, problems: [String]) {
         let node = report.node
-        if let reason = node.notReadyBecause {
-            return
-                "<div class=\"banner bad\"><p class=\"state\">Not ready: \(Markup.escaped(reason))</p></div>"
-        }
+        if let reason = node.notReadyBecause { return (false, "Not ready: \(reason)", []) }
         let (asked, unreachable) = (node.upstreams.filter(\.isAsked), node.upstreams.filter { !$0.isHealthy })
-        let texts = node.problems + (node.hosted?.problems.map(\.description) ?? [])
-        let problems = (texts.map(Markup.escaped) + fleet.problems).map { "<p>\($0)</p>" }.joined()
+        let problems = node.problems + (node.hosted?.problems.map(\.description) ?? [])
         let names = unreachable.map(\.configuredName).joined(separator: ", ")
         let words: String
         if !unreachable.isEmpty, unreachable.count == asked.count {
@@ -75,9 +79,7 @@ struct StatusPage {
         } else {
             words = asked.isEmpty ? "Ready" : "Ready; upstreams are reachable"
         }
-        let isWell = unreachable.isEmpty && problems.isEmpty
-        return
-            "<div class=\"banner \(isWell ? "good" : "bad")\"><p class=\"state\">\(Markup.escaped(words)).</p>\(problems)</div>"
+        return (unreachable.isEmpty && problems.isEmpty, words + ".", problems)
     }
 
     private var checks: String {
@@ -110,11 +112,11 @@ struct StatusPage {
         guard let history = extras.history else { return sinceStart }
         return [(48, 1800, "Last 24 hours"), (60, 43_200, "Last 30 days")].map { count, span, title in
             let samples = history.spans(count, of: Int64(span), now: extras.now)
-            return Self.card(title, samples, TrafficChart(samples: samples, span: span))
+            return card(title, samples, TrafficChart(samples: samples, span: span))
         }.joined() + sinceStart
     }
 
-    private static func card(_ title: String, _ samples: [TrafficSample], _ chart: TrafficChart) -> String {
+    private func card(_ title: String, _ samples: [TrafficSample], _ chart: TrafficChart) -> String {
         let all = samples.reduce(into: TrafficSample()) { $0.add($1) }
         func size(_ bytes: UInt64) -> String { Markup.bytes(Int64(clamping: bytes)) }
         guard all.answers > 0 || all.served > 0 || all.line > 0 else {
@@ -124,9 +126,14 @@ struct StatusPage {
             all.answers == 0
             ? "No responses to clients"
             : "\(all.answers) responses, \(all.hits * 100 / all.answers) % cache hits"
+        // A head office serves its sites over their links, so its own saving would contradict the fleet's.
+        let figure =
+            fleet.showsSavings
+            ? "\(size(all.served)) <small>served</small>"
+            : "\(Markup.bytes(all.saved)) <small>of WAN traffic saved</small>"
         return """
             <article><h2>\(title)</h2>
-            <p class="big">\(Markup.bytes(all.saved)) <small>of WAN traffic saved</small></p>
+            <p class="big">\(figure)</p>
             \(chart.html)
             <p><span class="key served"></span>\(size(all.served)) served<br><span class="key line"></span>\
             \(size(all.line)) over the WAN</p>

@@ -32,10 +32,6 @@ struct StatusPageResponder: Responder {
         let message: String
     }
 
-    private func order(_ page: String, _ fields: QueryFields) -> Table.Order {
-        Table.Order(page: page, sort: fields.values("sort").last ?? "")
-    }
-
     private func page(_ request: Request, _ fields: QueryFields, for viewer: StatusViewer)
         async throws(NotFound) -> Page
     {
@@ -44,15 +40,20 @@ struct StatusPageResponder: Responder {
             return try await page(ofRollout: name, fields, for: viewer)
         }
         if let name = fields.values("site").last {
-            guard let site = viewer.view(of: fleet()).sites.first(where: { $0.name == name }) else {
+            let view = viewer.view(of: fleet())
+            guard let site = view.sites.first(where: { $0.name == name }) else {
                 throw NotFound(message: "This node knows no such site.")
             }
-            return SitePage(site: site, order: order(Table.query("site", name), fields)).page
+            return SitePage(
+                site: site, rollouts: view.rollouts,
+                order: Table.Order(fields, query: Table.query("site", name))
+            ).page
         }
         if !fields.values("fleet").isEmpty {
             let filter = SiteFilter(fields)
             return FleetPage(
-                fleet: viewer.view(of: fleet()), order: order("fleet" + filter.query, fields), filter: filter
+                fleet: viewer.view(of: fleet()), order: Table.Order(fields, query: "fleet" + filter.query),
+                filter: filter
             ).page
         }
         if let cached, let name = fields.values("image").last {
@@ -63,13 +64,14 @@ struct StatusPageResponder: Responder {
             return ImagePage(
                 repository: name, items: items,
                 address: request.ownAddress?.split(separator: "/").last.map(String.init), sources: sources,
-                order: order(Table.query("image", name), fields)
+                order: Table.Order(fields, query: Table.query("image", name))
             ).page
         }
         if let cached, let words = fields.values("find").last {
             let found = await cached.overview(of: words, limit: ContentsPage.limit, for: viewer)
             return ContentsPage(
-                words: words, cached: found, now: now, order: order(Table.query("find", words), fields)
+                words: words, cached: found, now: now,
+                order: Table.Order(fields, query: Table.query("find", words))
             ).page
         }
         let report = await StatusResponders.report(of: source, metrics, for: viewer)
@@ -82,7 +84,7 @@ struct StatusPageResponder: Responder {
         let extras = StatusPage.Extras(
             history: history, cached: await cached?.overview(of: "", limit: Self.few, for: viewer),
             now: now, address: request.ownAddress, keyPin: isDirect ? await sources.keyPin() : nil,
-            fleet: viewer.view(of: fleet()), order: order("", fields))
+            fleet: viewer.view(of: fleet()), order: Table.Order(fields))
         return StatusPage(report, extras).page
     }
 
@@ -102,7 +104,7 @@ struct StatusPageResponder: Responder {
         let page = RolloutPage(
             rollout: rollout, sites: fleet.sites.filter { $0.rollouts[name] != nil },
             history: rollout.images == nil ? nil : await sources.rolloutHistory(name),
-            filter: listsSites ? filter : nil, order: order(query, fields)
+            filter: listsSites ? filter : nil, order: Table.Order(fields, query: query)
         )
         guard let revision else { return page.page }
         guard let found = Int(revision).flatMap(page.page(ofRevision:)) else {

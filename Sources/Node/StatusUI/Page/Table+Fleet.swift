@@ -20,6 +20,15 @@ extension Table.Tone {
         }
     }
 
+    init(_ state: RunStatus.State) {
+        switch state {
+        case .failed: self = .bad
+        case .pending: self = .soft
+        case .running: self = .busy
+        case .succeeded: self = .good
+        }
+    }
+
     init(_ outcome: RolloutHistory.Outcome) {
         switch outcome {
         case .candidate: self = .busy
@@ -27,6 +36,18 @@ extension Table.Tone {
         case .superseded: self = .soft
         case .withdrawn, .rolledBack: self = .warn
         }
+    }
+}
+
+extension Table {
+    static let outcomeHeads = ["active revision", "clients pulled", "program"]
+
+    /// The cells that say what a site has done with a rollout.
+    static func outcome(of progress: RolloutProgress, in rollout: FleetStatus.Summary?) -> [Cell] {
+        [
+            Cell(progress.activeLabel(in: rollout), number: Int64(progress.activeRevision ?? 0)),
+            Cell(progress.clientsLabel, number: Int64(progress.clients ?? -1)), Cell(run: progress.run),
+        ]
     }
 }
 
@@ -46,10 +67,14 @@ extension Table.Cell {
             number: Int64(rank * 101 + (progress.percent ?? 0)))
     }
 
-    init(revisionOf progress: RolloutProgress) {
+    /// A site without a runner and one of an earlier release both report no program.
+    init(run: RunStatus?) {
+        let rank =
+            run.flatMap { RunStatus.State.allCases.firstIndex(of: $0.state) }
+            ?? RunStatus.State.allCases.count
         self.init(
-            progress.activeRevision.map(String.init) ?? (progress.state == .pending ? "unknown" : "none"),
-            number: Int64(progress.activeRevision ?? 0))
+            run?.state.rawValue ?? "not reported", tone: run.map { Table.Tone($0.state) }, number: Int64(rank)
+        )
     }
 
     init(detailOf progress: RolloutProgress) {

@@ -1,3 +1,4 @@
+import HTTPFront
 import Support
 
 /// A table whose cells can have a link and a color, and that the server sorts by the column that the viewer clicks.
@@ -10,27 +11,40 @@ struct Table {
         var tone: Tone?
         /// The value to sort by, instead of the text.
         var number: Int64?
+        /// Further lines in smaller print.
+        var notes: [String] = []
 
         init(_ text: String, link: String? = nil, tone: Tone? = nil, number: Int64? = nil) {
-            (self.text, self.link, self.tone, self.number) = (text, link, tone, number)
+            self.text = text
+            self.link = link
+            self.tone = tone
+            self.number = number
         }
 
         init(bytes: Int64?) { self.init(bytes.map(Markup.bytes) ?? "unknown", number: bytes ?? -1) }
 
         var html: String {
             let html = link.map { Markup.link($0, text) } ?? Markup.escaped(text)
-            return tone.map { "<span class=\"tag \($0.rawValue)\">\(html)</span>" } ?? html
+            let tagged = tone.map { "<span class=\"tag \($0.rawValue)\">\(html)</span>" } ?? html
+            return tagged + notes.map { " <small>\(Markup.escaped($0))</small>" }.joined()
         }
     }
 
-    /// The page that shows the tables, and the viewer's choice of an order.
+    /// The page that shows the tables, and the viewer's choice of an order and of a part.
     struct Order: Sendable {
-        /// The page's query, without `sort`.
-        var page = ""
+        /// The page's query, without `sort` and `page`.
+        var query = ""
         /// The ID of a table, a dot and a column's number, followed by `r` for the reverse order.
         var sort = ""
+        /// The ID of a table or list, a dot and the number of the page that it shows.
+        var page = ""
         var path = "/"
+
+        func link(_ fields: String) -> String { "\(path)?\(query)\(query.isEmpty ? "" : "&")\(fields)" }
     }
+
+    /// The number of rows on a page that mainly lists sites.
+    static let pageSize = 50
 
     let id: String
     let heads: [String]
@@ -65,8 +79,9 @@ struct Table {
     }
 
     /// Returns an empty string if there are no rows.
-    func html(_ order: Order, limit: Int = .max) -> String {
+    func html(_ order: Order, pageSize: Int = .max) -> String {
         guard !rows.isEmpty else { return "" }
+        let pager = Pager(id: id, count: rows.count, size: pageSize, order)
         var rows = rows
         let head = heads.enumerated().map { column, title in
             let key = "\(id).\(column)"
@@ -77,16 +92,23 @@ struct Table {
                 }
                 if isDescending { rows.reverse() }
             }
-            let link =
-                "\(order.path)?\(order.page)\(order.page.isEmpty ? "" : "&")sort=\(key)\(isAscending ? "r" : "")#\(id)"
+            let link = order.link("sort=\(key)\(isAscending ? "r" : "")#\(id)")
             let mark =
                 isAscending ? " aria-sort=\"ascending\"" : isDescending ? " aria-sort=\"descending\"" : ""
             return "<th\(mark)><a href=\"\(Markup.escaped(link))\">\(Markup.escaped(title))</a></th>"
         }
         return """
             <div class="wide" tabindex="0" id="\(id)"><table class="sorted"><thead><tr>\(head.joined())</tr></thead><tbody>
-            \(Self.body(rows.prefix(limit), heads: heads))
-            </tbody></table></div>
+            \(Self.body(rows[pager.range], heads: heads))
+            </tbody></table></div>\(pager.links)
             """
+    }
+}
+
+extension Table.Order {
+    init(_ fields: QueryFields, query: String = "", path: String = "/") {
+        self.init(
+            query: query, sort: fields.values("sort").last ?? "", page: fields.values("page").last ?? "",
+            path: path)
     }
 }
