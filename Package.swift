@@ -241,8 +241,16 @@ let fleet: [Target] = [
             "NIOCore",
         ], compact),
     library(
+        "SiteClients",
+        [
+            "Support", "Certificates", "HTTPFront", "Upstream", "ChunkStore", "OCI", "GoModule", "Access",
+            "AutoTLS", "Routing", "RegistryCore", "Prefetch", "NodeConfig", "NodeEnvironment", "FleetModel",
+            "AsyncHTTPClient", "Logging", "NIOCore", "NIOSSL",
+        ], compact),
+    library(
         "FleetSite",
         [
+            "SiteClients",
             "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange", "OCI",
             "GoModule", "PullThrough", "Access", "Routing", "DeltaTransfer", "Prefetch", "Workloads",
             "NodeConfig", "FleetModel", "FleetPlan", "FleetPack", "Logging", "NIOCore",
@@ -349,6 +357,7 @@ let topLevel: [Target] = [
     program(
         "EdgeNode",
         [
+            "SiteClients",
             "ContainerdConfig", "ContentAdmin", "FleetModel", "FleetHeadOffice", "Workloads", "Support",
             "Holds", "Prefetch", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore",
             "NodeEnvironment",
@@ -469,6 +478,7 @@ let testSuites: [Target] = [
         ]),
     tests("IdentityTests", ["Identity", "Gossip", "Access", "FeatureSettings"]),
     tests("SigstoreTests", ["Sigstore", "Support", "Certificates", "NodeTestSupport"]),
+    tests("SiteClientsTests", ["SiteClients", "FleetModel", "HTTPFront", "Support"]),
     tests("FleetSiteTests", ["FleetSite", "Gossip", "FleetModel", "NodeTestSupport", "Logging"]),
     tests(
         "FleetPlanTests",

@@ -119,6 +119,14 @@ import Testing
         #expect(reports { $0.rollouts["till"]?.progress.secondsLeft = $1 } == 23)
     }
 
+    @Test mutating func pullsCauseAtMostFiveReportsAheadOfTime() {
+        report.rollouts = entries(.complete)
+        report.health.failedPulls = [FailedPull(name: "app:1", reason: "", clients: 1)]
+        #expect(reports { $0.health.failedPulls?[0].reason = String(repeating: "x", count: $1 % 7) } == 23)
+        #expect(reports { $0.rollouts["till"]?.progress.clients = $1 } == 28)
+        #expect(reports { $0.health.failedPulls?[0].name = "app:\($1)" } == 23)
+    }
+
     @Test mutating func progressIsSentAtEveryInterval() {
         report.rollouts = entries(.fetching)
         #expect((2880...2890).contains(reports { $0.rollouts["till"]?.progress.bytes = Int64($1) }))

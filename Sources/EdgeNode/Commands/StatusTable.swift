@@ -127,6 +127,7 @@ enum StatusTable {
         for (name, progress) in (node.site?.rollouts ?? [:]).sorted(by: { $0.key < $1.key }) {
             rows.append(("rollout", rollout(name, progress)))
         }
+        for failure in node.site?.failedPulls ?? [] { rows.append(("failed pull", failure.summary)) }
         if let clients = node.httpClients {
             let shown = clients.map {
                 "\($0.address) (\($0.connections > 0 ? "connected" : uptime($0.lastSeenSeconds) + " ago"))"

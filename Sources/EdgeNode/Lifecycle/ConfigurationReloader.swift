@@ -1,4 +1,5 @@
 import Access
+import ClientConfig
 import Gossip
 import HTTPFront
 import Logging
@@ -6,6 +7,7 @@ import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import NodeLogging
+import SiteClients
 import Support
 import Synchronization
 import Warming
@@ -41,8 +43,10 @@ final class ConfigurationReloader: Sendable {
     func responder() -> any Responder {
         let access = parts.configuration.access
         let proxies = access.trustedProxies
+        let routes = PullObserver.observing(
+            parts.routes, for: parts.clients, ignoring: BuiltInImage.repository)
         let router = ClientGateResponder.wrapping(
-            Router(parts.routes), settings: access.settings, proxies: proxies, rate: access.requestRate,
+            Router(routes), settings: access.settings, proxies: proxies, rate: access.requestRate,
             source: parts.policyGeneration)
         return proxies.isEmpty ? router : TrustedProxyResponder(router, proxies: proxies)
     }
@@ -64,6 +68,7 @@ final class ConfigurationReloader: Sendable {
 
     func serves(_ server: HTTPServer, _ control: HTTPServer, _ warming: ScheduledWarming) {
         fronts.withLock { $0 = Servers(server: server, control: control, warming: warming) }
+        parts.clients.setListeners(server.addresses)
         if let tls = parts.configuration.servedTLS { tellEnd(of: tls) }
         parts.names.serve(
             NameLearner.Server(
@@ -169,6 +174,7 @@ final class ConfigurationReloader: Sendable {
         replaceResponders(of: fronts.server)
         fronts.control.replace(try controlResponder())
         fronts.warming.apply(parts.warmingEnvironment)
+        parts.clients.recheck()
     }
 
     private func showCertificate(of configuration: NodeConfiguration, _ server: HTTPServer)
@@ -179,6 +185,7 @@ final class ConfigurationReloader: Sendable {
             throw CommandFailure(.configuration, "tls: \(error)")
         }
         tellEnd(of: tls)
+        parts.clients.recheck()
     }
 
     private func tellEnd(of tls: TLSSettings) {

@@ -13,6 +13,7 @@ import NodeEnvironment
 import Prefetch
 import PullThrough
 import Replication
+import SiteClients
 import StatusReport
 import Support
 import Synchronization
@@ -44,7 +45,9 @@ struct FleetComponents: Sendable {
             containerd?.sandboxImage.map(KeepPlan.PauseImage.named)
             ?? (containerd?.problems.isEmpty == true ? .runtimeDefault : .unknown)
         let keeper = ImageKeeper(pins: pins, file: folder.keptImages, pauseImage: pauseImage, logger: logger)
-        parts = FleetParts(key: key, keeper: keeper, pins: pins, persistent: persistent)
+        let clients = ClientMonitor(
+            directory: folder.fleet, serving.configuration, key: "\(key.id)", logger: logger)
+        parts = FleetParts(key: key, keeper: keeper, pins: pins, clients: clients, persistent: persistent)
         service = FleetService(
             directory: folder.fleet, records: records, Self.environment(serving, parts),
             Self.office(serving, persistent), logger: logger)
@@ -55,10 +58,12 @@ struct FleetComponents: Sendable {
 
     var keeper: ImageKeeper { parts.keeper }
     var pins: ManagedPins { parts.pins }
+    var clients: ClientMonitor { parts.clients }
     var node: NodeID { parts.key.id }
 
     /// Applies a new configuration.
     func configure(_ serving: ServingComponents, _ persistent: PersistentComponents) {
+        clients.configure(serving.configuration)
         service.configure(Self.environment(serving, parts), Self.office(serving, persistent))
     }
 
@@ -143,13 +148,16 @@ struct FleetComponents: Sendable {
             await service.site.progress,
             await service.problems + joinProblems
                 + [enrollmentProblem, parts.persistent.profiles.problem.value].compactMap(\.self)
+                + clients.problems
         )
-        if !rollouts.isEmpty || !problems.isEmpty {
+        let failedPulls = clients.failedPulls
+        if !rollouts.isEmpty || !problems.isEmpty || failedPulls?.isEmpty == false {
             let lostDeltas = rollouts.sorted { $0.key < $1.key }.flatMap { name, progress in
                 (progress.wholeLayers ?? []).compactMap { $0.problem(in: name) }
             }
             status.site = NodeStatus.Site(
                 name: service.site.name, rollouts: rollouts, problems: problems + lostDeltas)
+            status.site?.failedPulls = failedPulls
         }
         status.keep = keeper.status.value
     }
@@ -168,6 +176,7 @@ struct FleetComponents: Sendable {
         health.linkBytes = report.traffic.linkBytes.map(Int64.init)
         health.uptimeSeconds = node.uptimeSeconds
         health.deltaSavedBytes = report.traffic.layers.map { Int64($0.layerBytes - $0.deltaBytes) }
+        health.failedPulls = node.site?.failedPulls
         health.problem = node.notReadyBecause ?? node.problems.first ?? node.alarms.last
         return health
     }

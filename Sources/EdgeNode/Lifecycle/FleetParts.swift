@@ -1,10 +1,12 @@
 import Bandwidth
+import ClientConfig
 import DeltaTransfer
 import FleetSite
 import Gossip
 import NodeCluster
 import Prefetch
 import PullThrough
+import SiteClients
 import Support
 import Upstream
 import Workloads
@@ -14,6 +16,7 @@ struct FleetParts: FleetNode {
     let key: NodeKey
     let keeper: ImageKeeper
     let pins: ManagedPins
+    let clients: ClientMonitor
     let persistent: PersistentComponents
     let clock = FleetClock()
 
@@ -28,6 +31,8 @@ struct FleetParts: FleetNode {
         await persistent.names.follow(parent, version: version)
     }
 }
+
+extension ClientMonitor: ClientSetupObserver {}
 
 extension ClusterRuntime: FleetCluster {
     package func holders(of part: Prefetcher.Part) async -> [NodeID] {

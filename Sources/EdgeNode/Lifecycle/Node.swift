@@ -13,6 +13,7 @@ import NodeCluster
 import NodeConfig
 import NodeEnvironment
 import NodeLogging
+import SiteClients
 import Support
 import Warming
 
@@ -191,6 +192,7 @@ package final class Node: Sendable {
                 group.addTask { await parts.health.run() }
                 group.addTask { await reloader.follow() }
                 group.addTask { await parts.names.run() }
+                group.addTask { await parts.clients.run() }
                 group.addTask { await parts.certificates.run() }
                 group.addTask { await parts.persistent.cluster?.rotation.run() }
                 group.addTask {

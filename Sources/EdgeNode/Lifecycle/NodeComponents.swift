@@ -25,6 +25,7 @@ import ProxyFront
 import PullThrough
 import Replication
 import Routing
+import SiteClients
 import StatusReport
 import StatusUI
 import Support
@@ -201,6 +202,7 @@ final class NodeComponents: Sendable {
         }
     }
 
+    var clients: ClientMonitor { fleet.clients }
     var names: NameLearner { persistent.names }
 
     /// Returns the current content endpoints, or nil if they still use `table` as their inherited

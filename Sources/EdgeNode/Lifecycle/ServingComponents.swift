@@ -256,7 +256,7 @@ struct ServingComponents: Sendable {
                 PackResponder(fleet.service, content: Router(contentRoutes))))
         others +=
             (identity.map { $0.loginRoutes + $0.nodeRoutes } ?? [])
-            + ClientConfigResponder.routes(clientOffer, access: access)
+            + ClientConfigResponder.routes(clientOffer, access: access, observer: fleet.clients)
             + ContentsResponder.routes(contents, access: access)
             + OperatorResponder(
                 administration: pins, cluster: persistent.cluster, access: access, audit: persistent.audit
@@ -294,7 +294,10 @@ struct ServingComponents: Sendable {
         let claims = Router.Route(
             .exact(ClaimResponder.path), about: "which node of a site fetches a revision",
             fleet.service.site.claimResponder)
-        let common = [sync, claims] + (identity?.nodeRoutes ?? [])
+        let platforms = Router.Route(
+            .exact(PlatformResponder.path), about: "the platforms of a node's clients",
+            PlatformResponder(fleet.clients))
+        let common = [sync, claims, platforms] + (identity?.nodeRoutes ?? [])
         guard configuration.cluster.isParent else { return common }
         return common + statusRoutes(status, fleet).filter { $0.path == "/healthz" } + contentRoutes
     }

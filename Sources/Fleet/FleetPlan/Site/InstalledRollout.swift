@@ -5,7 +5,7 @@ import Support
 package struct InstalledRollout: Codable, Sendable, Equatable {
     package private(set) var active: Rollout
     /// The last revision with other content, which stays held for a rollback.
-    var previous: Rollout?
+    package internal(set) var previous: Rollout?
     /// The content that an operator has rolled back on this node.
     package private(set) var rejected: Rollout.Content?
     /// The settings of a revision that the active settings would keep from being fetched. They apply instead.

@@ -18,6 +18,8 @@ package struct ReportSchedule: Sendable {
     private var pause = shortestPause
     /// The number of reports that counters may cause ahead of time.
     private var allowance = allowanceLimit
+    /// The number of reports that the clients' pulls may cause ahead of time. A new revision renews it.
+    private var pullAllowance = allowanceLimit
 
     package init() {}
 
@@ -29,6 +31,10 @@ package struct ReportSchedule: Sendable {
             pause = Self.shortestPause
         } else {
             pause = min(pause, report.interval)
+        }
+        let revisions = report.rollouts.mapValues(\.progress.activeRevision)
+        if revisions != sent?.entries.mapValues(\.progress.activeRevision) {
+            pullAllowance = Self.allowanceLimit
         }
         sent = (report.rollouts, report.health, now)
     }
@@ -68,8 +74,16 @@ package struct ReportSchedule: Sendable {
             health.alarms == sent.health.alarms,
             health.problem?.withoutDigits == sent.health.problem?.withoutDigits
         else { return true }
+        let hasNewPulls =
+            entries.mapValues(\.progress.clients) != sent.entries.mapValues(\.progress.clients)
+            || health.failedNames != sent.health.failedNames
         if now - sent.at >= interval * Self.counterPeriod * (isConnected ? 1 : Self.closedFactor) {
             allowance = health.hasTraffic(since: sent.health) ? allowance : Self.allowanceLimit
+            pullAllowance = hasNewPulls ? pullAllowance : Self.allowanceLimit
+            return true
+        }
+        if hasNewPulls, pullAllowance > 0 {
+            pullAllowance -= 1
             return true
         }
         guard allowance > 0, health.hasTraffic(since: sent.health) else { return false }
@@ -82,16 +96,19 @@ extension NodeReport.Entry {
     /// Whether the node has yet to reach a result.
     package var isInProgress: Bool { progress.state == .pending || progress.state == .fetching }
 
-    /// Leaves out what changes while a transfer makes no progress.
+    /// Leaves out what changes while a transfer makes no progress, and what clients change.
     fileprivate var essence: Self {
         var entry = self
         entry.progress.secondsLeft = nil
+        entry.progress.clients = nil
         if isInProgress { entry.progress.wanBytes = nil }
         return entry
     }
 }
 
 extension NodeReport.Health {
+    fileprivate var failedNames: Set<String> { Set(failedPulls?.map(\.name) ?? []) }
+
     fileprivate func hasTraffic(since earlier: Self) -> Bool {
         let (stored, before) = (storeBytes ?? 0, earlier.storeBytes ?? 0)
         return servedBytes != earlier.servedBytes || abs(stored - before) > max(before / 20, 1 << 20)

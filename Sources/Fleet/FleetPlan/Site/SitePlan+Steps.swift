@@ -63,7 +63,7 @@ extension SitePlan {
         case requirements
         /// The modules have the head office's checksums.
         case checksums
-        /// The access rules let some client pull the content.
+        /// Clients can pull the content through the node's listener.
         case clients
     }
 

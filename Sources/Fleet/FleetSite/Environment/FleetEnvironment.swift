@@ -9,6 +9,7 @@ import OCI
 import PeerExchange
 import Prefetch
 import Routing
+import SiteClients
 import Support
 import Upstream
 import Workloads
@@ -45,6 +46,7 @@ package protocol FleetNode: Sendable {
     var keeper: ImageKeeper { get }
     var pins: ManagedPins { get }
     var link: LinkBytes { get }
+    var clients: ClientMonitor { get }
 
     /// Receives the hash of this node's current profile from each reply that has one.
     func profileOffered(_ hash: [UInt8])
@@ -55,7 +57,7 @@ package protocol FleetNode: Sendable {
 /// What the fleet needs from one version of the node's configuration.
 package struct FleetEnvironment: Sendable {
     package let node: any FleetNode
-    package let prefetcher: Prefetcher
+    package internal(set) var prefetcher: Prefetcher
     package let access: AccessRules
     package let settings: FleetSettings
     /// Whether members may have this node as their parent.

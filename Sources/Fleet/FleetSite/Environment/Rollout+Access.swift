@@ -4,6 +4,7 @@ import GoModule
 import HTTPFront
 import OCI
 import Prefetch
+import SiteClients
 
 extension Rollout.Content {
     package func resources(_ prefetcher: Prefetcher) throws -> RolloutResources {
@@ -32,10 +33,19 @@ extension Rollout.Content {
         return nil
     }
 
-    /// Throws if this node would serve some of the content to no client.
-    func checkClients(_ environment: FleetEnvironment) throws {
+    /// Throws if this node's clients cannot pull some of the content.
+    func checkClients(of rollout: String, _ environment: FleetEnvironment) async throws {
         // The clients of a parent are other nodes, which need no rule.
         guard !environment.isClusterParent, environment.inventory.sites.isEmpty else { return }
+        try checkAccessRules(environment)
+        let check = ReleaseCheck(
+            environment.node.clients, prefetcher: environment.prefetcher, access: environment.access,
+            time: environment.clock.undisputedTime)
+        try await check.run(on: self, of: rollout)
+    }
+
+    /// Throws if this node would serve some of the content to no client, even with a login.
+    private func checkAccessRules(_ environment: FleetEnvironment) throws {
         var content = self
         for (index, image) in images.enumerated() {
             // Clients can use their own accounts at a registry that this node reaches directly.

@@ -3,6 +3,7 @@ import FleetModel
 import FleetPlan
 import Gossip
 import Logging
+import SiteClients
 import Support
 import Upstream
 
@@ -123,11 +124,14 @@ actor Reporter {
 
     /// The entries of this node's report.
     var entries: [String: NodeReport.Entry] {
-        agent.progress.value.report(
+        var entries = agent.progress.value.report(
             on: library.lists.value.values.map { ($0.rollout, $0.signer == key.id) },
             rejections: rejections.mapValues {
                 NodeReport.Entry(serial: $0.serial, RolloutProgress(.failed, $0.reason))
             })
+        let clients = environment.value.node.clients
+        for name in entries.keys { entries[name]?.progress.clients = clients.clientCount(of: name) }
+        return entries
     }
 
     func health(maxAge: Duration = .zero) async -> NodeReport.Health {

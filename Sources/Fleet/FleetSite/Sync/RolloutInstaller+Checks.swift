@@ -34,7 +34,7 @@ extension RolloutInstaller {
                 throw ContentFailure(
                     .invalid, "\(file.name) has the checksum \(found) here, but \(wanted) at the head office")
             }
-        case .clients: try content.checkClients(environment)
+        case .clients: try await content.checkClients(of: rollout.name, environment)
         }
     }
 

@@ -82,7 +82,9 @@ struct RolloutInstaller {
             _ = try? await download(optional, during: window, plan)
             try Task.checkCancellation()
         case .switchTags(let content): try await switchTags(to: content)
-        case .save(let installed): try await records.set(installed, for: rollout.name)
+        case .save(let installed):
+            await environment.watchPulls(of: rollout.name, installed, isNew: true)
+            try await records.set(installed, for: rollout.name)
         case .endFirstInstall: try await records.removeInitialRollout(rollout.name)
         case .report(let progress), .finish(let progress): report(progress)
         }

@@ -3,6 +3,7 @@ import FleetPlan
 import Gossip
 import Logging
 import Prefetch
+import SiteClients
 import Support
 import Workloads
 
@@ -61,6 +62,10 @@ actor SiteAgent {
     }
 
     func run() async {
+        for (name, installed) in records.records.value {
+            await environment.value.watchPulls(of: name, installed, isNew: false)
+        }
+        async let _: Void = followClients()
         while !Task.isCancelled {
             let lists = library.lists.value
             for signed in lists.values where signed.signer != node {
@@ -81,6 +86,20 @@ actor SiteAgent {
         }
         for worker in workers.values { worker.task.cancel() }
         for worker in workers.values { await worker.task.value }
+    }
+
+    /// Repeats the attempts when the clients' platforms, or the node's listener or addresses, have changed.
+    private nonisolated func followClients() async {
+        async let _: Void = PeriodicTask.run(clock: environment.value.clock.monotonic) {
+            await PlatformResponder.askNeighbors(self.environment.value)
+            return self.environment.value.settings.interval * 4
+        }
+        let changes = environment.value.node.clients.changes
+        var seen = changes.value
+        while let next = try? await changes.wait(until: { $0 != seen }) {
+            seen = next
+            wake()
+        }
     }
 
     /// Starts a new attempt to install a rollout, and returns its result, or nil if it continues beyond the timeout.
@@ -150,8 +169,9 @@ actor SiteAgent {
     }
 
     private nonisolated func installer(for rollout: Rollout) -> RolloutInstaller {
-        RolloutInstaller(rollout: rollout, environment: environment.value, library: library, records: records)
-        {
+        var current = environment.value
+        current.prefetcher.platforms = current.node.clients.platforms
+        return RolloutInstaller(rollout: rollout, environment: current, library: library, records: records) {
             let detailed = self.addingFigures(to: $0, of: rollout)
             self.progress.update { $0.record(detailed, of: rollout) }
         }

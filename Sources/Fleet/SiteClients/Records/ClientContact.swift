@@ -1,0 +1,36 @@
+import FleetModel
+import HTTPFront
+import OCI
+
+/// What a client says about itself in the query of a request for its settings. Any device can send such a query, so
+/// every field is shortened and made printable.
+struct ClientContact: Sendable {
+    let id: String?
+    let name: String?
+    let platform: String?
+    let refreshes: Bool?
+    /// `ok`, or the reason why the client could not apply its settings.
+    let applied: String?
+    /// Whether the client has asked for particular registries.
+    let choosesRegistries: Bool
+
+    init(query: String?) {
+        let fields = QueryFields(query, isForm: true)
+        func text(_ name: String, limit: Int) -> String? {
+            let bytes = (fields.values(name).first ?? "").utf8.prefix(limit)
+            return bytes.isEmpty
+                ? nil : String(String(decoding: bytes, as: UTF8.self).printableASCII.prefix(limit))
+        }
+        let name = text("name", limit: 40)
+        self.name = name
+        // Machines that were installed from one disk image often share their machine ID.
+        id = text("client", limit: 64).map { "\($0) \(name ?? "")" }
+        platform = text("platform", limit: 32).flatMap { Platform(parsing: $0) }.flatMap(ClientPlatforms.name)
+        refreshes = text("refresh", limit: 3).map { $0 == "yes" }
+        applied = text("applied", limit: 160)
+        choosesRegistries = !fields.values("registry").isEmpty
+    }
+
+    /// Whether the request comes from a running script, not from a mere download of one.
+    var isFromScript: Bool { id != nil || name != nil || refreshes != nil || applied != nil }
+}

@@ -1,0 +1,183 @@
+/// The clients of a node, and what they have pulled (docs/reference/site-clients.md). It does no I/O and reads no
+/// clock. Times are seconds since 1970.
+struct ClientTable: Sendable {
+    /// The content of `fleet/clients.json`.
+    struct Stored: Codable, Sendable, Equatable {
+        /// By address.
+        var clients: [String: ClientRecord] = [:]
+        var failures = FailedPullLog()
+        /// By rollout: the fingerprint of the active revision, if all of its pulls have been observed.
+        var observed: [String: String] = [:]
+
+        /// Whether the two differ in more than the times of repeated requests.
+        func differsEssentially(from other: Stored) -> Bool {
+            observed != other.observed || failures.essence != other.failures.essence
+                || clients.mapValues(\.essence) != other.clients.mapValues(\.essence)
+        }
+    }
+
+    static let clientLimit = 1024
+    static let lifetime: Int64 = 90 * 86_400
+    /// The most platforms that a site fetches besides its node's.
+    static let platformLimit = 2
+
+    var stored = Stored()
+    var addresses = SiteAddresses()
+    /// By rollout.
+    private(set) var revisions: [String: WatchedRevision] = [:]
+
+    init(_ stored: Stored = Stored()) { self.stored = stored }
+
+    // MARK: revisions
+
+    /// - Parameter isNew: whether the revision becomes active now, so that no client can have pulled it.
+    mutating func watch(_ revision: WatchedRevision?, of rollout: String, isNew: Bool) {
+        let previous = revisions[rollout]?.fingerprint
+        revisions[rollout] = revision
+        guard revision == nil || isNew && previous != revision?.fingerprint else { return }
+        stored.observed[rollout] = revision?.fingerprint
+        for address in stored.clients.keys {
+            stored.clients[address]?.pulled[rollout] = nil
+            if revision != nil { stored.clients[address]?.platforms.noteNewRevision() }
+        }
+    }
+
+    /// Returns the number of clients that have pulled the active revision, or nil if it is unknown.
+    func clientCount(of rollout: String) -> Int? {
+        guard let revision = revisions[rollout], !revision.manifests.isEmpty else { return nil }
+        let count = stored.clients.values.count { $0.pulled[rollout] == revision.fingerprint }
+        return count > 0 || stored.observed[rollout] == revision.fingerprint ? count : nil
+    }
+
+    /// Returns the platforms other than `own` that the most clients use.
+    func platforms(besides own: String?, at now: Int64) -> [String] {
+        let names = stored.clients.values.flatMap { $0.platforms.current(at: now) }.filter { $0 != own }
+        let counts = Dictionary(names.map { ($0, 1) }, uniquingKeysWith: +)
+        return counts.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.prefix(Self.platformLimit).map(\.key)
+    }
+
+    // MARK: settings
+
+    /// - Parameter hosts: the names or addresses at which the client will look for nodes.
+    mutating func noteSettings(
+        _ contact: ClientContact, from client: String, hosts: [String], registries: [String], at now: Int64
+    ) {
+        let address = addresses.key(of: client)
+        var record = removeRecord(of: contact, at: address) ?? ClientRecord(lastSeen: now)
+        record.lastSeen = now
+        record.settingsTime = now
+        record.nodes = addresses.tracked(hosts)
+        record.registries = contact.choosesRegistries ? nil : registries
+        record.id = contact.id ?? record.id
+        record.name = contact.name ?? record.name
+        record.refreshes = contact.refreshes ?? record.refreshes
+        if contact.isFromScript { record.isConfirmed = true }
+        if let platform = contact.platform { record.platforms.declare(platform, at: now) }
+        if contact.applied == "ok" {
+            record.setupFailure = nil
+        } else if let reason = contact.applied, abs(now - (record.setupFailure?.time ?? 0)) >= 3600 {
+            // A reason that differs at each refresh would cause a report each time.
+            record.setupFailure = ClientRecord.SetupFailure(reason: reason, time: now)
+        }
+        record.review(addresses, registries: requiredRegistries, at: now)
+        insert(record, at: address)
+    }
+
+    mutating func noteUninstall(_ contact: ClientContact, from client: String) {
+        _ = removeRecord(of: contact, at: addresses.key(of: client))
+    }
+
+    /// Removes and returns a client's record, which is under another address if the client has moved.
+    private mutating func removeRecord(of contact: ClientContact, at address: String) -> ClientRecord? {
+        let here = stored.clients.removeValue(forKey: address)
+        guard let id = contact.id, here?.id != id,
+            let former = stored.clients.first(where: { $0.value.id == id })?.key,
+            var moved = stored.clients.removeValue(forKey: former)
+        else { return here }
+        if let here, here.id == nil { moved.pulled.merge(here.pulled) { $1 } }
+        return moved
+    }
+
+    private mutating func insert(_ record: ClientRecord, at address: String) {
+        func rank(_ entry: (key: String, value: ClientRecord)) -> (Int, Int64, String) {
+            (entry.value.isConfirmed ? 1 : 0, entry.value.lastSeen, entry.key)
+        }
+        if stored.clients.count >= Self.clientLimit,
+            let oldest = stored.clients.min(by: { rank($0) < rank($1) })
+        {
+            stored.clients[oldest.key] = nil
+        }
+        stored.clients[address] = record
+    }
+
+    // MARK: pulls
+
+    /// Records that a client has received a manifest.
+    /// - Parameter host: the host for which it has sent the request.
+    mutating func notePull(of digest: String, by client: String, host: String?, at now: Int64) {
+        let address = addresses.key(of: client)
+        if stored.clients[address] == nil { insert(ClientRecord(lastSeen: 0), at: address) }
+        guard let slot = stored.clients.index(forKey: address) else { return }
+        stored.clients.values[slot].noteArrival(from: address, requesting: host, addresses, at: now)
+        for (rollout, revision) in revisions {
+            guard let manifest = revision.manifests[digest] else { continue }
+            if manifest.isNew { stored.clients.values[slot].pulled[rollout] = revision.fingerprint }
+            stored.clients.values[slot].notePull(of: manifest, at: now)
+        }
+    }
+
+    /// A client that got an index, but not the manifest of its platform, does not have the revision.
+    mutating func noteFailedPull(of digest: String, by client: String) {
+        for (rollout, revision) in revisions where revision.manifests[digest] != nil {
+            stored.clients[addresses.key(of: client)]?.pulled[rollout] = nil
+        }
+    }
+
+    // MARK: reviewing
+
+    private var requiredRegistries: Set<String> { Set(revisions.values.flatMap(\.registries)) }
+
+    /// Drops what has expired, and notes whose settings no longer fit.
+    mutating func review(at now: Int64) {
+        let required = requiredRegistries
+        stored.failures.expire(at: now)
+        stored.clients = stored.clients.compactMapValues { [addresses] record in
+            guard now - record.lastSeen < Self.lifetime else { return nil }
+            var record = record
+            record.review(addresses, registries: required, at: now)
+            return record
+        }
+    }
+}
+
+extension ClientRecord {
+    fileprivate mutating func noteArrival(
+        from address: String, requesting host: String?, _ addresses: SiteAddresses, at now: Int64
+    ) {
+        if cutOffSince != nil || settingsTime == nil && lastSeen != now {
+            nodes = addresses.assumed(for: address, requesting: host)
+            cutOffSince = nil
+        }
+        lastSeen = now
+        isConfirmed = true
+    }
+
+    fileprivate mutating func notePull(of manifest: WatchedRevision.Manifest, at now: Int64) {
+        if let registry = manifest.registry, missingRegistries.removeValue(forKey: registry) != nil {
+            // Its administrator has configured the registry in another way.
+            registries?.append(registry)
+        }
+        guard let platform = manifest.platform, let index = manifest.index else { return }
+        platforms.notePull(of: platform, from: index, at: now)
+    }
+
+    fileprivate mutating func review(
+        _ addresses: SiteAddresses, registries required: Set<String>, at now: Int64
+    ) {
+        let isCutOff = nodes?.contains(where: addresses.isNode) == false
+        cutOffSince = isCutOff ? cutOffSince ?? now : nil
+        let missing = registries.map { required.subtracting($0) } ?? []
+        let known = missingRegistries
+        missingRegistries = Dictionary(uniqueKeysWithValues: missing.map { ($0, known[$0] ?? now) })
+    }
+}

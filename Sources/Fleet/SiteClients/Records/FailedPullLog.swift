@@ -1,0 +1,81 @@
+import FleetModel
+
+/// The requests that have failed for clients, until they succeed or age out. Times are seconds since 1970.
+struct FailedPullLog: Codable, Sendable, Equatable {
+    private struct Entry: Codable, Sendable, Equatable {
+        var name: String
+        var reason: String
+        /// From when the entry is reported.
+        var start: Int64
+        /// The time of each client's last failure, by its address.
+        var clients: [String: Int64] = [:]
+
+        var last: Int64 { clients.values.max() ?? 0 }
+    }
+
+    /// A day, so that the head office learns after an outage what has failed during it.
+    private static let lifetime: Int64 = 86_400
+    /// The time in which a client answers a challenge with its credentials.
+    private static let challengeDelay: Int64 = 10
+    private static let entryLimit = 32
+    private static let clientLimit = 256
+
+    /// By the request's path.
+    private var entries: [String: Entry] = [:]
+
+    var isEmpty: Bool { entries.isEmpty }
+
+    /// The log without what a client's retries change.
+    var essence: [String: Set<String>] { entries.mapValues { Set($0.clients.keys) } }
+
+    /// - Parameter isChallenge: whether the client is expected to repeat the request with its credentials.
+    mutating func add(
+        _ path: String, name: String, reason: String, isChallenge: Bool = false, client: String, at now: Int64
+    ) {
+        if entries[path] == nil, entries.count >= Self.entryLimit,
+            let oldest = entries.min(by: { ($0.value.last, $0.key) < ($1.value.last, $1.key) })
+        {
+            entries[oldest.key] = nil
+        }
+        let start = now + (isChallenge ? Self.challengeDelay : 0)
+        var entry = entries[path] ?? Entry(name: Self.shortened(name), reason: "", start: start)
+        entry.reason = Self.shortened(reason)
+        entry.start = min(entry.start, start)
+        if entry.clients.count < Self.clientLimit || entry.clients[client] != nil {
+            entry.clients[client] = now
+        }
+        entries[path] = entry
+    }
+
+    mutating func noteSuccess(_ path: String, client: String) {
+        guard entries[path]?.clients.removeValue(forKey: client) != nil else { return }
+        if entries[path]?.clients.isEmpty == true { entries[path] = nil }
+    }
+
+    mutating func expire(at now: Int64) {
+        entries = entries.compactMapValues { entry in
+            var entry = entry
+            entry.clients = entry.clients.filter { abs(now - $0.value) < Self.lifetime }
+            return entry.clients.isEmpty ? nil : entry
+        }
+    }
+
+    /// Returns the failures with the most clients, and among equals the newest. Retries do not change the order.
+    func summary(at now: Int64) -> [FailedPull] {
+        let due = entries.sorted { $0.key < $1.key }.map(\.value).filter { $0.start <= now }
+        let merged = Dictionary(grouping: due, by: \.name).map { name, same in
+            let clients = Set(same.flatMap(\.clients.keys)).count
+            return (
+                start: same[0].start, pull: FailedPull(name: name, reason: same[0].reason, clients: clients)
+            )
+        }
+        return merged.sorted {
+            ($1.pull.clients, $1.start, $0.pull.name) < ($0.pull.clients, $0.start, $1.pull.name)
+        }
+        .prefix(FailedPull.countLimit).map(\.pull)
+    }
+
+    private static func shortened(_ text: String) -> String {
+        String(text.printableASCII.prefix(FailedPull.textLimit))
+    }
+}

@@ -1,0 +1,179 @@
+import Access
+import AsyncHTTPClient
+import ChunkStore
+import FleetModel
+import HTTPFront
+import NIOCore
+import NIOSSL
+import NodeConfig
+import NodeEnvironment
+import OCI
+import Prefetch
+import Support
+import Synchronization
+import Upstream
+
+/// Requests an installed revision through the node's own listener, as a client would
+/// (docs/reference/site-clients.md).
+package struct ReleaseCheck {
+    /// The last result for a rollout.
+    enum Outcome: Sendable {
+        case passed(Rollout.Content, [Platform], changes: Int, at: ContinuousClock.Instant)
+        case failed
+    }
+
+    static let secretHeader = "Edgenode-Check"
+    /// The address of the client whose rights apply.
+    static let clientHeader = "Edgenode-Check-Client"
+    /// The reason for an error, whose body a response to HEAD lacks.
+    static let reasonHeader = "Edgenode-Check-Reason"
+
+    /// In report intervals, how long a result holds while nothing changes.
+    private static let period = 120
+    /// A new address or name reaches the certificate within this time.
+    private static let settlingTime = Duration.seconds(8)
+    private static let candidateLimit = 16
+
+    private let monitor: ClientMonitor
+    private let configuration: NodeConfiguration
+    private let prefetcher: Prefetcher
+    private let access: AccessRules
+    private let time: Int64?
+
+    /// - Parameter time: seconds since 1970, or nil if this machine's clock is known to be wrong.
+    package init(_ monitor: ClientMonitor, prefetcher: Prefetcher, access: AccessRules, time: Int64?) {
+        self.monitor = monitor
+        self.configuration = monitor.configuration
+        self.prefetcher = prefetcher
+        self.access = access
+        self.time = time
+    }
+
+    /// Does nothing if the same content has passed recently, and nothing has changed since.
+    /// - Throws: `ContentFailure` with the cause and a remedy.
+    package func run(on content: Rollout.Content, of rollout: String) async throws {
+        guard let listener = monitor.listener.withLock({ $0 }) else { return }
+        let changes = monitor.changes.value
+        var deadline = ContinuousClock.now + Self.settlingTime
+        switch monitor.checks.withLock({ $0[rollout] }) {
+        case .passed(content, prefetcher.platforms, changes, let at)?
+        where .now - at < configuration.fleet.interval * Self.period:
+            return
+        case .failed?: deadline = .now
+        default: break
+        }
+        while let failure = try await failure(of: content, at: listener) {
+            guard .now < deadline else {
+                monitor.checks.withLock { $0[rollout] = .failed }
+                throw ContentFailure(.invalid, "installed, but \(failure)")
+            }
+            try await Task.sleep(for: .seconds(1))
+        }
+        monitor.checks.withLock {
+            $0[rollout] = .passed(content, prefetcher.platforms, changes: changes, at: .now)
+        }
+    }
+
+    private func failure(of content: Rollout.Content, at listener: SocketAddress) async throws -> String? {
+        let configuration = monitor.configuration
+        let hostedName = HostedName(configuration, prefetcher.directory)
+        let groups = try await CheckedResource.all(in: content, hostedName: hostedName?.text, prefetcher)
+        let isSecure = try await StateFile.onThread { configuration.servedTLS != nil }
+        let address = listener.ipAddress ?? ""
+        let host = address == "0.0.0.0" ? SiteAddresses.local : address == "::" ? "::1" : address
+        let origin = UpstreamOrigin(
+            scheme: isSecure ? .https : .http,
+            host: address == "::" && isDualStack ? SiteAddresses.local : host,
+            port: listener.port ?? 0)
+        do {
+            if isSecure {
+                var check = CertificateCheck(configuration, origin: origin, time: time)
+                check.name =
+                    content.images.contains { $0.reference?.repository.registry.isShort == true }
+                    ? hostedName?.host : nil
+                check.addresses = hasRemoteClients ? monitor.table.withLock { $0.addresses.own } : []
+                if let failure = try await check.failure() { return failure }
+            }
+            return try await failure(of: groups, at: origin)
+        } catch {
+            try Task.checkCancellation()
+            return "the node's listener at \(origin) does not answer (\(error)); "
+                + "see edgenode doctor on that node, and its limits.connections"
+        }
+    }
+
+    /// Whether a listener on `::` also accepts IPv4, which works where IPv6 is disabled on loopback.
+    private var isDualStack: Bool { configuration.node.listen.count == 1 }
+
+    private var hasRemoteClients: Bool {
+        !configuration.node.listen.allSatisfy(\.isLoopback)
+            && monitor.knownClients.contains { $0 != SiteAddresses.local }
+    }
+
+    private func failure(of resources: [CheckedResource], at origin: UpstreamOrigin) async throws -> String? {
+        var tls = TLSConfiguration.makeClientConfiguration()
+        // `CertificateCheck` has verified the certificate with the names and the CA that clients use.
+        tls.certificateVerification = .none
+        tls.trustRoots = .certificates([])
+        let client = HTTPClient(eventLoopGroupProvider: .singleton, configuration: .base(tls: tls))
+        defer { client.shutdown { _ in } }
+        let known = Array(monitor.knownClients.prefix(Self.candidateLimit))
+        let candidates =
+            known.isEmpty ? monitor.table.withLock { $0.addresses.own } + [SiteAddresses.local] : known
+        for resource in resources {
+            guard
+                let address = await firstAdmitted(
+                    of: candidates, to: resource, isSecure: origin.scheme == .https)
+            else {
+                // Clients with a login, and those that have yet to appear, may have more rights.
+                guard let client = known.first, !clientsMayLogIn, !resource.acceptsOwnAccounts else {
+                    continue
+                }
+                return
+                    "the access rules let no known client, such as \(client), pull \(resource.name); on that node, "
+                    + "add an [[access.rule]] with content = \"\(resource.resource.pattern ?? "")\", grant = \"private\" and "
+                    + "who = \"network:CIDR\" for the clients' network, and reload"
+            }
+            for target in resource.targets {
+                var request = HTTPClientRequest(url: "\(origin)\(target)")
+                request.method = .HEAD
+                request.headers.add(name: Self.secretHeader, value: monitor.checkSecret)
+                request.headers.add(name: Self.clientHeader, value: address)
+                request.headers.add(name: "Disable-Module-Fetch", value: "true")
+                let response = try await client.execute(request, timeout: .seconds(60))
+                // `access.request_rate` applies to this check too.
+                if response.status.code == 429 { return nil }
+                guard response.status.code >= 400 else { continue }
+                let reason =
+                    response.headers.first(name: Self.reasonHeader) ?? "HTTP status \(response.status.code)"
+                return
+                    "clients cannot pull \(resource.name): \(reason); run on that node: edgenode why \(resource.name)"
+            }
+        }
+        return nil
+    }
+
+    private var clientsMayLogIn: Bool {
+        let section = configuration.access
+        return !configuration.mode.isEnrolled || section.credentialsFile != nil
+            || !section.settings.users.isEmpty
+            || !section.settings.tokens.isEmpty || !section.identity.providers.isEmpty
+            || configuration.https.clientCAFile != nil || configuration.registry.containerdHosts != nil
+    }
+
+    /// Asks the access rules directly, because a refused request would be recorded in the audit log.
+    private func firstAdmitted(of addresses: [String], to resource: CheckedResource, isSecure: Bool) async
+        -> String?
+    {
+        for address in addresses {
+            let request = Request(
+                method: .head, target: "/", remoteAddress: try? SocketAddress(ipAddress: address, port: 0),
+                isLoopback: address == SiteAddresses.local, isSecure: isSecure)
+            guard access.allowsAnonymous(request),
+                let admission = try? await access.admit(request, to: resource.resource).verdict().get()
+            else { continue }
+            if admission.includesPrivate || !resource.isPrivate { return address }
+        }
+        return nil
+    }
+}

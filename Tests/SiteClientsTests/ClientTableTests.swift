@@ -1,0 +1,190 @@
+import Testing
+
+@testable import SiteClients
+
+struct ClientTableTests {
+    private static let start: Int64 = 1_800_000_000
+    private static let day: Int64 = 86_400
+
+    private var table = ClientTable()
+    private var now = start
+
+    init() {
+        table.addresses = SiteAddresses(own: ["10.0.0.2"], mappedNames: ["hq.example"], tracksPulls: true)
+    }
+
+    /// A revision with an index `index-NAME` for four platforms, and an image that all revisions share.
+    private static func revision(_ name: String, registry: String = "hq.example") -> WatchedRevision {
+        var revision = WatchedRevision(fingerprint: name, registries: [registry])
+        revision.manifests["shared"] = WatchedRevision.Manifest(isNew: false)
+        revision.manifests["index-\(name)"] = WatchedRevision.Manifest(registry: registry)
+        for platform in ["amd64", "arm64", "s390x", "riscv64"] {
+            revision.manifests["\(platform)-\(name)"] = WatchedRevision.Manifest(
+                registry: registry, platform: "linux/\(platform)", index: "index-\(name)")
+        }
+        return revision
+    }
+
+    private mutating func setUp(
+        _ query: String, from client: String = "10.0.0.7", hosts: [String] = ["10.0.0.2"]
+    ) {
+        table.noteSettings(
+            ClientContact(query: query), from: client, hosts: hosts, registries: ["hq.example"], at: now)
+    }
+
+    private mutating func pull(_ digest: String, by client: String = "10.0.0.7", host: String = "hq.example")
+    {
+        table.notePull(of: digest, by: client, host: host, at: now)
+    }
+
+    private mutating func problems(after seconds: Int64 = 0) -> [String] {
+        now += seconds
+        table.review(at: now)
+        return table.problems(at: now)
+    }
+
+    private var platforms: [String] { table.platforms(besides: "linux/amd64", at: now) }
+
+    @Test mutating func countsTheClientsOfTheActiveRevision() {
+        table.watch(Self.revision("1"), of: "app", isNew: true)
+        #expect(table.clientCount(of: "app") == 0)
+        for client in ["10.0.0.7", "::ffff:10.0.0.7", "10.0.0.2", "127.0.0.1"] { pull("index-1", by: client) }
+        pull("shared", by: "10.0.0.8")
+        #expect(table.clientCount(of: "app") == 2)
+        table.noteFailedPull(of: "arm64-1", by: "127.0.0.1")
+        table.watch(Self.revision("1"), of: "app", isNew: true)
+        #expect(table.clientCount(of: "app") == 1)
+        table.watch(Self.revision("2"), of: "app", isNew: true)
+        table.watch(Self.revision("1"), of: "app", isNew: true)
+        #expect(table.clientCount(of: "app") == 0, "a rollback has to be pulled again")
+    }
+
+    @Test mutating func aRevisionThatWasActiveUnobservedHasAnUnknownCount() {
+        table.watch(Self.revision("1"), of: "app", isNew: false)
+        table.watch(Self.revision("1"), of: "app", isNew: true)
+        #expect(table.clientCount(of: "app") == nil)
+        table.watch(Self.revision("2"), of: "app", isNew: true)
+        var restarted = ClientTable(table.stored)
+        restarted.watch(Self.revision("2"), of: "app", isNew: false)
+        #expect(restarted.clientCount(of: "app") == 0)
+    }
+
+    @Test mutating func aClientKeepsItsRecordAtANewAddress() {
+        table.watch(Self.revision("1"), of: "app", isNew: true)
+        setUp("client=a&name=till")
+        pull("index-1")
+        pull("index-1", by: "10.0.0.9")
+        setUp("client=a&name=till", from: "10.0.0.9")
+        #expect(table.clientCount(of: "app") == 1)
+        table.noteUninstall(ClientContact(query: nil), from: "10.0.0.9")
+        #expect(table.stored.clients.isEmpty)
+    }
+
+    @Test(arguments: [
+        ("name=till&refresh=no", ["10.0.0.2"], true),
+        ("name=till&refresh=no", ["10.0.0.2", "10.0.0.3"], false),
+        ("name=till&refresh=no", ["cache.example"], false),
+        ("name=till&refresh=no", ["127.0.0.1"], false),
+        ("name=till&refresh=yes", ["10.0.0.2"], false),
+        ("", ["10.0.0.2"], false),
+    ])
+    mutating func aChangedAddressCutsOffOnlyClientsThatDependOnIt(
+        query: String, hosts: [String], isProblem: Bool
+    ) {
+        table.addresses.peers = ["10.0.0.3"]
+        setUp(query, hosts: hosts)
+        #expect(problems().isEmpty)
+        table.addresses.own = ["10.0.0.5"]
+        #expect(
+            problems().contains { $0.contains("till at 10.0.0.7") && $0.contains("10.0.0.2") } == isProblem)
+        #expect(problems().count == (isProblem ? 1 : 0))
+        #expect(problems(after: 14 * Self.day).isEmpty)
+    }
+
+    @Test(arguments: [(60, true), (7200, false)] as [(Int64, Bool)])
+    mutating func aRefreshingClientIsCutOffOnlyIfItWasOnAndDoesNotReturn(silence: Int64, isProblem: Bool) {
+        setUp("name=till&refresh=yes")
+        table.addresses.own = ["10.0.0.5"]
+        #expect(problems(after: silence).isEmpty)
+        #expect(problems(after: 600).isEmpty != isProblem)
+        setUp("name=till&refresh=yes", hosts: ["10.0.0.5"])
+        #expect(problems().isEmpty)
+    }
+
+    @Test(arguments: [("hq.example", true), ("10.0.0.2", true), ("cache.example", false)])
+    mutating func aClientKnownByItsPullsIsCutOffUntilItPullsAgain(host: String, isProblem: Bool) {
+        pull("any", host: host)
+        table.addresses.own = ["10.0.0.5"]
+        #expect(problems().isEmpty != isProblem)
+        pull("any")
+        #expect(problems().isEmpty)
+    }
+
+    @Test mutating func aMissingRegistryIsAProblemUnlessTheClientRefreshes() {
+        setUp("name=manual&refresh=no")
+        setUp("name=chosen&registry=hq.example", from: "10.0.0.8")
+        setUp("name=automatic&refresh=yes", from: "10.0.0.9")
+        table.watch(Self.revision("1", registry: "quay.io"), of: "app", isNew: true)
+        #expect(problems().first?.hasPrefix("1 client (manual at 10.0.0.7) cannot pull from quay.io") == true)
+        pull("index-1")
+        #expect(problems(after: 600).isEmpty)
+        setUp("name=automatic&refresh=yes", from: "10.0.0.9")
+        #expect(problems().first?.contains("add a [[registry.upstream]]") == true)
+        #expect(problems(after: 900).isEmpty, "the client is switched off")
+    }
+
+    @Test mutating func aFailedRefreshIsReportedAsStablePrintableText() {
+        setUp("name=a%1B[2J%0A&refresh=yes&applied=disk+full%07" + String(repeating: "%C3%A4", count: 500))
+        let first = problems()
+        #expect(
+            first.first?.hasPrefix(
+                "1 client (a?[2J? at 10.0.0.7) failed to apply the settings (\"disk full??") == true)
+        #expect(first.allSatisfy { $0.utf8.count <= 400 })
+        let saved = table.stored
+        now += 60
+        setUp("name=a%1B[2J%0A&refresh=yes&applied=other")
+        #expect(problems() == first)
+        #expect(!table.stored.differsEssentially(from: saved))
+        #expect(problems(after: 900).isEmpty, "the client is switched off")
+        setUp("refresh=yes&applied=ok")
+        #expect(problems().isEmpty)
+    }
+
+    @Test mutating func recordsAreBoundedAndExpire() {
+        pull("any")
+        for number in 0..<1100 { setUp("", from: "10.1.\(number / 256).\(number % 256)") }
+        #expect(table.stored.clients.count == ClientTable.clientLimit)
+        #expect(table.stored.clients["10.0.0.7"] != nil)
+        _ = problems(after: ClientTable.lifetime)
+        #expect(table.stored.clients.isEmpty)
+    }
+
+    @Test mutating func aCopyOfAllPlatformsAddsNone() {
+        table.watch(Self.revision("1"), of: "app", isNew: true)
+        for platform in ["arm64", "amd64", "s390x"] { pull("\(platform)-1") }
+        #expect(platforms.isEmpty)
+        pull("arm64-1", by: "10.0.0.8")
+        #expect(platforms == ["linux/arm64"])
+    }
+
+    @Test mutating func platformsAreLimitedToThoseOfTheMostClients() {
+        let declared = [
+            "s390x", "aarch64", "arm64", "arm/v6", "arm/v6", "riscv64", "amd64", "vax", "vax", "vax",
+        ]
+        for (number, name) in declared.enumerated() {
+            setUp("platform=linux/\(name)", from: "10.0.1.\(number)")
+        }
+        #expect(platforms == ["linux/arm/v6", "linux/arm64"])
+    }
+
+    @Test mutating func aPlatformEndsAfterThreeRevisionsAndFiveWeeks() {
+        setUp("platform=linux/arm64")
+        for name in ["1", "2"] { table.watch(Self.revision(name), of: "app", isNew: true) }
+        now += 35 * Self.day
+        #expect(platforms == ["linux/arm64"])
+        table.watch(Self.revision("3"), of: "app", isNew: true)
+        #expect(platforms.isEmpty)
+        now -= 1
+        #expect(platforms == ["linux/arm64"])
+    }
+}
