@@ -71,7 +71,8 @@ pull_with_docker() {
 # A fetch needs no snapshotter.
 pull_with_ctr() {
     timeout 30 ctr -n edgenode-check content fetch --hosts-dir "$check_hosts" "$image" >/dev/null
-    then_remove sh -c 'ctr -n edgenode-check images rm --sync "$0"; ctr namespaces rm edgenode-check' "$image"
+    then_remove ctr -n edgenode-check images rm --sync "$image"
+    then_remove ctr namespaces rm edgenode-check
 }
 # call_cri METHOD SECONDS: sends $image to CRI's image service as the kubelet does, and prints the response's headers.
 call_cri() {
@@ -108,7 +109,8 @@ pull_with_containers_tool() {
     fi
 }
 pull_with_go() {
-    (cd / && timeout 30 env -i PATH="$PATH" HOME="$(echo ~root)" GO111MODULE=on GOTOOLCHAIN=local GOFLAGS=-modcacherw GOCACHE="$scratch/go" \
+    home=~root
+    (cd / && timeout 30 env -i PATH="$PATH" HOME="$home" GO111MODULE=on GOTOOLCHAIN=local GOFLAGS=-modcacherw GOCACHE="$scratch/go" \
         GOMODCACHE="$scratch/modules" GONOSUMDB=edgenode.invalid go list -m "edgenode.invalid/check@v0.0.0-$tag")
 }
 check_docker_pulls() {

@@ -1,7 +1,7 @@
 # shellcheck shell=sh
 # Makes containerd's CRI plugin, which Kubernetes uses, read /etc/containerd/certs.d. How defaults and imported files
 # combine depends on the release, so the script asks containerd. The final pull then shows whether the setting works.
-. ./files.sh
+. ./preflight.sh
 
 cri_config=$root/etc/containerd/config.toml cri_hosts=/etc/containerd/certs.d
 can_ask_containerd() { [ -z "$root" ] && command -v containerd >/dev/null; }
@@ -22,9 +22,9 @@ cri_files() {
     printf '%s\n' "$cri_config"
     can_ask_containerd || return 0
     # The entries may be patterns.
-    for path in $(printf '%s\n' "$cri_settings" | sed -n 's/^imports=\[\(.*\)\]$/\1/p' | tr , ' '); do
-        case $path in /*) ;; *) path=${cri_config%/*}/$path ;; esac
-        for path in $path; do [ "$path" = "$cri_config" ] || ! grep -qs '^[^#]*plugins.*cri' "$path" || printf '%s\n' "$path"; done
+    for pattern in $(printf '%s\n' "$cri_settings" | sed -n 's/^imports=\[\(.*\)\]$/\1/p' | tr , ' '); do
+        case $pattern in /*) ;; *) pattern=${cri_config%/*}/$pattern ;; esac
+        for path in $pattern; do [ "$path" = "$cri_config" ] || ! grep -qs '^[^#]*plugins.*cri' "$path" || printf '%s\n' "$path"; done
     done
 }
 # Some releases from 2.1 on take a list in config_path for one directory.
@@ -47,6 +47,12 @@ LIST
         refuse "$cri_config is unchanged, so Kubernetes will not use the nodes: config_path is $config_path. Move your files to $cri_hosts, set config_path to that directory alone, and restart containerd"
         return ;;
     esac
+    can_write "${cri_config#"$root"}" || {
+        remove_probes
+        refuse "cannot write $cri_config ($write_error), so Kubernetes will not use the nodes. Set config_path = \"$cri_hosts\" in the CRI plugin's registry table, and restart containerd"
+        return
+    }
+    remove_probes
     # containerd disables the plugin if it has these settings together with config_path.
     if has_cri_setting '^\[plugins.*[.]registry[.](mirrors[.]|configs[.].*[.]tls\])' || ! set_config_path; then
         refuse "$cri_config is unchanged, so Kubernetes will not use the nodes. Move the registry mirrors and TLS settings in it and in its imports to hosts.toml files, set config_path = \"$cri_hosts\" in the CRI plugin's registry table, and restart containerd"

@@ -71,7 +71,7 @@ installed_cas() {
 replace_cas() {
     while IFS= read -r name; do
         file=$root$name
-        [ -f "$file" ] && [ "$(cat "$file")" != "$1" ] || continue
+        [ "$(cat "$file" 2>/dev/null)" != "$1" ] || continue
         has_mark "$2" || continue
         { printf '%s\n' "$1" >"$file" && save written; } || { refuse "cannot replace the earlier CA in $file; remove that file" && continue; }
         rm -f "$state/original$name"
