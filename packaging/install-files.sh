@@ -30,7 +30,9 @@ completions fish fish/vendor_completions.d/edgenode.fish
 # Elsewhere systemd does not look for services.
 case $prefix in /usr | /usr/local) ;; *) exit 0 ;; esac
 install -d "$target/lib/systemd/system" "$target/lib/sysusers.d"
-sed "s|/usr/bin/edgenode|$prefix/bin/edgenode|" "$here/edgenode.service" >"$target/lib/systemd/system/edgenode.service"
+for unit in edgenode.service edgenode-run@.service; do
+    sed "s|/usr/bin/edgenode|$prefix/bin/edgenode|" "$here/$unit" >"$target/lib/systemd/system/$unit"
+done
 install -m 644 "$here/edgenode.sysusers" "$target/lib/sysusers.d/edgenode.conf"
 
 # debian/postinst copies the first configuration to /etc, so that no upgrade touches the operator's file.

@@ -235,6 +235,7 @@ class OpenAPIResponses(SiteScenario):
         known = control("controlCertificate", body={"node": peer["node"]})
         self.assertEqual(control("controlCertificate", body={"node": peer["node"], **known}), {"changed": False})
         control("controlApplyRevocations")
+        self.assertTrue(control("controlRunner", body={**TILL, "action": "poll"})["runner"]["changed"])
         self.control(self.hq)("controlRotateKeys", body={"force": False})
 
     def check_removals(self):

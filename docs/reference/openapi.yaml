@@ -636,6 +636,56 @@ paths:
         "500": {$ref: "#/components/responses/ControlFailure"}
         default: {$ref: "#/components/responses/Error"}
 
+  /api/v1/admin/runner:
+    servers: *control
+    post:
+      operationId: controlRunner
+      tags: [Control]
+      summary: Serve a runner of `edgenode rollout run`
+      security: [{controlToken: []}]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [name, action]
+              properties:
+                name: {type: string, description: The rollout's name.}
+                action:
+                  type: string
+                  enum: [poll, report, retry, retire]
+                  description: "`poll` registers the runner, `report` records a status, and `retry` discards the result."
+                id: {type: integer, description: "For `report`, the ID of the revision."}
+                status: {type: object, description: "For `report`, a `RunStatus`, with `exitStatus` instead of `exit_status`."}
+      responses:
+        "200":
+          description: The result.
+          content:
+            application/jsonl:
+              schema:
+                type: object
+                required: [runner]
+                properties:
+                  runner:
+                    type: object
+                    description: The reply.
+                    required: [changed]
+                    properties:
+                      changed: {type: boolean, description: Whether the node has saved a change.}
+                      due:
+                        type: object
+                        description: The active revision, if the program has to run for it.
+                        required: [id, number, images]
+                        properties:
+                          id: {type: integer, description: The revision's ID.}
+                          number: {type: integer, description: The revision's number.}
+                          images: {type: array, items: {type: object}, description: The images as in the signed list.}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "500": {$ref: "#/components/responses/ControlFailure"}
+        default: {$ref: "#/components/responses/Error"}
+
   /api/v1/admin/revocations:
     servers: *control
     post:

@@ -1,4 +1,5 @@
 import Bundles
+import FleetSite
 import FoundationEssentials
 import HTTPFront
 import Holds
@@ -58,6 +59,7 @@ enum AdminProtocol {
     static let getCertificate = AdminCall<CertificateRequest, Data>("certificate", field: "certificate")
     static let applyCertificate = AdminCall<CertificateRequest, Bool>("certificate", field: "changed")
     static let reload = AdminCall<NoArguments, ReloadReport>("reload", field: "reloaded")
+    static let runner = AdminCall<RunnerService.Request, RunnerService.Reply>("runner", field: "runner")
     static let pins = AdminCall<NoArguments, [String]>("pins", field: "pins")
     static let holds = AdminCall<NoArguments, [Hold]>("pins", field: "holds")
     static let attribute = AdminCall<PinOwnerRequest, Bool>("pin-owner", field: "changed")

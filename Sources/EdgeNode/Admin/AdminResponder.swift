@@ -1,4 +1,5 @@
 import Bundles
+import FleetSite
 import FoundationEssentials
 import HTTPFront
 import NIOCore
@@ -17,6 +18,7 @@ package struct AdminResponder: Responder {
     private let audit: any AuditLog
     private let cluster: (any ClusterAdministration)?
     private let backup: BackupResponder?
+    private let runners: RunnerService?
     private let reload: Reload
 
     /// Makes the node reload its configuration.
@@ -26,10 +28,11 @@ package struct AdminResponder: Responder {
     package init(
         administration: any StoreAdministration, token: String, audit: any AuditLog,
         cluster: (any ClusterAdministration)? = nil, backup: BackupResponder? = nil,
-        reload: @escaping Reload = { ReloadReport() }
+        runners: RunnerService? = nil, reload: @escaping Reload = { ReloadReport() }
     ) {
         self.reload = reload
         self.backup = backup
+        self.runners = runners
         self.administration = administration
         self.cluster = cluster
         self.token = Array("Bearer \(token)".utf8)
@@ -78,6 +81,7 @@ package struct AdminResponder: Responder {
     private var nodeHandlers: [AdminHandler] {
         [
             .result(AdminProtocol.reload) { _ in try await reload() },
+            .result(AdminProtocol.runner) { try await runners?.handle($0) },
             .result(AdminProtocol.peers) { _ in cluster?.report },
             .result(AdminProtocol.probePeers) { _ in await cluster?.tryPeers() ?? [] },
             .result(AdminProtocol.applyRevocations) { _ in

@@ -15,7 +15,8 @@ struct RolloutCommand: AsyncParsableCommand {
               edgenode rollout wait till --at-least 95%
             """,
         subcommands: [
-            RolloutCreateCommand.self, Status.self, Wait.self, List.self, History.self, Show.self,
+            RolloutCreateCommand.self, Status.self, RolloutWaitCommand.self, RolloutRunCommand.self,
+            List.self, History.self, Show.self,
             Promote.self, Rollback.self,
             Remove.self,
         ])
@@ -33,7 +34,7 @@ struct RolloutCommand: AsyncParsableCommand {
         var ifRevision: Int?
     }
 
-    private static func unknown(_ name: String) -> CommandFailure {
+    static func unknown(_ name: String) -> CommandFailure {
         CommandFailure(.usage, "this node has no rollout named \(name); see edgenode rollout list")
     }
 
@@ -46,67 +47,10 @@ struct RolloutCommand: AsyncParsableCommand {
         @OptionGroup var options: FleetOptions
 
         func run() async throws {
-            let client = try options.location.client()
-            if let status = RolloutStatus(name, in: try await client.fleet()) {
-                return try options.show(status, lines: FleetText.status(status))
-            }
-            guard let own = try await client.status().report.node.site?.rollouts[name] else {
+            guard let view = try await RolloutView(name, at: options.location.client()) else {
                 throw unknown(name)
             }
-            try options.show(["progress": own], lines: [StatusTable.rollout(name, own)])
-        }
-    }
-
-    struct Wait: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(
-            commandName: "wait", abstract: "Wait until a rollout is complete at its sites.",
-            discussion:
-                "Exits with 1 after the timeout, or if a newer revision replaces the one that it waits for.")
-
-        @Argument(help: "The rollout's name.") var name: String
-        @Option(
-            help: ArgumentHelp(
-                "A share of the targeted sites, such as 95%, or a number of sites.", valueName: "sites"))
-        var atLeast = "100%"
-        @Option(help: ArgumentHelp("How long to wait, such as 30m or 12h.", valueName: "time")) var timeout =
-            "24h"
-        @OptionGroup var options: FleetOptions
-
-        func run() async throws {
-            let isShare = atLeast.hasSuffix("%")
-            guard let number = Double(isShare ? TextDecoding.trimmed(atLeast.dropLast()) : atLeast),
-                isShare ? number > 0 && number <= 100 : Int(atLeast).map({ $0 > 0 }) == true
-            else {
-                throw CommandFailure(.usage, "--at-least must be a share such as 95% or a number of sites")
-            }
-            let deadline = try ContinuousClock.now + DurationText.parse(timeout, option: "--timeout")
-            let (client, line) = (try options.location.client(), ProgressLine())
-            guard var status = RolloutStatus(name, in: try await client.fleet()) else { throw unknown(name) }
-            let revision = status.rollout.revision
-            var isReached: Bool {
-                let (complete, sites) = (Double(status.rollout.complete), Double(status.rollout.sites))
-                return status.rollout.revision == revision && complete > 0
-                    && (isShare ? complete * 100 >= number * sites : complete >= number)
-            }
-            // A small revision arrives within a second or two.
-            let start = ContinuousClock.now
-            while !isReached, status.rollout.revision == revision, .now < deadline {
-                line.show(FleetText.headline(status))
-                try await Task.sleep(for: min(.seconds(1), .milliseconds(100) + (.now - start) / 20))
-                // The node may restart during the night.
-                guard let fleet = try? await client.fleet() else { continue }
-                guard let next = RolloutStatus(name, in: fleet) else { throw unknown(name) }
-                status = next
-            }
-            line.end()
-            try options.show(status, lines: FleetText.status(status))
-            guard isReached else {
-                throw CommandFailure(
-                    .incomplete,
-                    status.rollout.revision == revision
-                        ? "\(name) is not complete at \(atLeast) of its sites after \(timeout)"
-                        : "revision \(status.rollout.revision) has replaced revision \(revision)")
-            }
+            try view.show(options)
         }
     }
 

@@ -268,7 +268,7 @@ final class NodeComponents: Sendable {
                     token: persistent.commandSecret, audit: persistent.audit, cluster: persistent.cluster,
                     backup: BackupResponder(
                         LocalBackupNode(persistent.hosting, pins: fleet.pins, audit: persistent.audit)),
-                    reload: reload))
+                    runners: fleet.service.site.runners, reload: reload))
         ]
     }
 

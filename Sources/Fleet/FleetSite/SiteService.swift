@@ -30,10 +30,15 @@ package final class SiteService: Sendable {
         environment = Watched(initial)
         library = RolloutLibrary(directory: directory, logger: logger)
         agent = SiteAgent(library, records, environment, logger: logger)
-        reporter = Reporter(library, agent: agent, table: table, environment, logger: logger)
+        let runs = RunLedger(directory: directory, records: records)
+        reporter = Reporter(library, agent: agent, runs: runs, table: table, environment, logger: logger)
     }
 
     package var claimResponder: ClaimResponder { ClaimResponder(records) }
+
+    package var runners: RunnerService {
+        RunnerService(ledger: reporter.runs, agent: agent, reporter: reporter)
+    }
 
     var clock: any MonotonicClock { environment.value.clock.monotonic }
 
@@ -133,6 +138,10 @@ package final class SiteService: Sendable {
                 problems.append(
                     "windows stay closed, because this machine does not know the time zone \(zone); install tzdata"
                 )
+            }
+            for (name, entry) in await reporter.entries {
+                guard let failure = entry.progress.earlierRunFailure else { continue }
+                problems.append("rollout \(name): \(failure)")
             }
             let unrelayed = table.value.rows.isEmpty ? [:] : await reporter.rejectionReasons
             return problems + unrelayed.map { "rollout \($0) is not passed on to this node's sites: \($1)" }

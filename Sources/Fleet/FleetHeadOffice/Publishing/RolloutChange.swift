@@ -1,6 +1,6 @@
 import FleetModel
 import FleetPlan
-import OCI
+import FleetSite
 import Prefetch
 
 /// The author of a change of a rollout, and its precondition.
@@ -54,17 +54,9 @@ extension RolloutChange {
 }
 
 extension RolloutHistory.Revision {
-    /// Names hosted images as clients pull them. Clients would look for the short name on Docker Hub.
     func qualified(_ prefetcher: Prefetcher) -> Self {
-        guard let host = prefetcher.directory.hosts.first else { return self }
         var copy = self
-        for (index, image) in images.enumerated()
-        where !ImageReference.isHost(String(image.repository.prefix { $0 != "/" })) {
-            let name = "\(host)/\(image.repository)"
-            if (try? prefetcher.directory.removingHost(from: name)) != nil {
-                copy.images[index].repository = name
-            }
-        }
+        copy.images = images.map { $0.qualified(prefetcher) }
         return copy
     }
 }

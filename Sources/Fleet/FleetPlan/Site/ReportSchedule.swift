@@ -39,7 +39,7 @@ package struct ReportSchedule: Sendable {
         sent = (report.rollouts, report.health, now)
     }
 
-    /// Whether a rollout has reached or left a result, or the node has a problem that it has not reported.
+    /// Whether a rollout or its program has reached or left a result, or the node has a problem that it has not reported.
     package func isUrgent(_ entries: [String: NodeReport.Entry], _ health: NodeReport.Health) -> Bool {
         guard let sent else { return true }
         if health.problem != nil, sent.health.problem == nil { return true }
@@ -47,6 +47,7 @@ package struct ReportSchedule: Sendable {
         return entries.contains { name, entry in
             let before = sent.entries[name]
             let isSameList = before?.serial == entry.serial
+            if let before, before.progress.run != entry.progress.run { return true }
             guard entry.isInProgress else {
                 return !isSameList || before?.progress.state != entry.progress.state
             }

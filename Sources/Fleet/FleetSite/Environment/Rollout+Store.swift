@@ -35,3 +35,16 @@ extension Rollout.Content {
         return tags
     }
 }
+
+extension Rollout.Image {
+    /// Names a hosted image as clients pull it. Clients would look for the short name on Docker Hub.
+    package func qualified(_ prefetcher: Prefetcher) -> Self {
+        guard let host = prefetcher.directory.hosts.first,
+            !ImageReference.isHost(String(repository.prefix { $0 != "/" })),
+            (try? prefetcher.directory.removingHost(from: "\(host)/\(repository)")) != nil
+        else { return self }
+        var copy = self
+        copy.repository = "\(host)/\(repository)"
+        return copy
+    }
+}

@@ -30,6 +30,7 @@ actor Reporter {
     nonisolated let clock: FleetClock
     nonisolated let library: RolloutLibrary
     nonisolated let agent: SiteAgent
+    nonisolated let runs: RunLedger
     nonisolated let environment: Watched<FleetEnvironment>
     nonisolated let logger: Logger
     var rejections: [String: Rejection] = [:]
@@ -42,7 +43,7 @@ actor Reporter {
     private var profileOffer: (hash: [UInt8], at: ContinuousClock.Instant)?
 
     init(
-        _ library: RolloutLibrary, agent: SiteAgent, table: Watched<FleetTable>,
+        _ library: RolloutLibrary, agent: SiteAgent, runs: RunLedger, table: Watched<FleetTable>,
         _ environment: Watched<FleetEnvironment>, logger: Logger
     ) {
         key = environment.value.node.key
@@ -51,6 +52,7 @@ actor Reporter {
         neighborhood = Neighborhood(process: process, environment)
         self.library = library
         self.agent = agent
+        self.runs = runs
         self.table = table
         self.environment = environment
         self.logger = logger
@@ -131,7 +133,7 @@ actor Reporter {
             })
         let clients = environment.value.node.clients
         for name in entries.keys { entries[name]?.progress.clients = clients.clientCount(of: name) }
-        return entries
+        return runs.adding(to: entries, lists: library.lists.value)
     }
 
     func health(maxAge: Duration = .zero) async -> NodeReport.Health {
@@ -148,6 +150,7 @@ actor Reporter {
         report.sequence = sequence
         report.health = figures
         report.rollouts = entries
+        report.idleRunners = Set(runs.runs.value.keys).subtracting(report.rollouts.keys)
         report.origin = origin(current)
         report.isRelay = isRelay
         report.namesInUse = namesInUse.map { NamesInUse($0) }

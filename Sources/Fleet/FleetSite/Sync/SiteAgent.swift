@@ -51,6 +51,9 @@ actor SiteAgent {
             })
     }
 
+    /// The revision that was active at the end of the last attempt.
+    nonisolated func settledRevision(of name: String) -> Int? { outcomes.value[name]?.activeRevision }
+
     nonisolated func wake() { wakeUps.update { $0 += 1 } }
 
     /// Takes note of the rollouts that a reply offers. Those of the first reply are older than this machine, unless it
@@ -195,7 +198,7 @@ actor SiteAgent {
             let pause = progress.update {
                 $0.finish(detailed, of: rollout, interval: current.settings.interval)
             }
-            if result != SitePlan.waitingForSettings { outcomes.update { $0[rollout.name] = result } }
+            if result != SitePlan.waitingForSettings { outcomes.update { $0[rollout.name] = detailed } }
             guard let pause else { return }
             if (result.state, result.detail) != (last?.state, last?.detail), result.state != .untargeted {
                 logger.log(

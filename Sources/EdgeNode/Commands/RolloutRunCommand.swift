@@ -1,0 +1,133 @@
+import ArgumentParser
+import FleetModel
+import FleetSite
+import Glibc
+import NodeConfig
+import NodeEnvironment
+import Support
+
+/// It never enters the data directory, which would switch the process, and so the program, to the node's user.
+struct RolloutRunCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "run", abstract: "At a site, run a program for each revision that becomes active.",
+        discussion: """
+            Runs until it is stopped, and reports each result to the head office. Canaries wait for the result, \
+            also while this command is stopped, until you use --retire. The program runs as the caller, with \
+            ROLLOUT_NAME, ROLLOUT_REVISION and ROLLOUT_IMAGES (one per line, with digests) in its environment.
+
+            EXAMPLES
+              edgenode rollout run till -- docker compose -f /srv/till/compose.yaml up -d --wait
+              edgenode rollout run till --retry
+            """)
+
+    @Argument(help: "The rollout's name.") var name: String
+    @Option(help: ArgumentHelp("How long the program may take before it is killed.", valueName: "time"))
+    var timeout = "15m"
+    @Flag(help: "Make the runner start the program again for the active revision, and exit.") var retry =
+        false
+    @Flag(help: "Stop waiting for results from this node, and exit. Stop the runner first.") var retire =
+        false
+    @OptionGroup var options: ConfigurationOptions
+    @Argument(parsing: .postTerminator, help: "The program and its arguments, after --.") var program:
+        [String] = []
+
+    func run() async throws {
+        guard [retry, retire, !program.isEmpty].count(where: { $0 }) == 1 else {
+            throw CommandFailure(.usage, "give either a program after --, or --retry, or --retire")
+        }
+        let limit = try DurationText.parse(timeout, option: "--timeout")
+        guard limit > .zero else { throw CommandFailure(.usage, "--timeout must be longer than zero") }
+        let node = try options.loadForRunningNode()
+        if retry {
+            let reply = try await send(.init(.retry, name), to: node)
+            return Terminal.show(
+                reply.changed
+                    ? "the runner of \(name) will start its program again" : "\(name) has no result yet")
+        }
+        if retire {
+            try lock(node)
+            let reply = try await send(.init(.retire, name), to: node)
+            return Terminal.show(
+                reply.changed ? "retired the runner of \(name)" : "\(name) has no runner on this node")
+        }
+        _ = try await deliver(.init(.poll, name), to: node)
+        try lock(node)
+        Terminal.printError("edgenode: waiting for revisions of \(name)")
+        let release = ReleaseProgram(words: program, timeout: limit)
+        while true {
+            guard let revision = try await deliver(.init(.poll, name), to: node).due else {
+                try await Task.sleep(for: .seconds(1))
+                continue
+            }
+            guard try await run(release, for: revision, at: node) else { return }
+        }
+    }
+
+    /// - Returns: false if a signal has told the command to stop.
+    private func run(
+        _ release: ReleaseProgram, for revision: RunnerService.Revision, at node: NodeConfiguration
+    )
+        async throws -> Bool
+    {
+        func report(_ status: RunStatus) -> RunnerService.Request {
+            .init(.report, name, id: revision.id, status: status)
+        }
+        // The node may have another revision by now, or give up on one that keeps being interrupted.
+        guard try await deliver(report(RunStatus(.running)), to: node).due?.id == revision.id else {
+            return true
+        }
+        Terminal.printError("edgenode: running revision \(revision.number) of \(name)")
+        let status = await release.run(name, revision: revision.number, images: revision.images)
+        guard let status else {
+            Terminal.printError(
+                "edgenode: interrupted; the next runner starts revision \(revision.number) again")
+            _ = try await send(report(RunStatus(.pending)), to: node)
+            return false
+        }
+        Terminal.printError("edgenode: revision \(revision.number) of \(name): \(status.summary)")
+        _ = try await deliver(report(status), to: node)
+        return !ReleaseProgram.isStopping
+    }
+
+    /// Takes the runner's lock for the rest of the process.
+    private func lock(_ node: NodeConfiguration) throws {
+        let path = RunLedger.lockFile(of: name, in: DataDirectory(node.node.dataDirectory).fleet)
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK)
+        guard descriptor >= 0 else {
+            if retire { return }
+            throw CommandFailure(.inputOutput, "cannot open \(path): \(String(cString: strerror(errno)))")
+        }
+        guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
+            throw CommandFailure(
+                .unavailable,
+                "a runner of \(name) is running; stop it first, for example: systemctl disable --now edgenode-run@\(name)"
+            )
+        }
+    }
+
+    private func send(_ request: RunnerService.Request, to node: NodeConfiguration) async throws
+        -> RunnerService.Reply
+    {
+        guard let reply = try await node.runningNode().call(AdminProtocol.runner, request) else {
+            throw CommandFailure(.unavailable, "the node sent no reply; see its log")
+        }
+        return reply
+    }
+
+    /// Repeats the request while the node is stopped or cannot save it.
+    private func deliver(_ request: RunnerService.Request, to node: NodeConfiguration) async throws
+        -> RunnerService.Reply
+    {
+        var shown: String?
+        while true {
+            do { return try await send(request, to: node) } catch {
+                let failure = error as? CommandFailure
+                if failure?.status == .usage || failure?.status == .noPermission { throw error }
+                let reason = failure?.message ?? (error as? NodeClient.Unreachable)?.reason ?? "\(error)"
+                if reason != shown { Terminal.printError("edgenode: waiting for the node: \(reason)") }
+                shown = reason
+            }
+            try await Task.sleep(for: .milliseconds(250))
+        }
+    }
+}

@@ -1,0 +1,113 @@
+import ArgumentParser
+import FleetModel
+import NodeConfig
+import StatusReport
+import Support
+
+struct RolloutWaitCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "wait", abstract: "Wait until a rollout is complete at its sites.",
+        discussion: """
+            Exits with 1 after the timeout, if a newer revision replaces the one that it waits for, or if the \
+            program of `rollout run` has failed at a canary or at too many sites. \
+            At a site, waits for that node's newest revision, without a network.
+            """)
+
+    @Argument(help: "The rollout's name.") var name: String
+    @Option(
+        help: ArgumentHelp(
+            "A share of the targeted sites, such as 95%, or a number of sites.", valueName: "sites"))
+    var atLeast = "100%"
+    @Flag(
+        name: .customLong("run"),
+        help: "Count a site only once the program of `rollout run` has succeeded there.")
+    var needsRun = false
+    @Option(help: ArgumentHelp("How long to wait, such as 30m or 12h.", valueName: "time")) var timeout =
+        "24h"
+    @OptionGroup var options: FleetOptions
+
+    func run() async throws {
+        let goal = try RolloutGoal(atLeast: atLeast, needsRun: needsRun)
+        let start = ContinuousClock.now
+        let deadline = try start + DurationText.parse(timeout, option: "--timeout")
+        var client = try options.location.client()
+        guard var view = try await RolloutView(name, at: client) else { throw RolloutCommand.unknown(name) }
+        let revision = view.revision
+        let line = ProgressLine()
+        while view.verdict(of: goal) == .waiting, view.revision == revision, .now < deadline {
+            line.show(view.headline)
+            // A small revision arrives within a second or two.
+            try await Task.sleep(for: min(.seconds(1), .milliseconds(100) + (.now - start) / 20))
+            let next: RolloutView?
+            do { next = try await RolloutView(name, at: client) } catch {
+                // The node may restart during the night, and then has another admin address.
+                client = (try? options.location.client()) ?? client
+                continue
+            }
+            guard let next else { throw RolloutCommand.unknown(name) }
+            view = next
+        }
+        line.end()
+        try view.show(options)
+        if let revision, let newest = view.revision, newest != revision {
+            throw CommandFailure(.incomplete, "revision \(newest) has replaced revision \(revision)")
+        }
+        switch view.verdict(of: goal) {
+        case .reached: return
+        case .failed(let reason): throw CommandFailure(.incomplete, reason)
+        case .waiting:
+            let state = needsRun ? "has not run" : "is not complete"
+            let place = view.revision == nil ? "on this node" : "at \(atLeast) of its sites"
+            throw CommandFailure(.incomplete, "\(name) \(state) \(place) after \(timeout)")
+        }
+    }
+}
+
+/// What a node knows about a rollout's progress.
+enum RolloutView {
+    case sites(RolloutStatus)
+    /// A node that no site reports to knows only its own progress.
+    case own(name: String, site: String, RolloutProgress)
+
+    /// Returns nil if the node does not have the rollout.
+    init?(_ name: String, at client: NodeClient) async throws {
+        if let status = RolloutStatus(name, in: try await client.fleet()) {
+            self = .sites(status)
+            return
+        }
+        guard let site = try await client.status().report.node.site, let progress = site.rollouts[name] else {
+            return nil
+        }
+        self = .own(name: name, site: site.name, progress)
+    }
+
+    /// The newest revision. Nil at a site.
+    fileprivate var revision: Int? {
+        if case .sites(let status) = self { status.rollout.revision } else { nil }
+    }
+
+    fileprivate var headline: String {
+        switch self {
+        case .sites(let status): FleetText.headline(status)
+        case .own(let name, _, let progress): StatusTable.rollout(name, progress)
+        }
+    }
+
+    fileprivate func verdict(of goal: RolloutGoal) -> RolloutGoal.Verdict {
+        switch self {
+        case .own(_, let site, let progress):
+            return goal.verdict(on: [site: progress], revision: nil, canaries: [])
+        case .sites(let status):
+            return goal.verdict(
+                on: Dictionary(status.sites.map { ($0.name, $0.progress) }) { $1 }, revision: revision,
+                canaries: status.rollout.promoted ? [] : status.canarySites)
+        }
+    }
+
+    func show(_ options: FleetOptions) throws {
+        switch self {
+        case .sites(let status): try options.show(status, lines: FleetText.status(status))
+        case .own(_, _, let progress): try options.show(["progress": progress], lines: [headline])
+        }
+    }
+}

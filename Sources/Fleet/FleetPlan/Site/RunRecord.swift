@@ -1,0 +1,35 @@
+import FleetModel
+
+/// The last run of a rollout's program on a node. A runner that has run nothing yet has an empty record.
+package struct RunRecord: Codable, Sendable, Equatable {
+    /// How often a revision's program may be interrupted before it counts as failed. It may itself restart the machine.
+    package static let startLimit = 3
+
+    /// The `id` of the revision.
+    private var revision: UInt64?
+    private var status = RunStatus(.pending)
+    private var starts = 0
+
+    package init() {}
+
+    /// A result counts only while no other revision has been started since, so a rollback runs again.
+    package func status(of revision: UInt64?) -> RunStatus {
+        revision != nil && revision == self.revision ? status : RunStatus(.pending)
+    }
+
+    /// Whether a runner that is idle has to start the program for this revision.
+    package func isDue(_ revision: UInt64) -> Bool {
+        [.pending, .running].contains(status(of: revision).state)
+    }
+
+    package mutating func record(_ next: RunStatus, of revision: UInt64) {
+        if revision != self.revision { starts = 0 }
+        self.revision = revision
+        status = next
+        guard next.state == .running else { return }
+        starts += 1
+        if starts > Self.startLimit {
+            status = RunStatus(.failed, output: "it was interrupted \(Self.startLimit) times")
+        }
+    }
+}

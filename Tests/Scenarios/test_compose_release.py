@@ -1,0 +1,81 @@
+"""Follows docs/how-to/run-a-release.md with systemd, docker and Docker Compose."""
+
+import json
+import re
+import unittest
+from pathlib import Path
+
+from harness import PROGRAM, ROOT, wait_until
+from machines import Machine, recipe
+from requirements import needs_root, needs_tools
+
+PAGE = "docs/how-to/run-a-release.md"
+COMPOSE = (ROOT / ".cache/compose/bin").resolve()
+HOST = "edge.corp.example:4890"
+# Mounts the program, because a package of a debug build takes long to create.
+INSTALL = f"""
+touch /usr/bin/edgenode && mount --bind {PROGRAM} /usr/bin/edgenode
+cp {ROOT}/packaging/*.service /lib/systemd/system/
+cp {ROOT}/packaging/edgenode.sysusers /usr/lib/sysusers.d/edgenode.conf
+install -D -m 644 {ROOT}/packaging/cluster.toml /usr/share/edgenode/cluster.toml
+{ROOT}/packaging/debian/postinst configure ""
+mkdir -p /usr/local/lib/docker/cli-plugins && ln -s {COMPOSE}/docker-compose /usr/local/lib/docker/cli-plugins/
+systemctl start docker
+"""
+
+
+def step(heading, index=0):
+    return recipe(PAGE, heading, index).replace("hq.corp.example:4890", HOST)
+
+
+@needs_root
+@needs_tools("systemd-root/.stamp", "compose/.stamp")
+class ComposeRelease(unittest.TestCase):
+    def setUp(self):
+        shared = [Path(PROGRAM).parent, ROOT / "packaging", COMPOSE]
+        self.office, self.shop = Machine(self, "edge", shared), Machine(self, "client", shared)
+        self.office.connect(self.shop)
+        for machine in self.office, self.shop:
+            machine.run(INSTALL)
+        output = self.office.run("edgenode setup --name edge.corp.example")
+        self.office.run(re.search(r"curl .*\| sudo sh", output)[0])
+        self.office.run(f"docker login -u ci {HOST} --password-stdin", stdin=re.search(r"token +(edgenode_\S+)", output)[1])
+        output = self.shop.run(re.search(r"sudo edgenode join \S+", self.office.run("edgenode site add shop-oslo"))[0])
+        self.shop.run(re.search(r"curl .*\| sudo sh", output)[0])
+
+    def release(self, version, command):
+        """Builds an image with a shell, and returns the output of the manual's commands for CI."""
+        self.office.run(f"""
+            mkdir -p image && cp --parents /bin/sh /bin/sleep $(ldd /bin/sleep | grep -o '/lib[^ ]*') image
+            printf '#!/bin/sh\\n[ -e /ready ]' >image/healthcheck && chmod +x image/healthcheck
+            tar -C image -c . | docker import -c 'CMD ["/bin/sh", "-c", "{command}"]' - {HOST}/site/till:{version}
+            docker push {HOST}/site/till:{version}""")
+        compose = step("Publish the compose file").replace("till:1", f"till:{version}")
+        # The machines' docker has no bridge.
+        self.office.put("compose.yaml", (compose + "    network_mode: none\n").encode())
+        script = step("Publish the compose file", 1).replace("--run", "--run --timeout 2m")
+        return self.office.run(f"{script}\necho released", check=False)
+
+    def healthy_images(self):
+        return self.shop.run("docker ps --filter health=healthy --format '{{.Image}}'").split()
+
+    def test_a_crashing_build_stops_at_the_canary(self):
+        good = ": >/ready; trap exit TERM; sleep 3600 & wait"
+        self.shop.run(step("Install the runner"))
+        wait_until(lambda: "waiting for revisions" in self.shop.run("journalctl -u edgenode-run@till"), "the runner starts")
+        self.assertRegex(self.release(1, good), "released\n$", self.shop.run("journalctl -u edgenode-run@till"))
+        self.assertEqual(self.healthy_images(), [f"{HOST}/site/till:1"])
+
+        self.assertIn("has stopped at the canary shop-oslo: the program exited with status 1", self.release(2, "exit 1"))
+        self.assertEqual(self.healthy_images(), [])
+        self.assertFalse(json.loads(self.office.run("edgenode fleet --json"))["rollouts"][0]["promoted"])
+        self.office.run(step("Recover from a failure", 1))
+        self.assertEqual(self.healthy_images(), [f"{HOST}/site/till:1"])
+
+        self.office.run("ip link set eth0 down")
+        self.shop.run("docker rm -f till-till-1 && docker rmi -f $(docker images -q) && rm -rf /root/.cache")
+        self.shop.run("systemctl restart edgenode && edgenode rollout run till --retry && edgenode rollout wait till --run --timeout 2m")
+        self.shop.run("systemctl restart edgenode-run@till")
+        self.assertEqual(self.healthy_images(), [f"{HOST}/site/till:1"])
+        self.assertEqual(self.shop.run("find /var/lib/edgenode ! -user edgenode"), "")
+        self.assertIn("retired", self.shop.run(step("Retire the runner")))
