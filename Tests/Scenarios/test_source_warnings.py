@@ -7,7 +7,7 @@ from layer_updates import APP
 from rollouts import RolloutScenario, fleet
 from upstreams import Image
 
-# Each line that ends with `# warns` must be reported, and no other.
+# Each line that ends with `# warns` or `# absent` must be reported, and no other. The latter needs a lookup.
 OPERATORS = """\
 kind: Cluster
 spec: {imageName: "APP:v1", imagePullPolicy: Always, imagePullSecrets: [{name: login}]}
@@ -22,7 +22,7 @@ spec:
     image: {registry: registry.test, repository: app, tag: v3, pullPolicy: Always}
     proxy: {image: {repository: APP, tag: ""}} # warns
     metrics: {enabled: false, image: "APP:absent"} # warns
-    sidecarImage: APP:absent # warns
+    sidecarImage: APP:absent # absent
     other: {image: "unlisted.test/app:1"} # warns
 ---
 kind: Workflow
@@ -43,14 +43,14 @@ spec:
   volumes: [{image: {reference: "APP:v5", pullPolicy: Always}}]
   containers:
   - image: APP:v5
-    args: ["--helper-image=APP:absent"] # warns
+    args: ["--helper-image=APP:absent", "-init", "APP:v8"] # absent
     env: [{name: IMAGE_KEY, value: hunter2}] # warns
 ---
 kind: ConfigMap
 data:
   pod.yaml: |
     name: helper
-    image: APP:absent # warns
+    image: APP:absent # absent
 """.replace("APP", APP)
 
 COMPOSE = """\
@@ -65,7 +65,7 @@ services:
 
 class SourceWarnings(RolloutScenario):
     def test_images_are_taken_or_reported(self):
-        hq = self.office(*(Image(str(number)) for number in range(7)))
+        hq = self.office(*(Image(str(number)) for number in range(8)))
         top, linked = hq.folder / "k8s", hq.folder / "shared"
         top.mkdir()
         linked.mkdir()
@@ -75,8 +75,12 @@ class SourceWarnings(RolloutScenario):
         (top / "shared").symlink_to(linked)
         (linked / "loop").symlink_to(top)
         (top / "broken").symlink_to("absent")
-        lines = enumerate(OPERATORS.splitlines(), 1)
-        expected = sorted(["broken", *(f"operators.yaml:{number}" for number, line in lines if line.endswith("# warns"))])
+
+        def marked(*marks):
+            lines = enumerate(OPERATORS.splitlines(), 1)
+            return sorted(["broken", *(f"operators.yaml:{number}" for number, line in lines if line.endswith(marks))])
+
+        expected = marked("# warns", "# absent")
 
         def reported(text):
             self.assertNotIn("hunter2", text)
@@ -84,11 +88,11 @@ class SourceWarnings(RolloutScenario):
 
         self.assertEqual(reported("\n".join(self.create(source=top)["notes"])), expected)
         taken = sorted(image.split("@")[0] for image in fleet(hq)["rollouts"][0]["images"])
-        self.assertEqual(taken, [f"{APP}:v{number}" for number in range(1, 8)])
+        self.assertEqual(taken, [f"{APP}:v{number}" for number in range(1, 9)])
         self.assertEqual(reported(hq.command("warm", top).stderr), expected)
         self.assertEqual(reported(hq.command("export", top, "--output", hq.folder / "bundle.tar").stderr), expected)
         hq.configure(f'{self.upstream(self.source)}[keep]\nimages = ["{top}"]\n')
-        self.assertEqual(reported(hq.command("config", "check").stderr), expected)
+        self.assertEqual(reported(hq.command("config", "check").stderr), marked("# warns"))
         self.restart(hq)
         wait_until(lambda: reported(hq.log) == expected, "the node logs the warnings")
         (top / "values.yaml").write_text("image: unlisted.test/app:1\n")

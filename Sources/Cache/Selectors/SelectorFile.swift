@@ -9,22 +9,29 @@ package enum SelectorFile {
     case module(GoModFile)
     /// A go.work, and the go.mod files of its modules.
     case workspace(GoModFile, [GoModFile])
-    /// A list with one name per line, or the images of Kubernetes manifests, compose files or Dockerfiles.
+    /// A list with one name per line, or the images of Kubernetes manifests, compose files, quadlets or Dockerfiles.
     case list([Line])
 
-    package struct Line {
+    package struct Line: Sendable {
         package let name: String
         /// The file name and line number; nil for an argument.
         package let location: String?
 
-        /// Whether the name is only presumed to be an image, so that a node that cannot serve it skips it.
+        /// Whether the name is only presumed to be an image, so that it is skipped if it does not resolve.
         package let isInferred: Bool
         /// Whether container clients read the name too, as in a manifest.
         package let isForClients: Bool
 
         package init(name: String, location: String?, isInferred: Bool = false, isForClients: Bool = false) {
+            self.name = name
+            self.location = location
+            self.isInferred = isInferred
             self.isForClients = isForClients
-            (self.name, self.location, self.isInferred) = (name, location, isInferred)
+        }
+
+        /// Returns the warning for an inferred image that cannot be used.
+        package func skipped(_ reason: String) -> String {
+            "\(location.map { "\($0): " } ?? "")skipped \(name.removing(prefix: "oci:") ?? name): \(reason)"
         }
 
         /// Prefixes a failure that concerns this name with the name's location.
@@ -34,13 +41,11 @@ package enum SelectorFile {
     }
 
     /// Returns nil if the argument is itself the name of a module or an image.
-    /// - Parameter warnings: receives the places that may name an image and were skipped.
     /// - Throws: `CommandFailure` naming the file and the line that cannot be parsed.
-    package init?(_ argument: String, warnings: inout [String]) throws(CommandFailure) {
+    package init?(_ argument: String, reader: inout WorkloadReader) throws(CommandFailure) {
         let program = Self.program(in: argument)
-        var ignored: [String] = []
-        if let program, let location = try? Self.images(below: argument, warnings: &ignored).first?.location {
-            warnings.append(
+        if let program, let location = Self.firstWorkload(below: argument) {
+            reader.warnings.append(
                 "\(location): skipped all images below \(argument), which stands for \(program); "
                     + "name that file and the manifests as separate sources")
         }
@@ -53,23 +58,25 @@ package enum SelectorFile {
         let name = argument == "-" ? "standard input" : argument
         let text = Self.isDirectory(argument) ? nil : try Self.text(of: argument)
         let kind = text.flatMap { text in
-            // A list of names may be saved as .yaml.
+            // A list of names may be saved as .yaml or .image.
             let named = WorkloadFile.kind(named: argument)
-            return (named == .yaml && !text.contains(": ") ? nil : named) ?? WorkloadFile.kind(of: text)
+            let isList = named == .quadlet || named == .yaml && !text.contains(": ") && !text.contains(":\n")
+            return (isList ? nil : named) ?? WorkloadFile.kind(of: text)
         }
         guard let text, kind == nil else {
+            let chartCount = reader.chartCount
             let lines =
-                if let text, let kind {
-                    try Self.images(in: text, kind, path: argument, warnings: &warnings)
-                } else {
-                    try Self.images(below: argument, warnings: &warnings)
+                if let kind { try reader.images(of: argument, kind) } else {
+                    try reader.images(below: argument)
                 }
             let problem =
                 text == nil
-                ? "has no go.mod, and no Kubernetes manifest, compose file or Dockerfile that names an image"
+                ? "has no go.mod, and no Kubernetes manifest, compose file, quadlet or Dockerfile that names an image"
                 : "names no image of a container or a compose service"
-            let message = (warnings + ["\(name) \(problem)"]).joined(separator: "\n")
-            guard !lines.isEmpty else { throw CommandFailure(text == nil ? .noInput : .badData, message) }
+            let message = (reader.warnings + ["\(name) \(problem)"]).joined(separator: "\n")
+            guard !lines.isEmpty || reader.chartCount > chartCount else {
+                throw CommandFailure(text == nil ? .noInput : .badData, message)
+            }
             self = .list(lines)
             return
         }
@@ -92,6 +99,18 @@ package enum SelectorFile {
             }
             self = .workspace(file, modules)
         }
+    }
+
+    /// Returns where a directory first names an image, or has a manifest that cannot be read as it is.
+    private static func firstWorkload(below directory: String) -> String? {
+        for file in (try? SourceFiles(below: directory))?.files ?? [] {
+            guard let kind = WorkloadReader.kind(of: file), let text = file.text else { continue }
+            guard let workload = try? WorkloadFile(text, kind: kind, named: file.path) else {
+                return file.path
+            }
+            if let image = workload.images.first { return "\(file.path):\(image.line)" }
+        }
+        return nil
     }
 
     /// Returns the go.work or go.mod of a directory, or nil if `argument` is not the path of a directory that has
@@ -117,6 +136,11 @@ package enum SelectorFile {
     /// Resolves a path relative to the directory of a file.
     static func path(_ path: String, beside file: String) -> String {
         path.hasPrefix("/") ? path : (file.lastIndex(of: "/").map { file[...$0] } ?? "") + path
+    }
+
+    package static func isDirectory(_ argument: String) -> Bool {
+        var status = stat()
+        return stat(argument, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
     }
 
     private static func isPath(_ argument: String) -> Bool {
@@ -161,7 +185,7 @@ package enum SelectorFile {
         let name = argument.lowercased()
         if [".sum", ".mod", ".work"].contains(where: name.hasSuffix) { return true }
         if argument.hasSuffix("/"), isDirectory(argument) { return true }
-        if WorkloadFile.kind(named: argument) != nil, !argument.contains(":"),
+        if let kind = WorkloadFile.kind(named: argument), kind != .quadlet, !argument.contains(":"),
             argument != name || name.contains("."),
             !argument.contains("/") || access(argument, F_OK) == 0
         {

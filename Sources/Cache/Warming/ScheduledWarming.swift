@@ -117,6 +117,7 @@ package final class ScheduledWarming: Sendable {
     private func fetch(_ list: WarmSettings) async throws -> PrefetchPlan.Summary {
         let (configuration, parser, content, store) = environment.value
         var request = try list.request(parser)
+        try await request.resolveInferredImages(with: content, parser)
         for warning in request.warnings { logger.warning("warming \(list.name): \(warning)") }
         try await request.selectTags(from: content, parser) { logger.info("warming \(list.name): \($0)") }
         var run = PrefetchRun(self.environment.value.content) { event in

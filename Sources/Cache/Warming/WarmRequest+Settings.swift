@@ -1,27 +1,34 @@
 import FeatureSettings
 import NodeConfig
+import Prefetch
 import Selectors
 import Support
 
 extension WarmSettings {
     /// Reads the sources of this list, which may have changed since the last run. Blocks.
     package func request(_ parser: PinPattern) throws(CommandFailure) -> WarmRequest {
-        var request = WarmRequest(platforms: platforms, isStrict: false)
-        for subject in subjects { try request.add(subject, parser) }
-        return request
+        try WarmRequest(subjects, parser, platforms: platforms, isConfigured: true)
     }
 }
 
 extension KeepSettings {
-    /// Reads the sources and returns the images that they name. Blocks.
-    package func images(_ parser: PinPattern, warn: (String) -> Void) throws(CommandFailure) -> [String] {
-        var request = WarmRequest(isStrict: false)
-        for source in sources { try request.add(source, parser) }
-        request.warnings.forEach(warn)
+    /// Reads the sources, which may name only images. Blocks.
+    package func request(_ parser: PinPattern) throws(CommandFailure) -> WarmRequest {
+        let request = try WarmRequest(sources, parser, isConfigured: true)
         guard request.modules.items.isEmpty else {
             throw CommandFailure(
                 .usage, "\(request.modules.items[0]) is a module; list modules in a [[warm]] with pin = true")
         }
+        return request
+    }
+
+    /// Returns the images that the sources name now.
+    package func images(_ parser: PinPattern, content: any ContentService, warn: (String) -> Void)
+        async throws -> [String]
+    {
+        var request = try await StateFile.onThread { try self.request(parser) }
+        try await request.resolveInferredImages(with: content, parser)
+        request.warnings.forEach(warn)
         return request.imageNames.map(\.name)
     }
 }

@@ -6,7 +6,7 @@ import Support
 import Workloads
 
 /// The content to warm, built from command-line arguments or from the configuration.
-package struct WarmRequest {
+package struct WarmRequest: Sendable {
     package var modules = WarmList()
     /// The go.mod and go.work files, which may require a toolchain.
     private var programs: [GoModFile] = []
@@ -18,53 +18,100 @@ package struct WarmRequest {
     /// The places in the sources that may name an image and were skipped, or that clients read differently.
     package private(set) var warnings: [String] = []
 
-    private let isStrict: Bool
+    /// The inferred images, which count only after `resolveInferredImages`.
+    private var inferred: [SelectorFile.Line] = []
+    private let isConfigured: Bool
 
+    /// Reads modules, images, and files that list them. Blocks.
     /// - Parameters:
     ///   - platforms: empty for all platforms.
-    ///   - isStrict: whether to refuse a name that clients read differently. Configured sources only warn, so that
-    ///     an upgrade keeps their pins.
-    package init(platforms: [Platform] = [], isStrict: Bool = true) {
-        (images, self.isStrict) = (ImageList(platforms), isStrict)
-    }
-
-    /// Adds a module, an image, or a file that lists them.
-    package mutating func add(_ subject: String, _ parser: PinPattern) throws(CommandFailure) {
-        switch try SelectorFile(subject, warnings: &warnings) {
-        case nil: try add(SelectorFile.Line(name: subject, location: nil), parser)
-        case .sums(let sums): modules.add(sums)
-        case .module(let file):
-            modules.add(file, sums: try SelectorFile.sums(beside: subject))
-            programs.append(file)
-        case .workspace(let file, let modules):
-            self.modules.add(modules, of: file, sums: try SelectorFile.sums(beside: subject))
-            programs += [file] + modules
-        case .list(let lines):
-            var failures: [CommandFailure] = []
-            let countBefore = imageNames.count
-            for line in lines where failures.count < 20 {
-                do throws(CommandFailure) { try add(line, parser) } catch {
-                    if line.isInferred {
-                        warnings.append("\(line.location ?? subject): skipped: \(error.message)")
-                    } else {
-                        failures.append(line.failure(error))
-                    }
+    ///   - isConfigured: whether the sources are those of a node's configuration. Then no tool is run, and what a
+    ///     command refuses is a warning where possible, so that an upgrade keeps the pins.
+    package init(
+        _ subjects: [String], _ parser: PinPattern, platforms: [Platform] = [], isConfigured: Bool = false
+    ) throws(CommandFailure) {
+        images = ImageList(platforms)
+        self.isConfigured = isConfigured
+        var reader = WorkloadReader(runsTools: !isConfigured)
+        for subject in subjects {
+            switch try SelectorFile(subject, reader: &reader) {
+            case nil: try add(SelectorFile.Line(name: subject, location: nil), parser)
+            case .sums(let sums): modules.add(sums)
+            case .module(let file):
+                modules.add(file, sums: try SelectorFile.sums(beside: subject))
+                programs.append(file)
+            case .workspace(let file, let modules):
+                self.modules.add(modules, of: file, sums: try SelectorFile.sums(beside: subject))
+                programs += [file] + modules
+            case .list(let lines):
+                let countBefore = imageNames.count + inferred.count
+                try add(lines, parser)
+                guard lines.isEmpty || imageNames.count + inferred.count > countBefore else {
+                    let messages = reader.warnings + warnings + ["\(subject) names no usable image"]
+                    throw CommandFailure(.badData, messages.joined(separator: "\n"))
                 }
             }
-            if !lines.isEmpty, lines.allSatisfy(\.isInferred), imageNames.count == countBefore {
-                throw CommandFailure(
-                    .badData, (warnings + ["\(subject) names no usable image"]).joined(separator: "\n"))
+        }
+        try add(try reader.finish(), parser)
+        // Overlays and values files repeat the warnings of what they share.
+        var seen: Set<String> = []
+        warnings = (reader.warnings + warnings).filter { seen.insert($0).inserted }
+    }
+
+    /// Adds the inferred images that exist, and warns about the others.
+    /// - Throws: `CommandFailure.badData` if that leaves nothing.
+    package mutating func resolveInferredImages(with content: any ContentService, _ parser: PinPattern)
+        async throws
+    {
+        var obstacles: [String: String?] = [:]
+        for line in inferred {
+            if obstacles[line.name] == nil {
+                obstacles.updateValue(
+                    try await obstacle(to: parser.written(line.name), content), forKey: line.name)
             }
-            if let first = failures.first {
-                throw CommandFailure(first.status, failures.map(\.message).joined(separator: "\n"))
+            if let reason = obstacles[line.name] ?? nil {
+                warnings.append(line.skipped(reason))
+            } else {
+                try add(image: line.name, parser)
+                imageNames.append(line)
             }
         }
+        guard inferred.isEmpty || !imageNames.isEmpty || !modules.items.isEmpty else {
+            throw CommandFailure(
+                .badData, (warnings + ["the sources name no usable image"]).joined(separator: "\n"))
+        }
+        inferred = []
+    }
+
+    /// Returns why an inferred image cannot be used, or nil if it can.
+    private func obstacle(to image: ImageReference, _ content: any ContentService) async throws -> String? {
+        let stored: StoredContent
+        do throws(ContentFailure) {
+            stored = try await content.ensure(
+                .manifest(image.repository, image.manifest), options: FetchOptions(revalidates: !isConfigured)
+            )
+        } catch {
+            if error.kind == .cancelled { throw error }
+            // A node tries again later, and must not release the image in the meantime.
+            return isConfigured && error.kind == .unavailable ? nil : error.description
+        }
+        // Controllers also name the helpers for their Windows nodes.
+        let systems = (try? Manifest(parsing: stored.bytes))?.manifests.compactMap(\.platform?.os) ?? []
+        return systems.contains("windows") && !systems.contains("linux") ? "it is only for Windows" : nil
     }
 
     /// Adds the toolchains that the programs require.
     package mutating func addToolchains(for platform: Platform) {
         for program in programs {
             modules.addToolchain(of: program, os: platform.os, architecture: platform.architecture)
+        }
+    }
+
+    /// The toolchains that the programs require and that the request has for no platform, such as `go1.27.1`.
+    package var missingToolchains: [String] {
+        let versions = modules.modules.filter { $0.path == .toolchain }.map { "\($0.version)" }
+        return Set(programs.compactMap(\.toolchainName)).sorted().filter { name in
+            !versions.contains { $0.hasPrefix("v0.0.1-\(name).") }
         }
     }
 
@@ -79,10 +126,31 @@ package struct WarmRequest {
         }
     }
 
+    private mutating func add(_ lines: [SelectorFile.Line], _ parser: PinPattern) throws(CommandFailure) {
+        var failures: [CommandFailure] = []
+        for line in lines where failures.count < 20 {
+            do throws(CommandFailure) { try add(line, parser) } catch {
+                if line.isInferred {
+                    warnings.append(line.skipped(error.message))
+                } else {
+                    failures.append(line.failure(error))
+                }
+            }
+        }
+        if let first = failures.first {
+            throw CommandFailure(first.status, failures.map(\.message).joined(separator: "\n"))
+        }
+    }
+
     private mutating func add(_ line: SelectorFile.Line, _ parser: PinPattern) throws(CommandFailure) {
-        if let warning = try parser.checkClientName(of: line, isStrict: isStrict) { warnings.append(warning) }
+        if let warning = try parser.checkClientName(of: line, isStrict: !isConfigured) {
+            warnings.append(warning)
+        }
         switch parser.subject(line.name) {
         case .module(let text): try modules.add(parsing: text)
+        case .image(let text) where line.isInferred:
+            _ = try parser.parse("oci:\(text)")
+            inferred.append(SelectorFile.Line(name: text, location: line.location))
         case .image(let text):
             if let selector = try TagSelector(text) {
                 _ = try parser.reference(selector.repository)

@@ -66,7 +66,7 @@ struct ConfigCommand: ParsableCommand {
                     failures.append(("warm.what of \(list.name)", error))
                 }
             }
-            do { _ = try configuration.keep.images(parser, warn: warn) } catch {
+            do { for warning in try configuration.keep.request(parser).warnings { warn(warning) } } catch {
                 failures.append(("keep.images", error))
             }
             return failures.compactMap { key, failure in

@@ -60,6 +60,7 @@ struct ExportCommand: AsyncParsableCommand {
     var includePrivate = false
     @Flag(help: "Export the cached parts even if other parts are missing.")
     var incomplete = false
+    @OptionGroup var strictness: StrictOption
     @OptionGroup var options: ConfigurationOptions
 
     func validate() throws {
@@ -79,7 +80,17 @@ struct ExportCommand: AsyncParsableCommand {
         if vulndb { request.includesVulnDB = true }
         let configuration = try options.load().configuration
         let parser = try PinPattern(configuration)
-        for subject in subjects { try Self.add(subject, to: &request, parser) }
+        var reader = WorkloadReader(runsTools: true)
+        var lines: [SelectorFile.Line] = []
+        for subject in subjects { lines += try Self.add(subject, to: &request, parser, reader: &reader) }
+        lines += try reader.finish()
+        var warnings = reader.warnings
+        for line in lines {
+            do throws(CommandFailure) {
+                warnings += [try parser.checkClientName(of: line, isStrict: true)].compactMap(\.self)
+                if !line.isInferred { try Self.add(named: line.name, to: &request, parser) }
+            } catch { throw line.failure(error) }
+        }
         if !noDependencies {
             request.withDependencies = request.modules.filter { name in
                 subjects.contains { $0 == name || $0 == "go:" + name }
@@ -99,8 +110,10 @@ struct ExportCommand: AsyncParsableCommand {
                 .usage, "refusing to write a bundle to a terminal; specify a file with --output")
         }
         let file = try FileOutput(output)
-        let asked = request
         try await StoreAccess.withStore(configuration) { store in
+            let asked = try await Self.adding(
+                lines.filter(\.isInferred), to: request, from: store, parser, warnings: &warnings)
+            try strictness.report(warnings)
             let summary = try await store.planExport(asked)
             for note in summary.notes { Terminal.printError("note: \(note)") }
             guard summary.refused.isEmpty else {
@@ -140,13 +153,40 @@ struct ExportCommand: AsyncParsableCommand {
         path.hasPrefix("/") ? path : FileManager.default.currentDirectoryPath + "/" + path
     }
 
+    /// Adds the inferred images that can be exported, and warns about the others, as `warm` has skipped them too.
+    private static func adding(
+        _ inferred: [SelectorFile.Line], to request: ExportRequest, from store: any StoreAdministration,
+        _ parser: PinPattern, warnings: inout [String]
+    ) async throws -> ExportRequest {
+        var result = request
+        for line in inferred {
+            let name = line.name.removing(prefix: "oci:") ?? line.name
+            guard !result.images.contains(name) else { continue }
+            var single = ExportRequest(
+                platforms: request.platforms, includesPrivate: request.includesPrivate,
+                isIncomplete: request.isIncomplete)
+            single.images = [name]
+            var obstacle: String?
+            do {
+                _ = try parser.parse(line.name)
+                obstacle = try await store.planExport(single).refused.first
+            } catch let failure as CommandFailure {
+                obstacle = failure.message
+            }
+            if let obstacle { warnings.append(line.skipped(obstacle)) } else { result.images.append(name) }
+        }
+        guard inferred.isEmpty || !result.images.isEmpty || !result.modules.isEmpty else {
+            throw CommandFailure(
+                .badData, (warnings + ["the sources name no usable image"]).joined(separator: "\n"))
+        }
+        return result
+    }
+
+    /// Adds a name or the modules of a file, and returns the lines of any other file.
     private static func add(
-        _ subject: String, to request: inout ExportRequest, _ parser: PinPattern
-    ) throws(CommandFailure) {
-        var warnings: [String] = []
-        let file = try SelectorFile(subject, warnings: &warnings)
-        for warning in warnings { Terminal.printError("warning: \(warning)") }
-        switch file {
+        _ subject: String, to request: inout ExportRequest, _ parser: PinPattern, reader: inout WorkloadReader
+    ) throws(CommandFailure) -> [SelectorFile.Line] {
+        switch try SelectorFile(subject, reader: &reader) {
         case nil: try add(named: subject, to: &request, parser)
         case .sums(let sums): add(sums, to: &request)
         case .module, .workspace:
@@ -157,24 +197,9 @@ struct ExportCommand: AsyncParsableCommand {
                     "\(subject) has no go.sum next to it, which lists all required modules; run go mod tidy")
             }
             for file in sums { add(file, to: &request) }
-        case .list(let lines):
-            let countBefore = request.images.count
-            for line in lines {
-                do throws(CommandFailure) {
-                    if let warning = try parser.checkClientName(of: line, isStrict: true) {
-                        Terminal.printError("warning: \(warning)")
-                    }
-                    if line.isInferred { _ = try parser.parse(line.name) }
-                    try add(named: line.name, to: &request, parser)
-                } catch {
-                    guard line.isInferred else { throw line.failure(error) }
-                    Terminal.printError("warning: \(line.location ?? subject): skipped: \(error.message)")
-                }
-            }
-            if !lines.isEmpty, lines.allSatisfy(\.isInferred), request.images.count == countBefore {
-                throw CommandFailure(.badData, "\(subject) names no usable image")
-            }
+        case .list(let lines): return lines
         }
+        return []
     }
 
     private static func add(
@@ -213,6 +238,7 @@ struct InventoryCommand: AsyncParsableCommand {
         help: ArgumentHelp("The file to write, or - for standard output.", valueName: "file"),
         completion: .file())
     var output = "-"
+    @OptionGroup var strictness: StrictOption
     @OptionGroup var options: ConfigurationOptions
 
     func run() async throws {

@@ -2,6 +2,7 @@ import ArgumentParser
 import FleetHeadOffice
 import FleetModel
 import NodeConfig
+import OCI
 import Prefetch
 import Selectors
 import Support
@@ -51,6 +52,12 @@ struct RolloutCreateCommand: AsyncParsableCommand {
         help: ArgumentHelp("A file with [[policy]] and [bandwidth] for the sites.", valueName: "file"),
         completion: .file())
     var settings: String?
+    @Option(
+        help: ArgumentHelp(
+            "Include the Go toolchain that a go.mod requires, for this platform. May be repeated. "
+                + "Use none if the sites have it installed.", valueName: "os/arch"))
+    var toolchain: [String] = []
+    @OptionGroup var strictness: StrictOption
     @Flag(help: "Show the changes and the expected WAN traffic, and create nothing.") var dryRun = false
     @OptionGroup var condition: RolloutCommand.Precondition
     @OptionGroup var options: FleetOptions
@@ -58,6 +65,7 @@ struct RolloutCreateCommand: AsyncParsableCommand {
     func validate() throws {
         guard !from.isEmpty || settings != nil else { throw ValidationError("specify --from or --settings") }
         guard !to.isEmpty else { throw ValidationError("specify the sites with --to; '*' means all") }
+        _ = try toolchainPlatforms()
         guard canaryTime == nil || !canary.isEmpty else {
             throw ValidationError("--canary-time needs --canary")
         }
@@ -85,16 +93,16 @@ struct RolloutCreateCommand: AsyncParsableCommand {
         let client = try options.location.client()
         let configuration = try await options.location.configuration(for: from)
         let parser = try PinPattern(configuration)
-        var request = WarmRequest()
-        for source in from {
-            try request.add(
-                SelectorFile.isDirectory(source) && !source.contains("/") ? "./\(source)" : source, parser)
+        let (request, warnings) = try await readSources(parser, client)
+        try strictness.check(warnings)
+        var names: Set<String> = []
+        draft.images = request.imageNames.filter { names.insert($0.name).inserted }.map {
+            RolloutDraft.Image(name: $0.name, location: $0.location)
         }
-        draft.images = request.imageNames.map { RolloutDraft.Image(name: $0.name, location: $0.location) }
         draft.files = try await moduleFiles(request.modules, client)
         var change = try await client.changeRollout(
             name, dryRun ? "/plan" : "", draft: draft, ifRevision: condition.ifRevision)
-        change.notes += request.warnings
+        change.notes += warnings
         let fleet = try await client.fleet()
         let sites = fleet.sites.count { site in
             draft.delivery.targets.contains { $0.matches(SiteIdentity(name: site.name, labels: site.labels)) }
@@ -123,6 +131,26 @@ struct RolloutCreateCommand: AsyncParsableCommand {
         if let estimate = change.estimate, !options.json {
             RevisionText.estimate(estimate, sites: sites).forEach(Terminal.show)
         }
+    }
+
+    private func toolchainPlatforms() throws -> [Platform] {
+        try toolchain.filter { $0 != "none" }.map { try WarmCommand.parsePlatform($0) }
+    }
+
+    /// Returns the content of the sources, and what it leaves out.
+    private func readSources(_ parser: PinPattern, _ client: NodeClient) async throws -> (
+        WarmRequest, warnings: [String]
+    ) {
+        var request = try WarmRequest(
+            from.map { SelectorFile.isDirectory($0) && !$0.contains("/") ? "./\($0)" : $0 }, parser)
+        try await client.withContent { try await request.resolveInferredImages(with: $0, parser) }
+        for platform in try toolchainPlatforms() { request.addToolchains(for: platform) }
+        // Every site stores all modules of a rollout, so a toolchain is too large to include unasked.
+        let omitted = (toolchain.contains("none") ? [] : request.missingToolchains).map {
+            "skipped the Go toolchain \($0), which a client with an older Go downloads before it builds; add "
+                + "--toolchain linux/amd64 for each platform that builds, or --toolchain none"
+        }
+        return (request, request.warnings + omitted)
     }
 
     /// Has the node fetch the modules, and returns the names of their files.

@@ -13,8 +13,9 @@ struct WarmCommand: AsyncParsableCommand {
         discussion: """
             Arguments are modules or packages (path@version, path@branch, or path for the latest version), \
             images, tag selectors (app:4.*, app:^4.2,newest=3), and files: go.sum, go.mod, go.work, Kubernetes \
-            YAML, compose files, Dockerfiles, or a list with one name per line and # for comments. A directory \
-            stands for its go.work or go.mod, or else for the YAML files and Dockerfiles below it. Use - for \
+            YAML, compose files, quadlets, Dockerfiles, or a list with one name per line and # for comments. A \
+            directory stands for its go.work or go.mod, or else for such files below it. Kustomizations, charts \
+            and compose projects are rendered with their own tools where necessary. Use - for \
             standard input. With --url, that node fetches the content, and only its progress is sent here.
 
             For a module or program, the node fetches everything needed to build it: its dependencies, the \
@@ -38,7 +39,7 @@ struct WarmCommand: AsyncParsableCommand {
     @Option(
         help: ArgumentHelp(
             "The image platform to fetch. May be repeated. Defaults to this machine's platform.",
-            valueName: "os/arch[/variant]"), transform: Self.platform)
+            valueName: "os/arch[/variant]"), transform: Self.parsePlatform)
     var platform: [Platform] = []
     @Flag(help: "Fetch all platforms of each image.")
     var allPlatforms = false
@@ -48,6 +49,7 @@ struct WarmCommand: AsyncParsableCommand {
     var parallel = 8
     @Flag(help: "Pin the fetched content to protect it from eviction.")
     var pin = false
+    @OptionGroup var strictness: StrictOption
     @OptionGroup var location: NodeAddressOptions
 
     /// The maximum number of lines about files that were fetched but are not cached.
@@ -66,10 +68,8 @@ struct WarmCommand: AsyncParsableCommand {
     func run() async throws {
         let configuration = try await location.configuration(for: subjects)
         let parser = try PinPattern(configuration)
-        var request = WarmRequest(
-            platforms: allPlatforms ? [] : platform.isEmpty ? [.ofThisMachine] : platform)
-        for subject in subjects { try request.add(subject, parser) }
-        for warning in request.warnings { Terminal.printError("warning: \(warning)") }
+        var request = try WarmRequest(
+            subjects, parser, platforms: allPlatforms ? [] : platform.isEmpty ? [.ofThisMachine] : platform)
         if toolchains {
             for platform in platform.isEmpty ? [.ofThisMachine] : platform {
                 request.addToolchains(for: platform)
@@ -78,6 +78,8 @@ struct WarmCommand: AsyncParsableCommand {
         let client = try client(configuration)
         let line = ProgressLine()
         let summary = try await client.withContent { content in
+            try await request.resolveInferredImages(with: content, parser)
+            try strictness.report(request.warnings)
             try await request.selectTags(from: content, parser) { Terminal.printError("note: \($0)") }
             var run = PrefetchRun(content, concurrency: parallel) { event in
                 switch event {
@@ -133,7 +135,7 @@ struct WarmCommand: AsyncParsableCommand {
         }
     }
 
-    private static func platform(_ text: String) throws -> Platform {
+    static func parsePlatform(_ text: String) throws -> Platform {
         guard let platform = Platform(parsing: text) else {
             throw ValidationError(
                 "invalid platform \(text): expected os/architecture[/variant], such as linux/arm/v7")

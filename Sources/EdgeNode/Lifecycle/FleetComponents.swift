@@ -114,7 +114,8 @@ struct FleetComponents: Sendable {
         // The files are read at every interval.
         let logged = Mutex(Set<String>())
         await keeper.run(settings, prefetcher: prefetcher, pullSecrets: secrets) {
-            try settings.images(names) { warning in
+            [content = prefetcher.content] in
+            try await settings.images(names, content: content) { warning in
                 if logged.withLock({ $0.insert(warning).inserted }) {
                     logger.warning("keep.images: \(warning)")
                 }

@@ -182,8 +182,8 @@ struct SavedFilesTests {
 extension SelectorFile {
     /// Reads a source that must cause no warning.
     fileprivate init?(_ argument: String) throws(CommandFailure) {
-        var warnings: [String] = []
-        try self.init(argument, warnings: &warnings)
-        #expect(warnings.isEmpty)
+        var reader = WorkloadReader(runsTools: false)
+        try self.init(argument, reader: &reader)
+        #expect(reader.warnings.isEmpty)
     }
 }

@@ -291,7 +291,7 @@ extension GoModFile {
     }
 
     /// The toolchain that the go command switches to, or nil if any will do (https://go.dev/doc/toolchain).
-    var toolchainName: String? {
+    package var toolchainName: String? {
         if let toolchain, toolchain != "default" { return toolchain }
         guard let goVersion, isAtLeast(minor: 21) else { return nil }
         return "go\(goVersion)" + (goVersion.split(separator: ".").count == 2 ? ".0" : "")

@@ -17,6 +17,43 @@ struct YAMLDocument {
             }
             documents[documents.count - 1].lines.append(line)
         }
-        return documents
+        return documents.flatMap { $0.jsonValues ?? [$0] }
+    }
+
+    /// Splits JSON objects that follow each other, as jq prints them. Returns nil for any other text.
+    private var jsonValues: [YAMLDocument]? {
+        guard lines.lazy.compactMap({ $0.first { !$0.isWhitespace } }).first == "{" else { return nil }
+        let bytes = text.utf8
+        var values: [YAMLDocument] = []
+        var start = (index: bytes.startIndex, line: lineOffset)
+        var line = lineOffset
+        var depth = 0
+        var isInString = false
+        var isEscaped = false
+        for index in bytes.indices {
+            let character = Unicode.Scalar(bytes[index])
+            if character == "\n" { line += 1 }
+            if isInString {
+                isInString = isEscaped || character != "\""
+                isEscaped = !isEscaped && character == "\\"
+                continue
+            }
+            switch character {
+            case " ", "\t", "\n": break
+            // YAML's comments and single quotes may hide braces.
+            case "#", "'": return nil
+            case "{":
+                if depth == 0 { start = (index, line) }
+                depth += 1
+            case _ where depth == 0: return nil
+            case "}":
+                depth -= 1
+                guard depth == 0 else { break }
+                values.append(
+                    YAMLDocument(lineOffset: start.line, lines: [Substring(bytes[start.index...index])]))
+            default: isInString = character == "\""
+            }
+        }
+        return depth == 0 ? values : nil
     }
 }

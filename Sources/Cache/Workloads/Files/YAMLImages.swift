@@ -1,19 +1,17 @@
 /// Finds the images in YAML or JSON documents: those of a compose file's services, and those of every pod
-/// specification in Kubernetes objects, including custom resources. `ImageLikeKeys` searches the rest.
+/// specification in Kubernetes objects, including custom resources. `InferredImages` searches the rest.
 struct YAMLImages {
     private static let composeAdvice = "render the file first: docker compose config | edgenode ... -"
     private static let containerLists: Set = ["containers", "initContainers", "ephemeralContainers"]
 
-    private(set) var images: [WorkloadFile.Image] = []
-    private(set) var problems: [WorkloadFile.Problem] = []
-    private(set) var warnings: [WorkloadFile.Problem] = []
+    private(set) var findings = WorkloadFile.Findings()
     private var handled: Set<WorkloadFile.Image> = []
 
     init(_ text: String, variables: [String: String]) {
         var parser = YAMLParser()
         for document in YAMLDocument.all(in: text) {
             do { for root in try parser.roots(of: document) { add(root: root, variables) } } catch {
-                problems.append(Self.problem(error, in: text))
+                findings.problems.append(Self.problem(error, in: text))
             }
         }
     }
@@ -32,16 +30,21 @@ struct YAMLImages {
     }
 
     private mutating func report(_ node: YAMLNode, _ reason: String) {
-        problems.append(WorkloadFile.Problem(line: node.line, reason: reason))
+        findings.problems.append(WorkloadFile.Problem(line: node.line, reason: reason))
     }
 
     private mutating func warn(_ node: YAMLNode, _ reason: String) {
         handled.insert(WorkloadFile.Image(name: node.scalar ?? "", line: node.line))
-        warnings.append(WorkloadFile.Problem(line: node.line, reason: reason))
+        findings.warn(node.line, reason)
     }
 
     private mutating func add(root: YAMLNode, _ variables: [String: String]) {
         let kind = root["kind"]?.scalar
+        if kind == "List", let items = root["items"]?.sequence {
+            return items.forEach { add(root: $0, variables) }
+        }
+        if kind != nil || root["services"]?.mapping != nil { findings.isRecognized = true }
+        if addControllerReferences(root) { return }
         if kind == nil || kind == "Kustomization",
             let override = root["images"]?.sequence?.first(where: {
                 $0["newTag"] ?? $0["newName"] ?? $0["digest"] != nil
@@ -57,8 +60,15 @@ struct YAMLImages {
             if root["services"] == nil { warn(include, reason) } else { report(include, reason) }
         }
         if kind == nil, let services = root["services"], services.mapping != nil {
-            for (_, service) in services.mergedEntries { add(service: service, variables) }
-            return search(root, takesImages: false)
+            for (name, service) in services.mergedEntries { add(service: service, named: name, variables) }
+            // Extensions take effect through aliases, and a build is not repeated where its image is pulled.
+            let entries =
+                services.mergedEntries.flatMap(\.value.mergedEntries)
+                + root.mergedEntries.filter { $0.key != "services" }
+            for (key, value) in entries where !key.hasPrefix("x-") && !["build", "depends_on"].contains(key) {
+                add(InferredImages(in: value, key: key, handled: handled, variables: variables))
+            }
+            return
         }
         // Operators such as that of Prometheus name the image of their pods here.
         if kind != nil, let image = root["spec"]?["image"], let name = image.scalar,
@@ -67,28 +77,66 @@ struct YAMLImages {
             add(image)
         }
         visit(root)
-        search(root, takesImages: true)
+        add(InferredImages(in: root, handled: handled))
     }
 
-    private mutating func search(_ root: YAMLNode, takesImages: Bool) {
-        let found = ImageLikeKeys(in: root, handled: handled, takesImages: takesImages)
-        images += found.images
-        warnings += found.warnings
+    private mutating func add(_ inferred: InferredImages) {
+        findings.images += inferred.images
+        findings.warnings += inferred.warnings
     }
 
-    private mutating func add(service: YAMLNode, _ variables: [String: String]) {
+    /// Records the charts and the directories that an object tells a controller to install.
+    /// - Returns: whether the object is a release, whose images only its chart determines.
+    private mutating func addControllerReferences(_ root: YAMLNode) -> Bool {
+        if let source = ChartRelease.Source(root) { findings.chartSources.append(source) }
+        let releases = ChartRelease.all(in: root)
+        var sources = ChartRelease.argoSources(of: root).filter { releases.isEmpty || $0["path"] != nil }
+        if root["apiVersion"]?.scalar?.hasPrefix("kustomize.toolkit.fluxcd.io/") == true,
+            let spec = root["spec"]
+        {
+            sources.append(spec)
+        }
+        for source in sources {
+            let path = source["path"]?.scalar ?? source["chart"]?.scalar ?? "."
+            if let field = ["helm", "kustomize", "plugin", "chart"].first(where: { source[$0] != nil }) {
+                findings.warn(
+                    source.line,
+                    "skipped what Argo CD renders from \(path) with \(field); "
+                        + "add its output as another source: argocd app manifests NAME | edgenode ... -")
+            } else {
+                findings.gitPaths.append(WorkloadFile.Reference(path: path, line: source.line))
+            }
+        }
+        guard !releases.isEmpty else { return false }
+        var values = self
+        values.findings = WorkloadFile.Findings()
+        values.visit(root)
+        let images = values.findings.images + InferredImages(in: root, handled: values.handled).images
+        findings.releases += releases.map { WorkloadFile.Release(chart: $0, images: images) }
+        return true
+    }
+
+    private mutating func add(service: YAMLNode, named name: String, _ variables: [String: String]) {
         for volume in service[merged: "volumes"]?.sequence ?? []
         where volume[merged: "type"]?.scalar == "image" {
             guard let source = volume[merged: "source"] else { continue }
             add(source, expanding: variables)
         }
         guard let image = service[merged: "image"] else {
-            guard let file = service[merged: "extends"]?["file"] else { return }
-            return report(file, "extends is not followed; \(Self.composeAdvice)")
+            if let file = service[merged: "extends"]?["file"] {
+                report(file, "extends is not followed; \(Self.composeAdvice)")
+            } else if let build = service[merged: "build"] {
+                findings.warn(
+                    build.line, "skipped the service \(name), which compose builds; give it an image")
+            }
+            return
         }
         // Compose builds such an image under this name, which no registry has.
-        if service[merged: "build"] != nil, image.scalar?.contains("/") == false {
-            return warn(image, "skipped the image of a service that compose builds")
+        if service[merged: "build"] != nil, let text = image.scalar {
+            let expanded = (try? Variables.expand(text[...], variables)) ?? text
+            guard expanded.contains("/") else {
+                return warn(image, "skipped \(expanded), which compose builds")
+            }
         }
         add(image, expanding: variables)
     }
@@ -121,7 +169,7 @@ struct YAMLImages {
         guard !["", "null", "~", "auto"].contains(text) else { return }
         do throws(Variables.Unset) {
             let name = if let variables { try Variables.expand(text[...], variables) } else { text }
-            images.append(WorkloadFile.Image(name: name, line: node.line))
+            findings.images.append(WorkloadFile.Image(name: name, line: node.line))
         } catch { report(node, "\(text) needs \(error.name); set it in the environment or in .env") }
     }
 }

@@ -12,6 +12,10 @@ struct YAMLNode {
     let value: Value
     /// Counted from 1, from the start of the file.
     let line: Int
+    /// Whether a scalar has no quotes, so that it may be a number, a Boolean or null.
+    var isPlain = false
+    /// Whether a scalar begins on the next line, after `|` or `>`.
+    var isBlock = false
 
     var scalar: String? { if case .scalar(let text) = value { text } else { nil } }
     var sequence: [YAMLNode]? { if case .sequence(let items) = value { items } else { nil } }
@@ -28,6 +32,28 @@ struct YAMLNode {
             }
         }
         return found
+    }
+
+    /// The node as YAML on one line, with its aliases and merge keys expanded.
+    var flowText: String {
+        switch value {
+        case .scalar(let text):
+            let isSimple =
+                text.allSatisfy { $0.isLetter || $0.isNumber || "._+-~".contains($0) } && text != "-"
+            return isPlain && isSimple ? (text.isEmpty ? "null" : text) : Self.quoted(text)
+        case .sequence(let items): return "[" + items.map(\.flowText).joined(separator: ", ") + "]"
+        case .mapping:
+            let entries = mergedEntries.map { "\(Self.quoted($0.key)): \($0.value.flowText)" }
+            return "{" + entries.joined(separator: ", ") + "}"
+        }
+    }
+
+    private static func quoted(_ text: String) -> String {
+        let escaped = text.unicodeScalars.map { scalar in
+            guard scalar.value < 0x20 || scalar == "\"" || scalar == "\\" else { return String(scalar) }
+            return (scalar.value < 0x10 ? "\\x0" : "\\x") + String(scalar.value, radix: 16)
+        }
+        return "\"" + escaped.joined() + "\""
     }
 
     /// Does not follow merge keys.

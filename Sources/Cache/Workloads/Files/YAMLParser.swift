@@ -12,6 +12,15 @@ struct YAMLParser {
     private var duplicates = 0
     private var document = YAMLDocument(lineOffset: 0)
 
+    /// Returns the first document that is a valid mapping.
+    static func firstMapping(in text: String) -> YAMLNode? {
+        var parser = YAMLParser()
+        for document in YAMLDocument.all(in: text) {
+            if let root = try? parser.roots(of: document).first, root.mapping != nil { return root }
+        }
+        return nil
+    }
+
     /// All documents that one parser reads share a budget.
     mutating func roots(of document: YAMLDocument) throws(Failure) -> [YAMLNode] {
         (self.document, anchors) = (document, [:])
@@ -47,7 +56,11 @@ struct YAMLParser {
             case YAML_SCALAR_EVENT:
                 let bytes = UnsafeBufferPointer(
                     start: event.data.scalar.value, count: event.data.scalar.length)
-                node = YAMLNode(value: .scalar(String(decoding: bytes, as: UTF8.self)), line: line)
+                let style = event.data.scalar.style
+                node = YAMLNode(
+                    value: .scalar(String(decoding: bytes, as: UTF8.self)), line: line,
+                    isPlain: style == YAML_PLAIN_SCALAR_STYLE,
+                    isBlock: style == YAML_LITERAL_SCALAR_STYLE || style == YAML_FOLDED_SCALAR_STYLE)
             case YAML_SEQUENCE_START_EVENT:
                 node = YAMLNode(value: .sequence(try nodes(from: parser)), line: line)
             case YAML_MAPPING_START_EVENT:

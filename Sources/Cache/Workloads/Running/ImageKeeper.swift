@@ -48,10 +48,10 @@ package actor ImageKeeper {
     }
 
     /// Runs until the task is cancelled.
-    /// - Parameter list: returns the images that the configured sources name now. It may block.
+    /// - Parameter list: returns the images that the configured sources name now.
     package func run(
         _ settings: KeepSettings, prefetcher: Prefetcher, pullSecrets: PullSecrets,
-        list: @escaping @Sendable () throws -> [String]
+        list: @escaping @Sendable () async throws -> [String]
     ) async {
         plan.apply(settings)
         guard settings.isEnabled else {
@@ -71,7 +71,7 @@ package actor ImageKeeper {
         while !Task.isCancelled {
             let cluster = watcher?.state.value
             var (listed, failure) = ([String](), String?.none)
-            do { listed = try await StateFile.onThread(list) } catch { failure = "\(error)" }
+            do { listed = try await list() } catch { failure = "\(error)" }
             let due = plan.begin(listed: listed, failure: failure, cluster: cluster, at: clock.now)
             await update(due, prefetcher, problems: pullSecrets.problems)
             let (images, delay) = (cluster?.images, plan.delay(at: clock.now))
