@@ -63,6 +63,35 @@ struct LearnedNamesTests {
         #expect(try meaning(path, text) == expected)
     }
 
+    @Test func childNodesGetThePrivateGlobsAndPublicRegistriesOfAllParents() throws {
+        let text = """
+            [upstream]
+            parent = ["https://one.example", "https://two.example"]
+            [go]
+            private = ["own.example", "re:.*[.]corp"]
+            """
+        var configuration = try NodeConfiguration.parse(text, environment: ["HOME": "/h"]).configuration
+        var known = LearnedNames()
+        #expect(known.table(for: configuration).isUnknown)
+        for (url, name) in zip(configuration.upstream.parents, ["one", "two"]) {
+            var table = NameTable()
+            table.registries = [NameTable.Registry(host: try RegistryHost("private.\(name).example"))]
+            table.mirrored = [try RegistryHost("open.\(name).example")]
+            table.privateModules = [
+                try ModulePattern("git.\(name).example"), try ModulePattern("own.example"),
+            ]
+            known.parents[url.description] = table
+        }
+        configuration.inherited = known.table(for: configuration)
+        let table = try configuration.nameTable(logins: [])
+        #expect(table.privateModules.map(\.text) == ["own.example", "git.one.example", "git.two.example"])
+        #expect(table.mirrored.map(\.text).suffix(2) == ["open.one.example", "open.two.example"])
+        #expect(
+            table.registries.filter(\.isPrivate).map(\.host.text) == [
+                "private.one.example", "private.two.example",
+            ])
+    }
+
     @Test func inheritedRegistriesUseLocalFreshFor() throws {
         let directory = try configuration(Self.parent + "[registry]\nfresh_for = \"7s\"").registryDirectory()
         for path in ["site/till", "images.corp.example/till"] {
@@ -138,6 +167,8 @@ struct LearnedNamesTests {
         var original = try #require(known.parents[parent])
         original.hosts = [try RegistryHost("hq.example:4890")]
         original.registries[0].isHosted = true
+        original.mirrored = [try RegistryHost("open.example")]
+        original.privateModules = [try ModulePattern("git.corp.example/*")]
         let bytes = original.encoded
         var configuration = try configuration(Self.parent)
         for _ in 0..<2000 {
