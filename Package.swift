@@ -267,7 +267,7 @@ let fleet: [Target] = [
         "FleetSiteJoin",
         [
             "Support", "Bandwidth", "Certificates", "Upstream", "Gossip", "Access", "AutoTLS", "FleetModel",
-            "NodeConfig",
+            "HTTPFront", "NodeConfig",
             "NodeEnvironment", "NodeCluster", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix", "NIOSSL",
         ], compact),
 ]

@@ -73,7 +73,9 @@ struct ClientNodeOptions: ParsableArguments {
     /// Returns the setup information from this machine's configuration, or from a node at the URLs if there
     /// is no configuration file.
     /// - Parameter caFile: the CA of the nodes' certificates.
-    func metadata(for purpose: Purpose, caFile: String? = nil) async throws -> (ClientSetupInfo, urls: [String]) {
+    func metadata(for purpose: Purpose, caFile: String? = nil) async throws -> (
+        ClientSetupInfo, urls: [String]
+    ) {
         let (loaded, file) = try options.load()
         let configuration = try await loaded.withHeadOfficeNames()
         guard !url.isEmpty else {

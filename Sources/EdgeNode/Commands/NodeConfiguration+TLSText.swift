@@ -55,7 +55,7 @@ extension NodeConfiguration {
             "plain HTTP   " + (https.allowsHTTP ? "allowed; end it with tls.allow_http = false" : "refused"),
         ]
         guard tls == nil, let authority = tlsDirectory.authority else { return lines }
-        let missing = ownHosts.filter { !certificate.covers($0) }
+        let missing = uncertified(ownHosts)
         if !missing.isEmpty { lines.append("not covered  \(missing.listed); \(missingNameRemedy)") }
         if node.listen.allSatisfy(\.isLoopback) {
             lines.append("note         only this machine can connect; set node.listen = [\"0.0.0.0:4890\"]")

@@ -241,6 +241,7 @@ final class ConfigurationReloader: Sendable {
             let secrets =
                 configuration.secretFiles + [
                     directory.authorityFile, directory.rootFile, directory.trustedFile,
+                    directory.additionalFile,
                 ]
             let marks = try? await NodeSecrets.threads.get().run {
                 FileWatcher.marks(of: certificates + secrets)

@@ -170,6 +170,7 @@ package final class Node: Sendable {
             parts.warmingEnvironment, file: folder.warmings, logger: output.logger("warm"))
         parts.status.follows(warming)
         parts.status.follows(server.plainClients)
+        parts.persistent.profiles.follow(server.rejections)
         if !configuration.https.allowsHTTP, configuration.servedTLS == nil {
             logger.warning(
                 "tls.allow_http = false has no effect until the node has a certificate; run edgenode tls init"

@@ -145,7 +145,10 @@ struct ServingComponents: Sendable {
         enrollment = EnrollmentService(configuration, over: persistent)
         transport = TunnelTransport(
             clients.transport, network: persistent.cluster?.network,
-            timeout: configuration.upstream.firstByteTimeout, bandwidth: persistent.bandwidth)
+            timeout: configuration.upstream.firstByteTimeout, bandwidth: persistent.bandwidth
+        ) { [parents = configuration.parents, profiles = persistent.profiles] origin in
+            if parents.contains(where: { $0.base.origin == origin }) { profiles.noteVerificationFailure() }
+        }
         accessControls.identity?.connect(
             IdentityService.Links(
                 key: persistent.nodeKey, transport: transport, parents: configuration.parents,

@@ -21,14 +21,33 @@ extension HeadOfficeClient {
         var next = enrollment
         guard let version = enrollment.profile.certificateVersion else {
             next.certificate = nil
+            next.additionalCertificate = nil
             return next
         }
         guard extending || version != enrollment.certificate?.version else { return next }
+        let reissued = enrollment.additionalCertificate?.authority
+        let known = (extending ? reissued : nil) ?? enrollment.certificate?.authority
+        let issued = try await certificate(
+            for: enrollment, at: parent, authority: known, extending: extending)
+        next.certificate = issued
+        next.additionalCertificate = nil
+        let names = HostName.remoteNames(in: enrollment.profile.registryHosts)
+        if let main = Certificate.all(pem: issued.certificate).first, !names.allSatisfy(main.covers) {
+            next.additionalCertificate = try await certificate(
+                for: enrollment, at: parent, authority: reissued ?? issued.authority, extending: true)
+        }
+        return next
+    }
+
+    /// - Parameter authority: the CA that the node's clients trust, as PEM, or nil for the one on disk.
+    private func certificate(
+        for enrollment: SiteEnrollment, at parent: String, authority: String?, extending: Bool
+    ) async throws -> SiteCertificate {
         let key = try TLSDirectory.siteServerKey(secret: enrollment.secret).publicKey.der
         let request = try await StateFile.onThread { [configuration] in
             SiteCertificate.Request(
                 publicKey: Base64.encode(key), networks: configuration.ownNetworks,
-                authority: enrollment.certificate?.authority ?? configuration.tlsDirectory.authority?.pem,
+                authority: authority ?? configuration.tlsDirectory.authority?.pem,
                 extending: extending)
         }
         let post = UpstreamWriteRequest(
@@ -42,8 +61,7 @@ extension HeadOfficeClient {
         else {
             throw CommandFailure(.badData, "\(parent) sent a certificate that is not valid for this node")
         }
-        next.certificate = issued
-        return next
+        return issued
     }
 }
 

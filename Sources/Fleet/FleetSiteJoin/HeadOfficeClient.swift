@@ -78,14 +78,15 @@ package struct HeadOfficeClient: Sendable {
     }
 
     /// Returns another certificate for the key of the known CA, as `edgenode tls init` creates to permit more names.
-    /// The result is not authenticated until a connection has been verified with it.
+    /// Its signature by that key authenticates it.
     func reissuedAuthority(for enrollment: SiteEnrollment) async throws -> Certificate? {
         guard let known = Certificate.all(pem: enrollment.authority ?? "").first else { return nil }
         for parent in enrollment.parents {
             guard let bytes = try? await downloadAuthority(from: try UpstreamURL(parsing: parent)),
                 let found = Certificate.all(pem: String(decoding: bytes, as: UTF8.self)).first
             else { continue }
-            if found.der != known.der, try found.publicKey.der == known.publicKey.der { return found }
+            guard found.der != known.der, found.isSigned(by: known) else { continue }
+            if try found.publicKey.der == known.publicKey.der { return found }
         }
         return nil
     }

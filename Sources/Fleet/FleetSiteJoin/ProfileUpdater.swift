@@ -1,6 +1,7 @@
 import Bandwidth
 import Certificates
 import FleetModel
+import HTTPFront
 import Logging
 import NodeConfig
 import NodeEnvironment
@@ -9,10 +10,26 @@ import Support
 /// Fetches and applies the node's profile when the head office offers another one.
 package struct ProfileUpdater: Sendable {
     private let offered = Watched<[UInt8]?>(nil)
+    private let hasVerificationFailed = Watched(false)
+    private let rejections = Watched<CertificateRejections?>(nil)
     /// Why the latest profile is not applied, or why its certificate does not serve the site's clients.
     package let problem = Watched<String?>(nil)
 
     package init() {}
+
+    /// Notes that the head office's certificate was not trusted, perhaps because its CA was reissued.
+    package func noteVerificationFailure() { hasVerificationFailed.update { $0 = true } }
+
+    /// Reports the clients that reject the certificate for a new name of the head office.
+    package func follow(_ source: CertificateRejections) { rejections.update { $0 = source } }
+
+    private var rejectionProblem: String? {
+        guard let rejection = rejections.value?.last, ContinuousClock.now - rejection.time < .seconds(900)
+        else { return nil }
+        return
+            "the client \(rejection.client) rejected the certificate for \(rejection.name), which needs the site's "
+            + "reissued CA; run the client setup command there again (on the node, sudo edgenode tls show prints it)"
+    }
 
     /// Takes the profile's hash from a reply of the head office.
     package func offer(_ hash: [UInt8]) { offered.update { $0 = hash } }
@@ -35,15 +52,20 @@ package struct ProfileUpdater: Sendable {
             do { try await offered.wait(within: timeout, clock: clock) { $0 != nil } } catch { return nil }
             let hash = offered.update { $0.take() }
             var failure: String?
+            let isCurrent = hash == configuration().siteProfile?.hash
+            let isUnverified = hasVerificationFailed.update { exchange(&$0, with: false) }
             do {
-                if hash == configuration().siteProfile?.hash {
+                if isCurrent, !isUnverified {
                     backoff.reset()
-                } else if try await Self.download(for: configuration(), isUnreachable: hash == nil, link) {
+                } else if try await Self.download(
+                    for: configuration(), isOffered: hash != nil && !isCurrent, link)
+                {
                     try await reload()
                     try await StateFile.onThread { try configuration().installSiteFiles() }
                     logger.notice("applied the site's new profile")
                 }
                 failure = try await StateFile.onThread { configuration().uncertifiedAddressProblem }
+                if failure == nil { failure = rejectionProblem }
             } catch {
                 failure = "failed to apply the site's new profile: \(error)"
             }
@@ -54,32 +76,41 @@ package struct ProfileUpdater: Sendable {
     }
 
     /// Returns whether it has saved a profile that differs from the active one.
-    /// - Parameter isUnreachable: whether reports get no reply. The cause may be that the head office has reissued
-    ///   its CA, so the profile is requested only in that case.
-    private static func download(for configuration: NodeConfiguration, isUnreachable: Bool, _ link: LinkBytes)
-        async throws
-        -> Bool
-    {
+    /// - Parameter isOffered: whether the head office has offered another profile. Otherwise requests to it are
+    ///   failing, and the profile is requested only if the cause is a reissued CA.
+    private static func download(
+        for configuration: NodeConfiguration, isOffered: Bool, _ link: LinkBytes
+    ) async throws -> Bool {
         guard var enrollment = configuration.enrollment else { return false }
         let client = try await StateFile.onThread { try HeadOfficeClient(configuration, link: link) }
         // `edgenode tls init` may have saved another certificate.
         let saved = try? await StateFile.onThread {
             try SiteEnrollment.read(in: configuration.node.dataDirectory)
         }
-        if let saved, saved.login == enrollment.login { enrollment.certificate = saved.certificate }
-        if isUnreachable {
-            guard let reissued = try await client.reissuedAuthority(for: enrollment) else { return false }
+        if let saved, saved.login == enrollment.login {
+            enrollment.certificate = saved.certificate
+            enrollment.additionalCertificate = saved.additionalCertificate
+        }
+        var failure: (any Error)?
+        var next: SiteEnrollment?
+        if isOffered {
+            do { next = try await client.refreshing(enrollment) } catch { failure = error }
+        }
+        // Reports can continue over their open connection while every new one fails verification.
+        if next == nil, !(failure is HeadOfficeClient.Refusal),
+            let reissued = try await client.reissuedAuthority(for: enrollment)
+        {
             enrollment.authority = reissued.pem
+            next = try await client.trusting(reissued.pem) { [enrollment] in
+                try await $0.refreshing(enrollment)
+            }
         }
-        enrollment = try await client.trusting(isUnreachable ? enrollment.authority : nil) {
-            [enrollment] in
-            try await $0.refreshing(enrollment)
-        }
-        guard enrollment != configuration.enrollment else { return false }
-        return try await StateFile.onThread { [enrollment] in
+        if next == nil, let failure { throw failure }
+        guard let refreshed = next, refreshed != configuration.enrollment else { return false }
+        return try await StateFile.onThread {
             let data = DataDirectory(configuration.node.dataDirectory)
             // The node may have joined again in the meantime.
-            return try enrollment.save(in: data, isRefresh: true)
+            return try refreshed.save(in: data, isRefresh: true)
         }
     }
 }

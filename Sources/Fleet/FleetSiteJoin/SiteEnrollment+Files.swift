@@ -49,8 +49,11 @@ extension NodeConfiguration {
         try tlsDirectory.installSiteAuthority(
             secret: try enrollment.secret, names: siteHosts, extending: extendingAuthority)
         guard let issued = enrollment.certificate else {
-            return try tlsDirectory.useSharedAuthority(for: ownHosts)
+            try tlsDirectory.useSharedAuthority(for: ownHosts)
+            return try tlsDirectory.issueAdditionalCertificate(for: headOfficeHosts)
         }
         try tlsDirectory.useHeadOfficeCertificate(issued.certificate, root: issued.authority)
+        try tlsDirectory.useAdditionalCertificate(
+            enrollment.additionalCertificate.map { $0.certificate + $0.authority })
     }
 }

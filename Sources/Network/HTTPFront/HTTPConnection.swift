@@ -144,6 +144,7 @@ package final class HTTPConnection: ChannelDuplexHandler, UploadSource {
     }
 
     package func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        serverContext.rejections.note(error, from: addressName)
         // After any error, such as a reset or a TLS alert, the client cannot be served further.
         client.cut()
     }

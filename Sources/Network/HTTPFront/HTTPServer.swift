@@ -79,10 +79,10 @@ public final class HTTPServer: Sendable {
         var listeners: [any Channel] = []
         var loops: [NIOLoopBound<LoopState>] = []
         do {
-            let tls = try await disk.runIfActive { try configuration.tls?.context() }
             let serverContext = HTTPServerContext(
                 responder: responder, limits: configuration.limits, timeouts: configuration.timeouts,
                 metrics: metrics, accessLog: accessLog, disk: disk)
+            let tls = try await disk.runIfActive { try configuration.tls?.context(serverContext.rejections) }
             serverContext.offersTLS.store(tls != nil, ordering: .releasing)
             serverContext.refusesPlain.store(!configuration.allowsPlain, ordering: .relaxed)
             for (index, eventLoop) in group.makeIterator().enumerated() {
@@ -176,13 +176,14 @@ public final class HTTPServer: Sendable {
     public func limitConnections(by limits: HTTPServerLimits) { serverContext.counter.limit(limits) }
 
     public var plainClients: PlainClients { serverContext.plainClients }
+    package var rejections: CertificateRejections { serverContext.rejections }
 
     /// Loads the certificate and key for new connections, and turns TLS on if it is off. Open connections are not
     /// affected.
     ///
     /// - Throws: `TLSSettingsError`, naming the file and the fix. The previous certificate stays in use.
     public func renew(_ tls: TLSSettings, allowsPlain: Bool = false) async throws {
-        let context = try await disk.runIfActive { try tls.context() }
+        let context = try await disk.runIfActive { [rejections] in try tls.context(rejections) }
         for bound in loops { bound.eventLoop.execute { bound.value.replace(context) } }
         serverContext.refusesPlain.store(!allowsPlain, ordering: .relaxed)
         serverContext.offersTLS.store(true, ordering: .releasing)

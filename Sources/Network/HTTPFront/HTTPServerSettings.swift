@@ -99,6 +99,7 @@ package final class HTTPServerContext: Sendable {
     let refusesPlain = Atomic(false)
     let plainClients = PlainClients()
     let tunnels = Mutex<(any TunnelService)?>(nil)
+    let rejections = CertificateRejections()
 
     package init(
         responder: any Responder, limits: HTTPServerLimits, timeouts: HTTPServerTimeouts,

@@ -10,6 +10,8 @@ public struct TLSSettings: Sendable, Equatable {
     public var keyFile: String
     /// PEM: the CAs of the certificates that clients may present.
     public var clientCAFile: String?
+    /// PEM: another chain for the same key, for the DNS names that the first lacks. The file need not exist.
+    public var additionalCertificateFile: String?
 
     public init(certificateFile: String, keyFile: String) {
         self.certificateFile = certificateFile
@@ -24,7 +26,9 @@ public struct TLSSettings: Sendable, Equatable {
     /// Reads both files and creates the TLS context. Blocks.
     ///
     /// - Throws: `TLSSettingsError`, naming the file and the fix.
-    func context() throws(TLSSettingsError) -> NIOSSLContext {
+    func context(
+        _ rejections: CertificateRejections = CertificateRejections()
+    ) throws(TLSSettingsError) -> NIOSSLContext {
         let chain = try chain
         let key: NIOSSLPrivateKey
         do { key = try NIOSSLPrivateKey(bytes: PEMFile.privateKey(in: keyFile), format: .pem) } catch {
@@ -38,7 +42,13 @@ public struct TLSSettings: Sendable, Equatable {
         } catch {
             throw .certificate(file: clientCAFile ?? "", cause: PEMFileError.reason(error))
         }
-        do { return try Self.context(chain, key, clientCAs: clientCAs) } catch {
+        let additional = additionalCertificateFile.flatMap {
+            AdditionalCertificate(file: $0, besides: chain[0])
+        }
+        do {
+            return try Self.context(
+                chain, key, clientCAs: clientCAs, selector: additional?.selector(rejections))
+        } catch {
             // A common mistake is to put the CA certificates before the server's certificate.
             if chain.dropFirst().contains(where: { (try? Self.context([$0], key)) != nil }) {
                 throw .order(certificateFile: certificateFile)
@@ -48,7 +58,8 @@ public struct TLSSettings: Sendable, Equatable {
     }
 
     static func context(
-        _ chain: [NIOSSLCertificate], _ key: NIOSSLPrivateKey, clientCAs: [NIOSSLCertificate]? = nil
+        _ chain: [NIOSSLCertificate], _ key: NIOSSLPrivateKey, clientCAs: [NIOSSLCertificate]? = nil,
+        selector: NIOSSLContextCallback? = nil
     ) throws -> NIOSSLContext {
         var configuration = TLSConfiguration.makeServerConfiguration(
             certificateChain: chain.map { .certificate($0) }, privateKey: .privateKey(key))
@@ -57,6 +68,7 @@ public struct TLSSettings: Sendable, Equatable {
                 .certificates(clientCAs), .optionalVerification
             )
         }
+        configuration.sslContextCallback = selector
         configuration.minimumTLSVersion = .tlsv12
         configuration.applicationProtocols = ["http/1.1"]
         return try NIOSSLContext(configuration: configuration)

@@ -95,7 +95,7 @@ extension NodeConfiguration {
     }
 
     /// The CA of the node's certificate as PEM, unless that is the operator's own. Blocks.
-    var builtInAuthority: String? { tls == nil ? tlsDirectory.authority?.pem : nil }
+    var builtInAuthority: String? { tls == nil ? tlsDirectory.clientAuthority?.pem : nil }
 
     /// - Parameter isTold: returns whether the caller may see a part.
     package func clientFacts(where isTold: (ClientSetupProvider.Part) -> Bool) -> ClientSetupInfo {

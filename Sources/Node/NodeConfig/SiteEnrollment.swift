@@ -38,6 +38,8 @@ package struct SiteEnrollment: Codable, Sendable, Equatable {
     package var profile: SiteProfile
     /// The node's certificate from the head office. Nil if the site's nodes issue their own.
     package var certificate: SiteCertificate?
+    /// A certificate with the head office's names that the CA of `certificate` does not permit, and the reissued CA.
+    package var additionalCertificate: SiteCertificate?
 
     package init(id: String, key: String, login: String, profile: SiteProfile) {
         (self.id, self.key, self.login, self.profile) = (id, key, login, profile)

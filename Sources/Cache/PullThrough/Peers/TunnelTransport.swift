@@ -10,22 +10,35 @@ package final class TunnelTransport: UpstreamTransport {
     private let network: PeerNetwork?
     private let timeout: Duration
     private let ahead: PrefetchWindow
+    private let onUntrusted: @Sendable (UpstreamOrigin) -> Void
 
     /// - Parameters:
     ///   - network: nil if this node is not in a cluster.
     ///   - timeout: how long a parent may take to respond, including its own fetch.
     ///   - bandwidth: the limiter of the link to the parents.
+    ///   - onUntrusted: called when a server's certificate fails verification.
     package init(
-        _ http: any UpstreamTransport, network: PeerNetwork?, timeout: Duration, bandwidth: BandwidthLimiter
+        _ http: any UpstreamTransport, network: PeerNetwork?, timeout: Duration, bandwidth: BandwidthLimiter,
+        onUntrusted: @escaping @Sendable (UpstreamOrigin) -> Void = { _ in }
     ) {
-        (self.http, self.network, self.timeout) = (http, network, timeout)
+        self.http = http
+        self.network = network
+        self.timeout = timeout
+        self.onUntrusted = onUntrusted
         ahead = PrefetchWindow(bandwidth: bandwidth)
     }
 
     package func isReceiving(from origin: UpstreamOrigin) -> Bool { http.isReceiving(from: origin) }
 
     package func get(_ request: UpstreamRequest) async throws(UpstreamFailure) -> UpstreamResponse {
-        guard request.url.origin == .cluster else { return try await http.get(request) }
+        guard request.url.origin == .cluster else {
+            do throws(UpstreamFailure) { return try await http.get(request) } catch {
+                if case .unreachable(_, let reason) = error, reason.contains(TLSFailure.untrusted) {
+                    onUntrusted(request.url.origin)
+                }
+                throw error
+            }
+        }
         let name = request.url.origin.authority
         var start = request.span?.start ?? 0
         let beginning = request.ifRange.flatMap { BodyPrefix(tag: $0)?.tag }

@@ -35,7 +35,7 @@ struct CertificateCheck {
         // Nothing is known about the CA and the names of the operator's own certificate.
         guard configuration.tls == nil,
             let authority = try await StateFile.onThread({ [configuration] in
-                configuration.tlsDirectory.authority
+                configuration.tlsDirectory.clientAuthority
             })
         else { return nil }
         if let defect = chain.defect(under: authority) {

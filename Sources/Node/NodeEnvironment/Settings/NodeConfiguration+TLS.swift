@@ -15,6 +15,7 @@ extension NodeConfiguration {
     package var servedTLS: TLSSettings? {
         var settings = tls ?? (tlsDirectory.hasCertificate ? tlsDirectory.settings : nil)
         settings?.clientCAFile = https.clientCAFile
+        if tls == nil, mode.isEnrolled { settings?.additionalCertificateFile = tlsDirectory.additionalFile }
         return settings
     }
 
@@ -29,6 +30,13 @@ extension NodeConfiguration {
         guard tls == nil, tlsDirectory.hasRoot else { return hosts }
         let own = Set(ownHosts)
         return hosts.filter { !$0.isAddress || own.contains($0) }
+    }
+
+    /// Returns the hosts for which the node serves no certificate from the built-in CA.
+    package func uncertified(_ hosts: [HostName]) -> [HostName] {
+        let (main, additional) = (servedCertificate, tlsDirectory.additionalCertificate)
+        // Clients do not send an address as SNI.
+        return hosts.filter { main?.covers($0) != true && ($0.isAddress || additional?.covers($0) != true) }
     }
 
     /// How to add a name to the node's certificate from the built-in CA.

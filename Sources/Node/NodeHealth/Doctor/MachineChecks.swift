@@ -169,15 +169,12 @@ package struct MachineChecks {
             findings.append(.bad("TLS certificate", "\(error)"))
             if let served { findings.append(Self.expiry(of: served, wall, remedy)) }
         }
-        if configuration.tls == nil, let certificate = configuration.servedCertificate {
+        if configuration.tls == nil, configuration.servedCertificate != nil {
             // Most machines have addresses that no client uses, so those count only if nothing else is covered.
             let isLocalOnly = Set(configuration.certifiedHosts).isSubset(
                 of: HostName.loopback + configuration.headOfficeHosts)
-            let missing =
-                (isLocalOnly ? configuration.ownHosts : configuration.https.names + configuration.siteHosts)
-                .filter {
-                    !certificate.covers($0)
-                }
+            let missing = configuration.uncertified(
+                isLocalOnly ? configuration.ownHosts : configuration.https.names + configuration.siteHosts)
             if !missing.isEmpty {
                 findings.append(
                     .warning(
