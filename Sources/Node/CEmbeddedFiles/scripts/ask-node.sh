@@ -35,8 +35,8 @@ ask_node() {
     # Without --capath, curl would also trust the system's CAs.
     answer=$(curl_node "$1" "/client-config/refresh?$(client_query)&$3" --cacert "$2" --capath /proc/self/fdinfo \
         ${4:+-G --data-urlencode "applied=$4"})
-    case ${answer##*"$nl"} in
-    0) answer=${answer%"$nl"*} ;;
+    case $(printf '%s\n' "$answer" | tail -n 1) in
+    0) answer=$(printf '%s\n' "$answer" | sed '$d') ;;
     22) answer= ;;
     51 | 60 | 77) return 2 ;;
     63) answer='too long' ;;
