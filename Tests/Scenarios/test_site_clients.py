@@ -1,5 +1,6 @@
 """The setup script of an enrolled site (docs/reference/clients.md)."""
 
+import json
 import subprocess
 import tempfile
 import tomllib
@@ -43,32 +44,40 @@ class Script(SiteScenario):
     def read(self, name):
         return (self.etc / name).read_text()
 
-    def test_docker_gets_entries_in_etc_hosts(self):
+    def proxy(self):
+        return dict(line.split("=") for line in self.read("docker/edgenode-proxy.env").splitlines()[1:])
+
+    def test_docker_gets_a_proxy_instead_of_entries_in_etc_hosts(self):
         self.open_shop()
-        self.till({})
-        target = f"docker?url=https://10.0.0.1:{self.shop.port}&url=https://10.0.0.2:{self.shop.port}"
-        self.assertIn("maps hq.corp.example", self.apply(target))
+        self.till({"hosts": "10.0.0.1 hq.corp.example # edgenode\n" + HOSTS})
+        target = "docker?url=https://10.0.0.1:4890&url=https://10.0.0.2:4890"
+        self.apply(target)
         self.assertNotIn("wrote", self.apply(target))
-        self.assertEqual(self.read("hosts"), "10.0.0.1 hq.corp.example # edgenode\n10.0.0.2 hq.corp.example # edgenode\n" + HOSTS)
+        self.assertEqual(self.read("hosts"), HOSTS)
+        self.assertEqual(self.proxy()["HTTPS_PROXY"], "http://10.0.0.1:4890")
+        self.assertIn("10.0.0.2:4890", self.proxy()["NO_PROXY"])
+        self.assertIn("edgenode-proxy.env", self.read("systemd/system/docker.service.d/zz-edgenode.conf"))
         self.assertIn("BEGIN CERTIFICATE", self.read(f"docker/certs.d/{self.host}/edgenode.crt"))
-        (self.etc / "hosts").write_text(self.read("hosts") + "10.0.0.9 printer\n")
         self.apply("uninstall")
-        self.assertEqual(self.read("hosts"), HOSTS + "10.0.0.9 printer\n")
+        self.assertEqual([path.name for path in self.etc.rglob("*") if path.is_file()], ["hosts"])
 
-        node = {"edgenode/cluster.toml": "", "nsswitch.conf": "hosts: files dns\n"}
-        self.till(node)
-        self.apply("docker")
-        self.assertEqual(self.read("hosts"), "127.0.0.1 hq.corp.example. # edgenode\n" + HOSTS)
-        for files in {"resolv.conf": "nameserver 127.0.0.53\n"}, {"nsswitch.conf": "hosts: files resolve dns\n"}:
-            self.till(node | files)
-            self.assertIn("would cut off edgenode", self.apply("docker", 73))
-            self.assertEqual(self.read("hosts"), HOSTS)
+        covering, other = "*,.corp.example,CORP.example,hq.corp.example", "p.example,hq.corp.example:1,10.0.0.0/8"
+        own = json.dumps({"proxies": {"https-proxy": "http://proxy:3128", "no-proxy": f"{covering},{other}"}, "debug": True})
+        self.till({"docker/daemon.json": own})
+        self.assertIn("a proxy of its own", self.apply(target, 73))
+        self.assertIn("http://proxy:3128", self.read("docker/daemon.json"))
+        self.apply(target + "&replace=yes")
+        proxies = json.loads(self.read("docker/daemon.json"))["proxies"]
+        self.assertEqual(proxies, {"https-proxy": "http://10.0.0.1:4890", "no-proxy": self.proxy()["NO_PROXY"]})
+        self.assertTrue(proxies["no-proxy"].endswith(f"cloudflarestorage.com,{other}"), proxies)
+        self.apply("uninstall")
+        self.assertEqual(self.read("docker/daemon.json"), own)
 
-    def test_another_port_is_a_problem_only_for_docker(self):
+    def test_another_port_is_no_problem(self):
         self.open_shop(has_same_port=False)
         self.till({})
-        self.assertIn("do not listen on port", self.apply("docker", 73))
-        self.assertEqual(self.read("hosts"), HOSTS)
+        self.apply("docker")
+        self.assertEqual(self.proxy()["HTTPS_PROXY"], f"http://127.0.0.1:{self.shop.port}")
         self.apply("podman")
         self.assertIn(f'prefix = "{self.host}"', self.read("containers/registries.conf.d/edgenode.conf"))
 

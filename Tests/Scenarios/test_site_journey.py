@@ -68,7 +68,7 @@ class Journey(unittest.TestCase):
 
     def clean_up(self, shop):
         self.tutorial.run(shop.till.run, "Clean up", 0, shop.values)
-        self.assertNotIn("hq.corp.example", shop.till.run("cat /etc/hosts"))
+        self.assertNotIn("Proxy", shop.till.run("docker info"))
         self.tutorial.run(self.ci.run, "Clean up", 1)
         for machine in self.ci, *shop.nodes, self.office:
             self.tutorial.run(machine.run, "Clean up", 2)
@@ -77,10 +77,9 @@ class Journey(unittest.TestCase):
     def assert_served(self, till, version, image_id):
         image = f"{REPOSITORY}:{version}"
         self.assertIn(image_id, till.run(f"docker pull {image} && docker inspect {image}"))
-        # The other clients must work without the entry that docker needs in /etc/hosts.
-        without_hosts = "unshare --mount sh -ec 'grep -v hq.corp /etc/hosts >hosts; mount --bind hosts /etc/hosts; %s'"
-        self.assertIn(image_id, till.run(without_hosts % f"podman --storage-driver vfs pull {image}"))
-        self.assertIn(image_id, till.run(without_hosts % f"ctr image pull --snapshotter native --hosts-dir /etc/containerd/certs.d {image}"))
+        self.assertNotIn("hq.corp.example", till.run("cat /etc/hosts"))
+        self.assertIn(image_id, till.run(f"podman --storage-driver vfs pull {image}"))
+        self.assertIn(image_id, till.run(f"ctr image pull --snapshotter native --hosts-dir /etc/containerd/certs.d {image}"))
         source = till.run(f"su -l cashier -c 'go mod download {MODULE}@v1.{version}.0 && cat go/pkg/mod/{MODULE}@v1.{version}.0/prices.go'")
         self.assertIn(f"package prices // release {version}", source)
 

@@ -19,6 +19,25 @@ enum HTTPFuzzDriver {
             input, cuts: stride(from: step, to: input.count, by: step), limits: small)
         precondition(bounded == boundedCut, "limits hold the same wherever the input is cut")
         for head in whole.heads { answer(head) }
+        checkConnect(input, step: step)
+    }
+
+    /// Traps if the end of a CONNECT request depends on how it is split, or if its authority could break a status line.
+    static func checkConnect(_ input: [UInt8], step: Int) {
+        var whole = ConnectParser()
+        let expected = whole.append(input)
+        var parser = ConnectParser()
+        var outcome = ConnectParser.Outcome.incomplete
+        var offset = 0
+        while outcome == .incomplete, offset < input.count {
+            let result = parser.append(input[offset...].prefix(step))
+            outcome = result.outcome
+            offset += result.consumed
+        }
+        precondition(outcome == expected.outcome && offset == expected.consumed, "the split changes nothing")
+        if case .complete(let authority) = outcome {
+            precondition(authority.utf8.allSatisfy { (0x21..<0x7f).contains($0) }, "an authority is printable")
+        }
     }
 
     private static func answer(_ head: RequestHead) {
