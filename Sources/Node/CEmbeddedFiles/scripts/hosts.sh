@@ -12,7 +12,7 @@ tls_keys() {
         # Only dockerd needs the CAs of site-docker.sh, and a listed file that is removed would make all pulls fail.
         case $1/${path##*/} in
         /etc/docker/certs.d/*/site-ca.crt) continue ;;
-        /etc/docker/certs.d/*/edgenode.crt) [ -z "$2" ] && [ "${docker_proxy-}" ] || continue ;;
+        /etc/docker/certs.d/*/edgenode.crt) if [ "$2" ] || [ -z "${docker_proxy-}" ]; then continue; fi ;;
         esac
         name=$2${path##*/}
         case $name in

@@ -105,7 +105,7 @@ dockerd_uses_proxy() { [ "$dockerd_proxy $dockerd_no_proxy" = "$docker_proxy $do
 # release 0.4.0 made in /etc/hosts stay until dockerd no longer needs them.
 activate_docker_proxy() {
     if [ -z "$proxy_method" ] || dockerd_uses_proxy; then
-        [ -z "$proxy_method" ] && ! docker_has_mirrors || set_hosts ''
+        if [ "$proxy_method" ] || docker_has_mirrors; then set_hosts ''; fi
         reload_docker
     elif [ "$proxy_method" = manual ]; then
         say "note: docker cannot pull from the nodes what is neither on Docker Hub nor at the head office. Run '. /etc/default/docker' in the shell that starts dockerd, and restart dockerd"
