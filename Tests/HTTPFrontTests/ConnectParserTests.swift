@@ -19,7 +19,8 @@ struct ConnectParserTests {
     @Test(arguments: [
         "CONNECT quay.io HTTP/1.1\r\n\r\n", "CONNECT a:1 HTTP/2.0\r\n\r\n", "CONNECT  a:1 HTTP/1.1\r\n\r\n",
         "CONNECT a:1/b HTTP/1.1\r\n\r\n", "CONNECT é:1 HTTP/1.1\r\n\r\n", "CONNECT a:1 HTTP/1.1\n",
-        "COPY a:1 HTTP/1.1\r\n\r\n", "\n", "CONNECT a:1 HTTP/1.1\r\nX: " + String(repeating: "y", count: 4096),
+        "COPY a:1 HTTP/1.1\r\n\r\n", "\n",
+        "CONNECT a:1 HTTP/1.1\r\nX: " + String(repeating: "y", count: 4096),
     ])
     func rejectsMalformedHeads(head: String) {
         var parser = ConnectParser()

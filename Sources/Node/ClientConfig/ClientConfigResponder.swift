@@ -73,9 +73,11 @@ package struct ClientConfigResponder: Responder {
         guard metadata.site != nil, let address = request.ownAddress else {
             return .text(.notFound, "only the nodes of an enrolled site have refresh data")
         }
+        // A dockerd without a proxy can use only some of the registries.
+        let usable = QueryFields(request.query).values("only").first?.split(separator: ",")
         observer?.noteSettings(
             sentTo: request, nodes: metadata.nodes(startingWith: address),
-            registries: metadata.registries.map(\.name))
+            registries: metadata.registries.map(\.name).filter { usable?.contains($0[...]) ?? true })
         let data = RefreshData(metadata, hostName: ProcessInfo.processInfo.hostName)
         return .text(.ok, data.text, headers: ["Cache-Control": "no-store"])
     }

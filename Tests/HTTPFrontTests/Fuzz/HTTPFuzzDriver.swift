@@ -36,7 +36,8 @@ enum HTTPFuzzDriver {
         }
         precondition(outcome == expected.outcome && offset == expected.consumed, "the split changes nothing")
         if case .complete(let authority) = outcome {
-            precondition(authority.utf8.allSatisfy { (0x21..<0x7f).contains($0) }, "an authority is printable")
+            precondition(
+                authority.utf8.allSatisfy { (0x21..<0x7f).contains($0) }, "an authority is printable")
         }
     }
 

@@ -17,7 +17,7 @@ client_platform() {
 # Prints the query that identifies this machine. The machine ID is confidential, so only a hash of it is sent.
 client_query() {
     id=$([ ! -s /etc/machine-id ] || { echo edgenode && cat /etc/machine-id; } | sha256sum 2>/dev/null | cut -c 1-32)
-    printf '%s' "${id:+client=$id&}name=$(uname -n | tr -cd 'A-Za-z0-9._-')&platform=$(client_platform)"
+    printf '%s' "${id:+client=$id&}name=$(uname -n | tr -cd 'A-Za-z0-9._-')&platform=$(client_platform)${only_registries:+&only=$only_registries}"
 }
 # curl_node HOST:PORT PATH OPTION...: prints at most 64 KiB of an answer, and then a line with curl's exit status.
 # It asks for the name that clients verify through the relay.

@@ -110,6 +110,9 @@ activate_docker_proxy() {
     elif [ "$proxy_method" = manual ]; then
         say "note: docker cannot pull from the nodes what is neither on Docker Hub nor at the head office. Run '. /etc/default/docker' in the shell that starts dockerd, and restart dockerd"
         map_head_office "$1" "$2"
+        # The node reports a rollout that needs another registry.
+        # shellcheck disable=SC2034 # ask-node.sh reads it.
+        [ "${relay_proxy-}" ] || only_registries=$(echo "docker.io $2" | tr ' ' ,)
     elif [ -z "$dockerd_version" ]; then
         set_hosts ''
         [ -z "$root" ] || say "note: if dockerd is running, restart it"
