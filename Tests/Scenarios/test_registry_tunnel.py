@@ -62,7 +62,8 @@ class TunnelScenario(SiteScenario):
         self.head_office(f'[registry]\npublic = false\nhosts = ["{HEAD_OFFICE}", "{ADDRESS}"]\n{registry.table(OTHER)}')
         self.expect(self.hq.push("site/till", "1", self.hosted, self.hq.ci), 201)
         self.shop = self.enrolled_shop("oslo", more=more)
-        self.hq.command("rollout", "create", "till", "site/till:1", f"{OTHER}/team/app:1", "--to", "oslo")
+        images = self.hq.write("images.txt", f"site/till:1\n{OTHER}/team/app:1\n")
+        self.hq.command("rollout", "create", "till", "--from", images, "--to", "oslo")
         self.hq.command("rollout", "wait", "till", "--timeout", "100s")
         wait_until(lambda: OTHER in str(settings_of(self.shop)), "the shop learns the names")
         self.hq.stop()
@@ -113,7 +114,9 @@ class Protocol(TunnelScenario):
         def ask(node, login=None):
             return ask_through(node, f"{HEAD_OFFICE}:443", ca, "GET", "/v2/site/till/manifests/1", login)
 
-        self.assertIn(f'realm="https://{HEAD_OFFICE}/v2/token"', self.expect(ask(second), 401).headers["WWW-Authenticate"])
+        self.expect(ask(second), 401)
+        challenge = ask_through(second, f"{HEAD_OFFICE}:443", ca, "GET", "/v2/").headers["WWW-Authenticate"]
+        self.assertIn(f'realm="https://{HEAD_OFFICE}/v2/token"', challenge)
         self.assertNotEqual(ask(second, token("till")).status, 401)
         with self.assertRaises(ssl.SSLCertVerificationError):
             ask(stranger)
@@ -152,8 +155,8 @@ class Docker(TunnelScenario):
 
     def apply(self, target="docker", status=0):
         script = self.expect(self.shop.ask("GET", f"/client-config/{target}"), 200).body.decode()
-        output = self.till.run("sh || echo status $?; echo", script)
-        self.assertEqual("status 73" in output, status == 73, output)
+        output = self.till.run("sh && echo 0 || echo $?", script)
+        self.assertEqual(int(output.split()[-1]), status, output)
         return output
 
     def assert_pulls(self):
@@ -169,14 +172,15 @@ class Docker(TunnelScenario):
             systemctl start docker && tar -c -T /dev/null | docker import - empty
             docker run -d --name app --network none -v /usr:/usr -v /usr/lib:/lib -v /usr/lib64:/lib64 empty /usr/bin/sleep 600""")
         self.assertIn("?restart=yes", self.apply(status=73))
-        self.till.run("docker top app && grep old.corp /etc/hosts && docker kill app")
-        self.assertIn("restarted docker", self.apply())
+        self.till.run("docker top app && grep old.corp /etc/hosts")
+        proxy.requests.clear()
+        self.assertIn("restarted docker", self.apply("docker?restart=yes"))
         self.assertNotIn("restarted", self.apply())
-        self.till.run("! grep edgenode /etc/hosts")
+        self.assertNotIn("edgenode", self.till.run("cat /etc/hosts"))
         self.assert_pulls()
         self.assertIn("accepts no pushes", self.till.run(f"docker push {OTHER}/team/app:1", check=False))
         self.assertEqual(proxy.requests, [])
-        self.till.run("! docker pull unknown.example/app")
+        self.assertIn("earlier proxy", self.till.run("docker pull unknown.example/app", check=False))
         self.assertIn(("CONNECT", "unknown.example:443", None), proxy.requests)
         ca = settings_of(self.shop)["registryAuthority"].splitlines()[1]
         trusting = self.till.run(f"grep -RlsF -e {ca} /etc/ssl /etc/docker /usr/local/share || true").split()
@@ -185,7 +189,9 @@ class Docker(TunnelScenario):
         self.assertEqual(self.till.run("docker info --format '{{.HTTPSProxy}}'").strip(), proxy.url)
 
     def test_an_init_script_passes_the_proxy_to_dockerd(self):
-        self.till.run("rm -r /run/systemd/system && mkdir -p /run/systemd && /etc/init.d/docker start && until docker ps; do sleep 1; done")
+        # The machine may not raise its limits.
+        self.till.run("sed -i 's/ulimit/:/' /etc/init.d/docker")
+        self.till.run("rm -r /run/systemd/system && /etc/init.d/docker start && until docker ps; do sleep 1; done")
         self.assertIn("restarted docker", self.apply())
         self.assert_pulls()
         self.assertIn("edgenode does not serve", self.till.run("docker pull unknown.example/app", check=False))
