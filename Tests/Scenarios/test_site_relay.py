@@ -115,14 +115,20 @@ class ShopScenario(Scenario):
         node.configure(node.text)
         return node
 
-    def open_shop(self, *programs, options=()):
+    def open_shop(self, *programs, authority=None):
         """Sets up a till that has only these client programs."""
         self.lan = Network(self, "192.168.1")
         self.hq = self.host("hq")
         self.hq.command("setup", "--name", self.hq.place.address, "--modules", "corp.example")
         self.hq.start()
-        self.token = re.search(r"edgenode-site-\S+", self.hq.command("site", "add", "oslo", *options).stdout)[0]
+        self.token = re.search(r"edgenode-site-\S+", self.hq.command("site", "add", "oslo").stdout)[0]
         self.first = self.join("oslo-1")
+        if authority:
+            path = data(self.first) / "site/tls/ca.key"
+            self.hq.command("site", "set", "oslo", "--ca", authority)
+            wait_until(path.exists, "the node has the key of the CA")
+            self.first.stop()
+            self.first.start()
         self.till = Machine(self, "till", shared=[GO])
         self.lan.attach(self.till)
         self.till.run(f"ip link set lo up && ln -s {GO}/bin/go /usr/bin/go")
@@ -210,7 +216,7 @@ class AllClients(ShopScenario):
 
         second = self.join("oslo-2")
         self.refresh_until(f"grep -q {second.place.address} {RELAY}/nodes")
-        self.extend_head_office('[[registry.upstream]]\nname = "registry.corp.example"\n[[go.hosted]]\npattern = "tools.example"\n')
+        self.extend_head_office('[[registry.upstream]]\nname = "registry.corp.example"\n[[go.hosted]]\nmodules = ["tools.example"]\n')
         self.refresh_until("test -e /etc/docker/certs.d/registry.corp.example/edgenode.crt && go env GONOSUMDB | grep -q tools.example")
         self.assertEqual(set(self.till.run("su cashier -c 'go env GONOSUMDB'").strip().split(",")), {"corp.example", "tools.example", "own.example"})
         self.pull_with_all("registry.corp.example")
@@ -295,7 +301,7 @@ class Trust(ShopScenario):
         self.pull("go")
 
     def test_a_reissued_shared_ca_is_not_installed(self):
-        self.open_shop("podman", options=["--ca", "shared"])
+        self.open_shop("podman", authority="shared")
         self.configure_till(self.first)
         earlier = self.installed_authority()
         self.reissue()
