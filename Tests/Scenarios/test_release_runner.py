@@ -93,6 +93,19 @@ class Runner(RunnerScenario):
         self.assert_succeeds(self.wait(self.hq, "--run", "--at-least", "1"))
         self.assertEqual(runs(canary), [1, 2, 2, 3])
 
+    def test_the_released_formats_open(self):
+        signer = (RELEASED / "signer.txt").read_text().strip()
+        office, shop = self.node(), self.node()
+        for node, folder, name in (office, "office", "hq"), (shop, "site", "shop-a"):
+            shutil.copytree(RELEASED / folder, data_directory(node))
+            node.configure(f'[node]\nname = "{name}"\n[fleet]\ntrusted_keys = ["{signer}"]\n')
+            node.start()
+        expected = {"state": "failed", "exit_status": 3, "output": "no database"}
+        self.assertEqual(progress(office, "shop-a")["run"], expected)
+        self.assertEqual(json.loads(shop.command("rollout", "status", "till", "--json").stdout)["progress"]["run"], expected)
+
+
+class Faults(RunnerScenario):
     def test_results_survive_restarts_and_a_dead_link(self):
         self.office(*IMAGES)
         shop = self.shop("shop-a")
@@ -139,19 +152,6 @@ class Runner(RunnerScenario):
         self.assertNotIn("run", self.reaches("shop-a", "complete"))
         self.assertEqual(self.runner(self.hq).wait(), 64)
 
-    def test_the_released_formats_open(self):
-        signer = (RELEASED / "signer.txt").read_text().strip()
-        office, shop = self.node(), self.node()
-        for node, folder, name in (office, "office", "hq"), (shop, "site", "shop-a"):
-            shutil.copytree(RELEASED / folder, data_directory(node))
-            node.configure(f'[node]\nname = "{name}"\n[fleet]\ntrusted_keys = ["{signer}"]\n')
-            node.start()
-        expected = {"state": "failed", "exit_status": 3, "output": "no database"}
-        self.assertEqual(progress(office, "shop-a")["run"], expected)
-        self.assertEqual(json.loads(shop.command("rollout", "status", "till", "--json").stdout)["progress"]["run"], expected)
-
-
-class Faults(RunnerScenario):
     def test_a_program_that_keeps_being_interrupted_fails(self):
         self.office(*IMAGES)
         shop = self.shop("shop-a")
