@@ -25,6 +25,7 @@ class Lists(RolloutScenario):
         self.create()
 
     def report(self, site, **progress):
+        site.rollouts.clear()
         serial = offers(self.expect(self.hq.ask("GET", site.report()), 200).body)["till"]
         site.rollouts["till"] = Progress(serial, **progress)
         self.expect(self.hq.ask("GET", site.report()), 200)

@@ -76,6 +76,7 @@ private struct FillingDecoder: Decoder, SingleValueDecodingContainer {
 
     func value<Value: Decodable>(_ type: Value.Type) throws -> Value {
         if let state = RolloutProgress.State.failed as? Value { return state }
+        if let state = RunStatus.State.failed as? Value { return state }
         if let text = "~\(codingPath.map(\.stringValue).joined(separator: "."))~" as? Value { return text }
         if type == Bool.self, let flag = flags as? Value { return flag }
         if let integer = type as? any BinaryInteger.Type, let number = integer.init(7) as? Value {
