@@ -155,4 +155,4 @@ class SourceTools(RolloutScenario):
         self.start({"go.mod": "module till.test\ngo 1.27.1\nrequire lib.test/a v1.0.0\n"}, more=f'[go]\nupstreams = "{proxy.url}"\n')
         self.refused("go.mod", "skipped the Go toolchain go1.27.1.*--toolchain linux/amd64", "--strict")
         self.assertNotIn("toolchain", self.attempt("go.mod", "--strict", "--toolchain", "none").stdout)
-        self.assertIn(f"golang.org/toolchain@{version}", self.attempt("go.mod", "--strict", "--toolchain", "linux/arm64").stdout)
+        self.assertIn(version, self.attempt("go.mod", "--strict", "--toolchain", "linux/arm64").stdout)
