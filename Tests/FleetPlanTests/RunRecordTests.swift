@@ -1,0 +1,28 @@
+import FleetModel
+import FleetPlan
+import Testing
+
+@Suite struct RunRecordTests {
+    @Test func aRevisionRunsUntilItHasAResult() {
+        let interrupted: [(UInt64, RunStatus.State)] = [
+            (1, .running), (1, .pending), (1, .running), (1, .running),
+        ]
+        // The reports of a runner, and the state of revision 1 after them.
+        let cases: [([(UInt64, RunStatus.State)], RunStatus.State, isDue: Bool)] = [
+            ([], .pending, true),
+            ([(1, .running)], .running, true),
+            ([(1, .running), (1, .succeeded)], .succeeded, false),
+            ([(1, .running), (1, .failed)], .failed, false),
+            ([(1, .succeeded), (2, .running)], .pending, true),
+            (interrupted, .running, true),
+            (interrupted + [(1, .running)], .failed, false),
+            (interrupted + [(2, .running), (1, .running)], .running, true),
+        ]
+        for (reports, state, isDue) in cases {
+            var record = RunRecord()
+            for (revision, state) in reports { record.record(RunStatus(state), of: revision) }
+            #expect(record.status(of: 1).state == state && record.isDue(1) == isDue, "\(reports)")
+            #expect(record.status(of: nil).state == .pending)
+        }
+    }
+}
