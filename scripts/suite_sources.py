@@ -38,7 +38,8 @@ class Scenarios:
         self.directory = os.path.abspath(directory)
         self.program = ["/usr/bin/python3", "-B", "-P", "-u", str(Path(__file__).with_name("scenario_worker.py"))]
         self.environment = {"PATH": "/usr/bin:/bin", "PYTHONPATH": self.directory, "EDGENODE": os.path.abspath(node)}
-        self.environment |= {name: os.path.abspath(path) for name in OLDER_BUILDS + INSTALLATIONS if (path := os.environ.get(name))}
+        paths = [*OLDER_BUILDS, *INSTALLATIONS, "SCREENSHOTS"]
+        self.environment |= {name: os.path.abspath(path) for name in paths if (path := os.environ.get(name))}
         if os.environ.get("EDGENODE_SOAK") == "1":
             self.environment["EDGENODE_SOAK"] = "1"
 
