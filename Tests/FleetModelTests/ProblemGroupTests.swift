@@ -50,6 +50,16 @@ import Testing
                 == ["s1 s2 | run edgenode on NAME é."])
     }
 
+    @Test(
+        arguments: [("the program exited with status 1: b", "a\nb"), ("the disk is full", nil)]
+            as [(String, String?)])
+    func aFailureHasTheOutputOnlyIfTheProgramCausedIt(detail: String, output: String?) {
+        var failed = site("a1", [:])
+        failed.rollouts["till"] = RolloutProgress(.failed, detail)
+        failed.rollouts["till"]?.run = RunStatus(.failed, exitStatus: 1, output: "a\nb")
+        #expect(ProblemGroup.failures(of: "till", at: [failed]).map(\.output) == [output])
+    }
+
     @Test func anOfflineSiteHasNoCurrentProblem() {
         #expect(lines(site("a1", ["n": "disk full"], state: .offline)).isEmpty)
     }

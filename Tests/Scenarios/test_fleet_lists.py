@@ -58,7 +58,8 @@ class Lists(RolloutScenario):
             site = SimulatedSite(f"shop-{number}", 86_000_000, ["region=north"], address=f"10.0.{number}.2:4891")
             if number >= 160:
                 output = f"starting <b>\x1b[2J\n{site.name} has no database"
-                self.report(site, state="failed", detail=f"{site.name} has no database", active=2, run=("failed", 3, output))
+                detail = f"the program exited with status 3: {site.name} has no database"
+                self.report(site, state="failed", detail=detail, active=2, run=("failed", 3, output))
             elif number == 159:
                 site.failed_pulls = [("quay.io/<b>:1", "not found", 2)]
                 self.report(site, active=2, clients=4, run=("succeeded", None, ""))
@@ -70,7 +71,7 @@ class Lists(RolloutScenario):
 
         lines = self.on_terminal("fleet")
         self.assertEqual(lines[:4], [
-            "70 sites: 10 with problems, 60 ok", "10 sites: rollout till failed: NAME has no database",
+            "70 sites: 10 with problems, 60 ok", "10 sites: rollout till failed: the program exited with status 3: NAME has no database",
             "  shop-160, shop-161, shop-162, shop-163, shop-164 and 5 more", "shop-159: clients failed to pull quay.io/<b>:1: not found",
         ])
         self.assertRegex(lines[6], rf"shop-160 +problem .* failed, active: 2 \({name}:v2\), program failed")
@@ -81,7 +82,7 @@ class Lists(RolloutScenario):
         self.assertIn(f"complete, active: 2 ({name}:v2), pulled by 4 clients, program succeeded", piped)
         self.assertEqual(len(fleet(self.hq)["sites"]), 70)
         status = self.hq.command("rollout", "status", "till").stdout
-        self.assertRegex(status, rf"(?s)10 sites: failed: NAME has no.*output at shop-160:\n    starting <b>.*shop-100 +1 \({name}:v1\) +unknown")
+        self.assertRegex(status, rf"(?s)10 sites: failed: .*NAME has no.*output at shop-160:\n    starting <b>.*shop-100 +1 \({name}:v1\) +unknown")
         self.assertNotIn("\x1b", status)
 
         front = self.page("/")

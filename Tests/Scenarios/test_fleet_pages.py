@@ -100,7 +100,7 @@ class Pages(RolloutScenario):
             "fleet&state=offline": ["007"],
             "fleet&state=offline&label=region%3Dsouth": [],
             "fleet&label=region=south&name=P-00&sort=sites.0r": ["008", "006", "004", "002"],
-            "rollout=till&state=failed&name=shop-01": ["012"],
+            "rollout=till&state=failed&name=shop-02": ["020", "027"],
             "fleet&name=%22%3E%3Cscript%3E&label=%3Cscript%3E": [],
         }.items():
             page = self.expect(self.hq.ask("GET", f"/?{query}", token("operator")), 200).body.decode()

@@ -29,12 +29,12 @@ class AfterSetup(SiteScenario):
             hq.command("rollout", "create", "till", "--from", f"{hq.host}/site/till:{tag}", "--to", "shop-*", *options)
         pages = {
             "": ["Logged in as", "No site has reported its traffic"],
-            "fleet": ["shop-oslo unknown pending never"],
+            "fleet": ["shop-oslo unknown pending active: unknown never"],
             "site=shop-oslo": ["has never reported"],
             "image=site/till": [f"docker pull {hq.host}/site/till:8-fix", "8-fix hosted 20", Image("9").digest],
             "rollout=till": [
                 "the others get revision 1", "22:00-06:00", f"{hq.host}/site/till:9 dropped", "site/till:8-fix added",
-                "revision 2 candidate", "revision 1 released", "0 of 1 complete",
+                "revision 2 (till:8-fix) candidate", "revision 1 (till:9) released", "0 of 1 complete",
             ],
             "rollout=till&revision=1": [Image("9").digest, "Window any time"],
         }

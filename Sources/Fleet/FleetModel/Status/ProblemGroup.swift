@@ -56,19 +56,19 @@ package struct ProblemGroup: Sendable, Equatable {
     /// The reasons why a rollout has failed.
     package static func failures(of rollout: String, at sites: [FleetStatus.Site]) -> [ProblemGroup] {
         let failed = sites.filter { $0.rollouts[rollout]?.state == .failed }
-        let outputs = Dictionary(failed.map { ($0.name, $0.rollouts[rollout]?.run?.output) }) { first, _ in
-            first
-        }
-        return groups(of: failed) { ["failed: \($0.rollouts[rollout]?.detail ?? "see the node's log")"] }.map
-        {
-            var group = $0
-            if let output = group.members.first.flatMap({ outputs[$0.site] ?? nil }),
-                output.split(whereSeparator: \.isNewline).count > 1
-            {
-                group.output = output
-            }
-            return group
-        }
+        var outputs: [String: String] = [:]
+        for site in failed { outputs[site.name] = site.rollouts[rollout].flatMap(output) }
+        var found = groups(of: failed) { ["failed: \($0.rollouts[rollout]?.detail ?? "see the node's log")"] }
+        for index in found.indices { found[index].output = outputs[found[index].members[0].site] }
+        return found
+    }
+
+    /// Nil if the failure is not the program's, as when a download fails after an earlier revision's program has.
+    private static func output(of progress: RolloutProgress) -> String? {
+        guard let run = progress.run, let output = run.output,
+            progress.detail?.hasPrefix(String(run.summary.prefix { $0 != ":" })) == true
+        else { return nil }
+        return output.split(whereSeparator: \.isNewline).count > 1 ? output : nil
     }
 
     /// Failed pulls do not count as problems of a site, because a client can ask for any name.

@@ -33,11 +33,11 @@ struct StatusPage {
     var page: Page {
         let node = report.node
         let state = self.state
-        let own = Markup.banner(
-            state.isWell ? .good : .bad, (extras.fleet.sites.isEmpty ? "" : "This node: ") + state.headline,
-            lines: state.problems.map(Markup.escaped))
         // The fleet's state is the headline. The node's own follows it only if something is wrong.
         let isOwnAbove = extras.fleet.sites.isEmpty || !state.isWell
+        let subject = extras.fleet.sites.isEmpty || state.isWell ? "" : "This node: "
+        let own = Markup.banner(
+            state.isWell ? .good : .bad, subject + state.headline, lines: state.problems.map(Markup.escaped))
         return Page(
             title: node.name ?? "edgenode", refresh: true,
             """

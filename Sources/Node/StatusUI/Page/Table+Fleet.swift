@@ -62,9 +62,8 @@ extension Table.Cell {
 
     init(progress: RolloutProgress) {
         let rank = RolloutProgress.State.allCases.firstIndex(of: progress.state) ?? 0
-        self.init(
-            progress.label, tone: Table.Tone(progress.state),
-            number: Int64(rank * 101 + (progress.percent ?? 0)))
+        let percent = progress.state == .fetching ? progress.percent ?? 0 : 0
+        self.init(progress.label, tone: Table.Tone(progress.state), number: Int64(rank * 101 + percent))
     }
 
     /// A site without a runner and one of an earlier release both report no program.
