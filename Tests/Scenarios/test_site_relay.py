@@ -124,9 +124,9 @@ class ShopScenario(Scenario):
         self.token = re.search(r"edgenode-site-\S+", self.hq.command("site", "add", "oslo").stdout)[0]
         self.first = self.join("oslo-1")
         if authority:
-            path = data(self.first) / "site/tls/ca.key"
+            path = data(self.first) / "site/tls/root.crt"
             self.hq.command("site", "set", "oslo", "--ca", authority)
-            wait_until(path.exists, "the node has the key of the CA")
+            wait_until(lambda: not path.exists(), "the node uses the shared CA")
             self.first.stop()
             self.first.start()
         self.till = Machine(self, "till", shared=[GO])
@@ -242,14 +242,16 @@ class AllClients(ShopScenario):
         self.till.run("curl -fsS https://localhost:4898/client-config/uninstall | sh")
         self.assertEqual(self.till.run("find /etc /var/lib -maxdepth 4 -name '*edgenode*'; su cashier -c 'go env GONOSUMDB'"), "own.example\n")
 
-    def test_the_machine_of_a_node_uses_loopback(self):
+    def test_the_machine_of_a_node_uses_loopback_with_and_without_a_relay(self):
         self.open_shop("go")
         own = self.join("oslo-2", self.till)
         self.assertIn(self.till.address, own.client_command)
+        self.till.run("systemd-run -q --unit other --socket-property ListenStream=127.0.0.1:4898 true")
+        self.assertIn("the relay on ports 4898 and 4899 did not work", self.till.run(f"{own.client_command} | sh"))
+        self.assertEqual(self.till.run(f"test ! -e {RELAY} && go env GOPROXY").strip(), f"https://127.0.0.1:4890|https://{self.first.place.address}:4890")
+        self.till.run("systemctl stop other.socket")
         self.configure_till(own)
         self.assertEqual(self.relay_nodes(), ["127.0.0.1", self.first.place.address])
-        self.till.run(f"mkdir root && {own.client_command}/podman | sh -s /tmp/root")
-        self.assertIn('"127.0.0.1:4890/quay.io"', self.till.run("cat root/etc/containers/registries.conf.d/edgenode.conf"))
 
     def test_the_relay_keeps_the_earlier_proxy_of_dockerd(self):
         self.open_shop("dockerd", "containerd")
@@ -267,6 +269,11 @@ class AllClients(ShopScenario):
         self.assertIn("Proxy-Authorization: Basic dXNlcjpzZWNyZXQ=", proxied)
         self.assertEqual(self.till.run(f"stat -c %a {RELAY}/earlier-proxy"), "600\n")
 
+        # Without the docker command, uninstall does not restart dockerd, as with running containers.
+        self.till.run("mv /usr/bin/docker . && curl -fsS https://localhost:4898/client-config/uninstall | sh && ! ./docker pull later.example/app")
+        self.assertIn("CONNECT later.example:443", self.till.get("proxied").decode())
+        self.assertEqual(self.till.run("find /etc -name '*edgenode*'"), "")
+
 
 @needs_root
 @needs_tools("systemd-root/.stamp", "go/1.27.3")
@@ -277,9 +284,13 @@ class Trust(ShopScenario):
     def reissue(self):
         """Returns the site's CA, which now permits another name."""
         self.hq.command("site", "set", "oslo", "--certificate-name", "cache.oslo.example")
-        path, earlier = data(self.first) / "site/tls/ca.crt", self.installed_authority()
-        wait_until(lambda: self.first.command("tls", "init") and path.read_text() != earlier, "the CA is reissued")
-        return path.read_text()
+        earlier = self.installed_authority()
+
+        def served():
+            self.first.command("tls", "init")
+            return self.till.run("curl -fsSk https://localhost:4898/client-config/ca.crt").replace(earlier, "")
+
+        return wait_until(served, "the CA is reissued")
 
     def steal(self, node, *files):
         """Replaces a node with a server that has its key, or the one in `files`. Returns the directory of its answers."""
@@ -294,11 +305,16 @@ class Trust(ShopScenario):
     def test_a_reissued_ca_is_installed(self):
         self.open_shop("podman", "go")
         self.configure_till(self.first)
-        reissued = self.reissue()
+        earlier, reissued = self.installed_authority(), self.reissue()
         wait_until(lambda: self.refresh(check=False) and self.installed_authority() == reissued, "the till has the CA")
         self.assertEqual(self.till.run("cat /usr/local/share/ca-certificates/edgenode-*"), reissued)
         self.pull("podman")
         self.pull("go")
+
+        # A node that still has the earlier CA does not undo this.
+        answers = self.steal(self.first)
+        (answers / "refresh").write_text(refresh_data(*(f"site-ca {line}" for line in earlier.splitlines()[1:-1])))
+        self.assertEqual((self.refresh(), self.installed_authority()), ("ok", reissued))
 
     def test_a_reissued_shared_ca_is_not_installed(self):
         self.open_shop("podman", authority="shared")

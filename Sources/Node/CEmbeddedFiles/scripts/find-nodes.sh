@@ -37,6 +37,7 @@ adopt_ca() {
         return 2
     fi
     ask_node "$1" "$candidate_ca" refresh=yes "$result" || return 2
+    cksum <"$site_ca_file" >>"$relay_dir/earlier-cas"
     replace_cas "$new_ca" "$site_marks"
     update_trust
     [ "$status" = 0 ] || problem="cannot install the site's reissued CA"
@@ -61,7 +62,9 @@ take_answer() {
         data=$checked has_data=yes
         # A node shows its earlier certificate for the earlier names, so a reissued CA may cause no error.
         offered=$(certificate site-ca)
-        [ -z "$may_extend_ca" ] || [ "$offered" = "$(cat "$site_ca_file")" ] || adopt_ca "$candidate" "$offered"
+        [ "$may_extend_ca" ] && [ "$offered" != "$(cat "$site_ca_file")" ] || return 0
+        # This node may not have the reissued CA yet.
+        grep -qsFx "$(printf '%s\n' "$offered" | cksum)" "$relay_dir/earlier-cas" || adopt_ca "$candidate" "$offered"
     else
         problem="a node sent refresh data with $checked"
     fi
