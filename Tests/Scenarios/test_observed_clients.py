@@ -3,7 +3,7 @@
 import json
 import subprocess
 
-from harness import wait_until
+from harness import Node, wait_until
 from networks import isolate
 from rollouts import progress, site_of
 from sites import SiteScenario, ask_tls
@@ -14,6 +14,11 @@ NODE, TILL, OTHER_TILL, OUTSIDER = "10.9.0.2", "10.9.0.7", "10.9.0.8", "198.51.1
 
 def ip(line: str) -> None:
     subprocess.run(["ip", *line.split()], env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}, check=True)
+
+
+def platforms(node: Node, tag: str) -> str:
+    """Returns the line of `edgenode ls` that names the platforms which a node stores of a release."""
+    return "".join(line for line in node.command("ls").stdout.splitlines() if f"site/till:{tag}" in line)
 
 
 class Release(Index):
@@ -79,10 +84,11 @@ class ObservedClients(SiteScenario):
         self.assertEqual(self.pull(first.images["arm64"].digest), 200)
         for image in first.images.values():
             self.assertEqual(self.pull(image.digest, OTHER_TILL), 200)
-        second = self.release("2")
-        self.hq.stop()
-        found = {name: self.get(f"/v2/site/till/blobs/{image.layer_digest}") == 200 for name, image in second.images.items()}
-        self.assertEqual((found["arm64"], found["s390x"]), (True, False))
+        neighbor = self.join(self.shop.token, "shop-a-2")
+        self.release("2")
+        listed = platforms(self.shop, "2")
+        self.assertEqual(("linux/arm64" in listed, "linux/s390x" in listed), (True, False), listed)
+        wait_until(lambda: "linux/arm64" in platforms(neighbor, "2"), "the site's other node has the platform")
 
     def test_a_declared_platform_is_added_to_the_active_revision(self) -> None:
         self.release("1")
