@@ -125,3 +125,22 @@ class ObservedClients(SiteScenario):
         self.shop.command("reload")
         wait_until(lambda: progress(self.hq, "shop-a")["state"] == "complete", "the check passes")
         self.assertEqual(self.pull("1", OUTSIDER), 200)
+
+    def test_an_own_certificate_passes_until_it_is_replaced_by_an_expired_one(self) -> None:
+        def openssl(line: str) -> None:
+            subprocess.run(["openssl", *line.split()], cwd=self.shop.folder, check=True, capture_output=True)
+
+        def issue(days: int) -> None:
+            openssl(f"x509 -req -in own.csr -key own.key -days {days} -out new.crt")
+            (self.shop.folder / "new.crt").replace(self.shop.folder / "own.crt")
+
+        openssl("req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=cache.example -keyout own.key -out own.csr")
+        issue(30)
+        files = f'[tls]\ncertificate_file = "{self.shop.folder}/own.crt"\nprivate_key_file = "{self.shop.folder}/own.key"\n'
+        self.shop.stop()
+        self.shop.write("cluster.toml", (self.shop.folder / "cluster.toml").read_text() + files)
+        self.shop.start()
+        self.release("1")
+        issue(-1)
+        wait_until(lambda: progress(self.hq, "shop-a")["state"] == "failed", "the check fails")
+        self.assertIn("certificate has expired; renew it", progress(self.hq, "shop-a")["detail"])
