@@ -6,7 +6,11 @@
 
 # Whether the running dockerd reads hosts.toml. Otherwise it mirrors only Docker Hub.
 docker_has_mirrors() {
-    case $dockerd_store in *io.containerd.snapshotter*) [ "${dockerd_version%%.*}" -ge 29 ] 2>/dev/null ;; *) false ;; esac
+    case $dockerd_version:$dockerd_store in
+    28.5.*:*io.containerd.snapshotter*) ;;
+    *:*io.containerd.snapshotter*) [ "${dockerd_version%%.*}" -ge 29 ] 2>/dev/null ;;
+    *) false ;;
+    esac
 }
 choose_proxy_method() {
     if [ "$root" ]; then
