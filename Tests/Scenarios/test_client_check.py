@@ -128,7 +128,7 @@ class RealClients(SiteScenario):
         self.till.run(f"ip address add 10.48.0.2/24 dev eth0 && ip link set eth0 up && ln -s {GO}/bin/go /usr/bin/go")
         self.hub = self.serve(Registry())
         self.head_office(NAME + self.hub.table("docker.io"), ["--modules", "corp.example"])
-        self.shop = self.machine("oslo-1")
+        self.shop = self.machine("oslo-1", "[go]\n")
         self.shop.environment["EDGENODE_NODE_LISTEN"] = "127.0.0.1:4891,10.48.0.1:4890"
         self.shop.command("join", self.add_site("oslo"))
         self.shop.start()
@@ -143,16 +143,16 @@ class RealClients(SiteScenario):
         # containerd 1.x takes all CRI settings from the imported file.
         plugin = 'version = 2\n[plugins."io.containerd.grpc.v1.cri".containerd]\nsnapshotter = "native"\n'
         till.run("mkdir /etc/containerd/conf.d && cat >/etc/containerd/conf.d/own.toml", plugin)
-        till.run("cat >/etc/containerd/config.toml", 'version = 2\nimports = ["conf.d/*.toml"]\n')
-        till.run("ln -s /bin/true /usr/bin/kubelet && mount --bind -o ro /usr/local /usr/local")
+        till.run("cat >/etc/containerd/config.toml", 'version = 2\nimports = ["/etc/containerd/conf.d/*.toml"]\n')
+        till.run("systemctl stop docker.socket && ln -s /bin/true /usr/bin/kubelet && mount --bind -o ro /usr/local /usr/local")
         output = self.apply()
         self.assertIn("set config_path in /etc/containerd/conf.d/own.toml", output)
         self.assertRegex(output, r"(?s)not checked: docker, because it is not running.*not checked: containerd")
 
-        till.run("systemctl start containerd docker")
+        till.run("systemctl start containerd docker.socket docker")
         checked = re.findall(r"(?m)^checked: (.*) pulls (\S+)", self.apply())
         expected = [(client, "hq.corp.example:4890") for client in ("docker", "ctr", "containerd's CRI plugin", "podman")]
-        self.assertCountEqual(checked, [*expected, ("docker", "docker.io"), ("go", "modules")])
+        self.assertCountEqual(checked, [*expected, ("docker", "docker.io"), ("docker", "ghcr.io"), ("go", "modules")])
         self.assertEqual(till.run("docker images -q; ctr -n k8s.io images ls -q; ctr namespaces ls -q | grep edgenode || true"), "")
         self.assertEqual(self.hub.requests, [])
 
@@ -168,6 +168,7 @@ class RealClients(SiteScenario):
     def test_a_container_build_downloads_a_private_module(self):
         module = "corp.example/lib"
         self.assertLess(self.hq.ask("PUT", f"/{module}/@v/v1.0.0.zip", self.hq.ci, module_zip(module)).status, 300)
+        self.till.run("rm /usr/sbin/dockerd /usr/bin/containerd /usr/bin/podman")
         self.apply()
         arguments = self.till.run("curl -fsS \"$(go env GOPROXY)/client-config/go?form=build-args\"").strip()
         self.assertIn("--build-arg=GOPROXY=http://10.48.0.1:4890 --build-arg=GONOSUMDB=corp.example ", arguments)

@@ -122,6 +122,7 @@ check_docker_pulls() {
     elif [ "$is_site" ]; then
         for registry in $check_registries; do
             check_pull docker pull_with_docker "$registry" 'Restart dockerd when its containers may stop, check its proxy settings'
+            case $failed_clients in *docker*) break ;; esac
         done
     else
         case $mirrors in
@@ -147,8 +148,8 @@ check_podman_pulls() {
     for tool in podman skopeo buildah ''; do ! is_present "$tool" || break; done
     [ "$tool" ] || { unchecked 'podman, because it is not installed' && return; }
     for registry in $check_registries; do
-        # A registry that the machine blocks or redirects has no mirror.
-        grep -qs "^location = \".*/$(printf %s "$registry" | tr : .)\"" /etc/containers/registries.conf.d/edgenode.conf || continue
+        # A registry that the machine blocks or redirects has no mirror. At a site, that is a failure.
+        [ "$is_site" ] || grep -qs "^location = \".*/$(printf %s "$registry" | tr : .)\"" /etc/containers/registries.conf.d/edgenode.conf || continue
         check_pull "$tool" pull_with_containers_tool "$registry" 'Add the node to the files that override /etc/containers/registries.conf.d/edgenode.conf, or to NO_PROXY if you use a proxy'
         return
     done

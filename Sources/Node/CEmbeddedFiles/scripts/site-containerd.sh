@@ -9,7 +9,7 @@ can_ask_containerd() { [ -z "$root" ] && command -v containerd >/dev/null; }
 # a root directory, these are the settings of the main file.
 read_cri_settings() {
     if can_ask_containerd; then
-        cri_settings=$(containerd config dump 2>/dev/null </dev/null) || return
+        cri_settings=$(cd / && containerd config dump 2>/dev/null </dev/null) || return
     else
         cri_settings=$(cat "$cri_config" 2>/dev/null)
     fi
