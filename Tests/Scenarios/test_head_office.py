@@ -13,6 +13,7 @@ from pathlib import Path
 from harness import ROOT, wait_until
 from ports import free_port
 from rollouts import FAST, fleet, key_of, pins, progress, site_of
+from runners import start_runner
 from sites import SiteScenario, ask_tls
 from upstreams import Image
 
@@ -295,6 +296,22 @@ class Replicated(OfficeScenario):
         one.start()
         wait_until(lambda: rollout(one, "history") == rollout(two, "history"), "the first node catches up", 30)
         self.assertEqual(sites(one), ["shop-a"])
+
+    def test_neither_node_promotes_a_build_that_fails_at_the_canary(self):
+        one, two = self.hq, self.member("hq-2", "private", "rollout")
+        shop = self.enrolled_shop("shop-a")
+        (shop.folder / "crash").touch()
+        start_runner(self, shop)
+        self.release(one, 1, "--canary", "shop-a")
+        wait_until(lambda: revisions(two) == {"till": 1}, "the rollout is replicated")
+        for office in one, two:
+            self.assertIn("stopped at the canary", office.command("rollout", "wait", "till", "--timeout", "90s", check=False).stderr)
+        wait_until(lambda: f":{two.port}" in shop.command("status", check=False).stdout, "the shop knows both nodes")
+        one.stop()
+        self.assertFalse(fleet(two)["rollouts"][0]["promoted"])
+        (shop.folder / "crash").unlink()
+        shop.command("rollout", "run", "till", "--retry")
+        wait_until(lambda: fleet(two)["rollouts"][0]["promoted"], "the other node promotes the revision")
 
     def test_a_new_replica_waits_for_an_offline_canary_outside_the_inventory(self):
         self.expect(self.hq.ask("GET", SimulatedSite("shop-old", interval_ms=300).report(), self.hq.ci), 200)

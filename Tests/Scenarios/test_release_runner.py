@@ -11,16 +11,11 @@ from harness import ROOT, wait_until
 from layer_updates import APP
 from requirements import PREVIOUS, needs_previous, needs_root
 from rollouts import RolloutScenario, fleet, progress
+from runners import start_runner
 from upstreams import Image
 
 RELEASED = ROOT / "Tests/Data/releases/runners"
 IMAGES = [Image("first"), Image("second")]
-# Files in the node's folder make the program block or crash.
-PROGRAM = """
-echo "$ROLLOUT_NAME $ROLLOUT_REVISION $ROLLOUT_IMAGES" >>runs
-while [ -e block ]; do sleep 0.1; done
-if [ -e crash ]; then seq 1000; echo "no database" >&2; exit 3; fi
-"""
 
 
 def runs(node):
@@ -30,17 +25,6 @@ def runs(node):
 
 
 class RunnerScenario(RolloutScenario):
-    def runner(self, node, *options, script=PROGRAM):
-        """Returns once the runner has registered."""
-        log = node.folder / "runner.log"
-        words = [node.program, "rollout", "run", "till", "--config", node.folder / "cluster.toml", *options, "--", "sh", "-c", script]
-        with log.open("w") as output:
-            process = subprocess.Popen(words, cwd=node.folder, env=node.environment, stdout=output, stderr=output)
-        self.addCleanup(process.wait)
-        self.addCleanup(process.terminate)
-        wait_until(lambda: "waiting for revisions" in log.read_text() or process.poll() is not None, "the runner starts")
-        return process
-
     def wait(self, node, *options):
         return node.command("rollout", "wait", "till", "--timeout", "60s", *options, check=False)
 
@@ -61,8 +45,8 @@ class Runner(RunnerScenario):
     def test_a_canary_waits_for_its_program_and_stops_a_crashing_build(self):
         self.office(*IMAGES)
         canary, other = self.shop("shop-a"), self.shop("shop-b")
-        runner = self.runner(canary)
-        self.assertEqual(self.runner(canary).wait(), 69)
+        runner = start_runner(self, canary)
+        self.assertEqual(start_runner(self, canary).wait(), 69)
         self.assertIn("stop it first", canary.command("rollout", "run", "till", "--retire", check=False).stderr)
         runner.kill()
         runner.wait()
@@ -71,7 +55,7 @@ class Runner(RunnerScenario):
         self.reaches("shop-a", "waiting", "for the runner")
         self.assert_not_promoted()
 
-        self.runner(canary)
+        start_runner(self, canary)
         self.assert_succeeds(self.wait(self.hq))
         self.assertEqual((canary.folder / "runs").read_text(), f"till 1 {APP}:v1@{IMAGES[0].digest}\n")
         self.assert_fails(self.wait(self.hq, "--run"), "no runner is known at shop-b")
@@ -111,12 +95,12 @@ class Faults(RunnerScenario):
         shop = self.shop("shop-a")
         block = shop.folder / "block"
         block.touch()
-        runner = self.runner(shop)
+        runner = start_runner(self, shop)
         self.create()
         wait_until(lambda: progress(self.hq, "shop-a").get("run") == {"state": "running"} and runs(shop), "the program runs")
         runner.terminate()
         self.assertEqual(runner.wait(), 0)
-        runner = self.runner(shop)
+        runner = start_runner(self, shop)
         wait_until(lambda: runs(shop) == [1, 1], "an interrupted program runs again")
 
         self.cut(shop)
@@ -128,7 +112,7 @@ class Faults(RunnerScenario):
         runner.kill()
         runner.wait()
         self.restart(shop)
-        self.runner(shop)
+        start_runner(self, shop)
         self.restore(shop)
         self.assert_succeeds(self.wait(self.hq, "--run"))
 
@@ -143,22 +127,22 @@ class Faults(RunnerScenario):
     def test_a_timeout_fails_and_a_retired_runner_no_longer_counts(self):
         self.office(*IMAGES)
         shop = self.shop("shop-a")
-        runner = self.runner(shop, "--timeout", "300ms", script="echo starting; sleep 60")
+        runner = start_runner(self, shop, "--timeout", "300ms", script="echo starting; sleep 60")
         self.create("--canary", "shop-a")
         self.assert_fails(self.wait(self.hq), "the program did not finish: timed out after 300ms")
         runner.terminate()
         runner.wait()
         shop.command("rollout", "run", "till", "--retire")
         self.assertNotIn("run", self.reaches("shop-a", "complete"))
-        self.assertEqual(self.runner(self.hq).wait(), 64)
+        self.assertEqual(start_runner(self, self.hq).wait(), 64)
 
     def test_a_program_that_keeps_being_interrupted_fails(self):
         self.office(*IMAGES)
         shop = self.shop("shop-a")
         self.create()
         for _ in range(3):
-            self.runner(shop, script="kill -9 $PPID").wait(60)
-        self.runner(shop)
+            start_runner(self, shop, script="kill -9 $PPID").wait(60)
+        start_runner(self, shop)
         self.reaches("shop-a", "failed", "interrupted 3 times")
         self.assertEqual(runs(shop), [])
 
@@ -169,7 +153,7 @@ class Faults(RunnerScenario):
         shop.stop()
         subprocess.run(["chown", "-R", "nobody", shop.folder], check=True)
         shop.start()
-        self.runner(shop, script="id -u >ids; id -ru >>ids")
+        start_runner(self, shop, script="id -u >ids; id -ru >>ids")
         self.create()
         self.assert_succeeds(self.wait(self.hq, "--run"))
         self.assertEqual((shop.folder / "ids").read_text().split(), ["0", "0"])
@@ -184,7 +168,7 @@ class Faults(RunnerScenario):
         shop = self.shop("shop-a")
         for name in "block", "crash":
             (shop.folder / name).touch()
-        self.runner(shop)
+        start_runner(self, shop)
         self.create("--canary", "shop-a")
         self.reaches("shop-a", "waiting", "for the program")
         self.assert_not_promoted()

@@ -168,7 +168,10 @@ struct SiteReports {
     {
         guard node.state == .offline else { return nil }
         if last.state == .failed, last.run?.state == .failed { return last }
-        return isTrial ? RolloutProgress(.pending, "node \(node.name) has a runner, but is offline") : nil
+        guard isTrial else { return nil }
+        var progress = RolloutProgress(.pending, "node \(node.name) has a runner, but is offline")
+        progress.activeRevision = last.activeRevision
+        return progress
     }
 
     /// Why the site's reports must not release a revision to other sites.
