@@ -89,12 +89,22 @@ import Testing
         #expect(throws: CommandFailure.self) { try self.file("[Container]\nImage=corp/till:%i\n") }
     }
 
+    @Test(arguments: [
+        ("patches: [{patch: '[{op: replace, path: /spec/containers/0/image, value: redis}]'}]", true),
+        ("patches: [{patch: 'spec: {imagePullSecrets: []}'}, {path: image.yaml}]", false),
+        ("replacements: [{targets: [{fieldPaths: [spec.containers.0.image]}]}]", true),
+        ("resources: [image.yaml]", false),
+    ])
+    func recognizesKustomizationsThatChangeImages(text: String, changesImages: Bool) {
+        #expect(Kustomization(text)?.changesImages == changesImages)
+    }
+
     @Test func valuesOfAReleaseKeepTheirTypes() throws {
         let text =
             "kind: HelmRelease\nspec:\n  chart: {spec: {chart: db}}\n  values: {a: 1.10, b: '1', c: \"x\\n\\\"\", d: , e: [no]}\n"
         #expect(
             try file(text).findings.releases.map(\.chart.values) == [
-                [#"{"a": 1.10, "b": "1", "c": "x\x0a\"", "d": null, "e": [no]}"#]
+                [#"{"a": 1.10, "b": "1", "c": "x\x0a\x22", "d": null, "e": [no]}"#]
             ])
     }
 }

@@ -60,7 +60,9 @@ package enum SelectorFile {
         let kind = text.flatMap { text in
             // A list of names may be saved as .yaml or .image.
             let named = WorkloadFile.kind(named: argument)
-            let isList = named == .quadlet || named == .yaml && !text.contains(": ") && !text.contains(":\n")
+            let isList =
+                named == .quadlet && !text.contains("[")
+                || named == .yaml && !text.contains(": ") && !text.contains(":\n")
             return (isList ? nil : named) ?? WorkloadFile.kind(of: text)
         }
         guard let text, kind == nil else {

@@ -23,8 +23,9 @@ package struct Kustomization {
         func paths(_ nodes: [YAMLNode]) -> [String] {
             nodes.compactMap { ($0["path"] ?? $0).scalar }.filter { !$0.contains("\n") }
         }
-        manifests = paths(
+        let manifestPaths = paths(
             items("resources", "bases", "components", "patches", "patchesStrategicMerge", "patchesJson6902"))
+        manifests = manifestPaths
         func files(_ keys: [String], of entries: [YAMLNode]) -> [String] {
             let fields: [YAMLNode] = entries.flatMap { entry in keys.compactMap { entry[$0] } }
             return paths(fields.flatMap { (field: YAMLNode) -> [YAMLNode] in field.sequence ?? [field] })
@@ -37,14 +38,20 @@ package struct Kustomization {
         let charts = items("helmCharts", "helmChartInflationGenerator")
         let values = files(["valuesFile", "additionalValuesFiles"], of: charts)
         chartFiles = charts.isEmpty ? [] : [root["helmGlobals"]?["chartHome"]?.scalar ?? "charts"] + values
+        let inlinePatches = items("patches", "patchesStrategicMerge", "patchesJson6902")
+            .compactMap { ($0["patch"] ?? $0).scalar }.filter { !manifestPaths.contains($0) }
         changesImages =
             !items("images", "imageTags").isEmpty || plugins.contains { Self.mayChangeImages($0.flowText) }
+            || inlinePatches.contains(where: Self.mentionsImages)
         isComponent = root["kind"]?.scalar == "Component"
     }
 
     /// Judges the configuration of a transformer, a generator or a replacement.
     package static func mayChangeImages(_ text: String) -> Bool {
-        let text = text.lowercased()
-        return ["image", "helm", "function"].contains { text.contains($0) }
+        mentionsImages(text) || ["helm", "function"].contains { text.lowercased().contains($0) }
+    }
+
+    private static func mentionsImages(_ text: String) -> Bool {
+        text.lowercased().replacing("imagepull", with: "").contains("image")
     }
 }

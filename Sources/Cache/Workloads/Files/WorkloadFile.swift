@@ -78,7 +78,10 @@ package struct WorkloadFile: Sendable {
             found.warnings = words.warnings
         }
         guard found.problems.isEmpty else {
-            throw CommandFailure(.badData, found.problems.prefix(20).map(describe).joined(separator: "\n"))
+            // Aliases repeat the problems of their anchors.
+            var seen: Set<Problem> = []
+            let problems = found.problems.filter { seen.insert($0).inserted }
+            throw CommandFailure(.badData, problems.prefix(20).map(describe).joined(separator: "\n"))
         }
         findings = found
         warnings = Set(found.warnings).sorted { ($0.line, $0.reason) < ($1.line, $1.reason) }.map(describe)

@@ -41,7 +41,8 @@ struct YAMLImages {
     private mutating func add(root: YAMLNode, _ variables: [String: String]) {
         let kind = root["kind"]?.scalar
         if kind == "List", let items = root["items"]?.sequence {
-            return items.forEach { add(root: $0, variables) }
+            for item in items { add(root: item, variables) }
+            return
         }
         if kind != nil || root["services"]?.mapping != nil { findings.isRecognized = true }
         if addControllerReferences(root) { return }
