@@ -1,0 +1,88 @@
+"""Follows docs/how-to/keep-your-registry.md with docker-registry, systemd and real clients."""
+
+import json
+import re
+import unittest
+from pathlib import Path
+
+from harness import PROGRAM, ROOT
+from machines import Machine, recipe
+from networks import Network, ShopNetwork
+from requirements import needs_root, needs_tools
+
+PAGE = "docs/how-to/keep-your-registry.md"
+REGISTRY, IMAGE = "registry.corp.example", "registry.corp.example/retail/pos:1"
+# The second form is how docker and HTTP Basic authentication encode the login.
+PASSWORD, ENCODED_LOGIN = "pull-only-4f7c1e", "ZWRnZTpwdWxsLW9ubHktNGY3YzFl"
+PASSWORD_HASH = "$2b$04$UGQI66u5aCqqZAoYvmwKGe8pH/XyteB6g.WFtxd9EfHzsygok1F1S"
+
+
+def client_command(output):
+    return re.search(r"curl .*\| sudo sh", output)[0]
+
+
+@needs_root
+@needs_tools("systemd-root/.stamp", "clients/usr/bin/docker-registry")
+class Guide(unittest.TestCase):
+    def machine(self, name, network):
+        """Installs the program and its service as the package does."""
+        program = Path(PROGRAM).resolve()
+        machine = Machine(self, name, shared=[program.parent])
+        network.attach(machine)
+        machine.put("edgenode.service", (ROOT / "packaging/edgenode.service").read_bytes())
+        machine.run(f"""
+            touch /usr/bin/edgenode && mount --bind {program} /usr/bin/edgenode
+            useradd --system --home-dir /var/lib/edgenode edgenode && install -d -m 700 -o edgenode -g edgenode /var/lib/edgenode
+            mkdir -p /etc/edgenode/conf.d && touch /etc/edgenode/cluster.toml
+            cp edgenode.service /lib/systemd/system && systemctl daemon-reload""")
+        return machine
+
+    def start_registry(self, machine):
+        machine.put("docker-registry", (ROOT / ".cache/clients/usr/bin/docker-registry").read_bytes())
+        machine.put("htpasswd", f"edge:{PASSWORD_HASH}\n".encode())
+        machine.put("registry.yaml", json.dumps({
+            "version": "0.1",
+            "storage": {"inmemory": {}},
+            "auth": {"htpasswd": {"realm": "corp", "path": "/tmp/htpasswd"}},
+            "http": {"addr": ":443", "tls": {"certificate": "/tmp/registry.crt", "key": "/tmp/registry.key"}},
+        }).encode())
+        machine.run(f"""
+            openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=registry -addext subjectAltName=DNS:{REGISTRY} \\
+                -keyout registry.key -out registry.crt
+            chmod +x docker-registry && systemd-run --unit registry /tmp/docker-registry serve /tmp/registry.yaml""")
+
+    def test_tills_pull_offline_and_only_the_head_office_has_the_password(self):
+        wan = Network(self, "198.51.100")
+        office, ci = self.machine("hq", wan), self.machine("ci", wan)
+        shop = ShopNetwork(self, wan)
+        node, till = self.machine("oslo", shop), Machine(self, "till")
+        shop.attach(till)
+        office.run(f"""systemd-run dnsmasq -k --no-resolv --no-hosts --local=/#/ \\
+            --host-record=hq.corp.example,{office.address} --host-record={REGISTRY},{ci.address}""")
+        for machine in office, ci, node, till:
+            machine.run(f"printf 'nameserver {office.address}\\noptions timeout:1 attempts:1\\n' >/etc/resolv.conf")
+        self.start_registry(ci)
+        for machine in office, ci:
+            machine.put("corp.crt", ci.get("registry.crt"))
+            machine.run("cp corp.crt /usr/local/share/ca-certificates && cat corp.crt >>/etc/ssl/certs/ca-certificates.crt")
+
+        output = office.run("edgenode setup --name hq.corp.example --site-scope rollouts")
+        ci.run(client_command(output))
+        ci.run("edgenode login https://hq.corp.example:4890 --token-stdin", re.search(r"token +(edgenode_\S+)", output)[1])
+        joined = node.run(re.search(r"sudo edgenode join \S+", office.run("edgenode site add shop-oslo"))[0])
+        self.assertIn("401", ci.run(f"curl -sS -o /dev/null -w '%{{http_code}}' https://{REGISTRY}/v2/"))
+        ci.run(f"systemctl start docker && docker login -u edge --password-stdin {REGISTRY}", PASSWORD)
+        image_id = ci.run(f"echo 1 >release && tar -c release | docker import - {IMAGE}").strip().removeprefix("sha256:")
+        ci.put("compose.yaml", f"services:\n  pos:\n    image: {IMAGE}\n".encode())
+
+        office.run(recipe(PAGE, "Give the head office a login").replace("REGISTRY_PASSWORD", PASSWORD))
+        ci.run(recipe(PAGE, "Roll out its images"))
+        till.run(f"systemctl start docker && {client_command(joined)}")
+        shop.cut_link()
+        node.run("systemctl restart edgenode")
+        self.assertIn(image_id, till.run(f"podman --storage-driver vfs pull {IMAGE}"))
+        self.assertIn(image_id, till.run(f"ctr image pull --snapshotter native --hosts-dir /etc/containerd/certs.d {IMAGE}"))
+        self.assertIn(image_id, till.run(recipe(PAGE, "Pull at a site") + f"docker inspect {IMAGE}"))
+
+        search = f"grep -rlsF -D skip -e {PASSWORD} -e {ENCODED_LOGIN} /etc /root /run /var/log /var/lib/{{edgenode*,docker,containers}}"
+        self.assertEqual([machine.run(search, check=False) for machine in (office, node, till)], ["/etc/edgenode/registry.password\n", "", ""])
