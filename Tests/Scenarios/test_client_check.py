@@ -168,8 +168,8 @@ class RealClients(SiteScenario):
     def test_a_container_build_downloads_a_private_module(self):
         module = "corp.example/lib"
         self.assertLess(self.hq.ask("PUT", f"/{module}/@v/v1.0.0.zip", self.hq.ci, module_zip(module)).status, 300)
-        self.till.run("rm /usr/sbin/dockerd /usr/bin/containerd /usr/bin/podman")
-        self.apply()
+        self.till.run("rm /usr/sbin/dockerd /usr/bin/podman /etc/containerd/config.toml")
+        self.assertIn("set config_path in /etc/containerd/config.toml", self.apply())
         arguments = self.till.run("curl -fsS \"$(go env GOPROXY)/client-config/go?form=build-args\"").strip()
         self.assertIn("--build-arg=GOPROXY=http://10.48.0.1:4890 --build-arg=GONOSUMDB=corp.example ", arguments)
         self.assertEqual(self.shop.command("client-config", "go", "--form", "build-args").stdout.strip(), arguments)

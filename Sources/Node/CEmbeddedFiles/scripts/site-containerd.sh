@@ -8,7 +8,8 @@ can_ask_containerd() { [ -z "$root" ] && command -v containerd >/dev/null; }
 # Sets $cri_settings to the settings in effect, without quotes and spaces, and $config_path. Without containerd, as below
 # a root directory, these are the settings of the main file.
 read_cri_settings() {
-    if can_ask_containerd; then
+    # containerd 1.6 runs without the file, but cannot dump its settings then.
+    if can_ask_containerd && [ -e "$cri_config" ]; then
         cri_settings=$(cd / && containerd config dump 2>/dev/null </dev/null) || return
     else
         cri_settings=$(cat "$cri_config" 2>/dev/null)
@@ -17,6 +18,8 @@ read_cri_settings() {
     config_path=$(printf '%s\n' "$cri_settings" | sed -n '/^\[plugins.*[.]cri.*[.]registry\]$/,/^\[/s/^config_path=//p')
 }
 has_cri_setting() { printf '%s\n' "$cri_settings" | grep -Eq "$1"; }
+# containerd disables the plugin if it has these settings together with config_path.
+has_cri_conflict() { has_cri_setting '^\[plugins.*[.]registry[.](mirrors[.]|configs[.].*[.]tls\])'; }
 # Prints the main file and the imported ones.
 cri_files() {
     printf '%s\n' "$cri_config"
@@ -53,8 +56,7 @@ LIST
         return
     }
     remove_probes
-    # containerd disables the plugin if it has these settings together with config_path.
-    if has_cri_setting '^\[plugins.*[.]registry[.](mirrors[.]|configs[.].*[.]tls\])' || ! set_config_path; then
+    if has_cri_conflict || ! set_config_path; then
         refuse "$cri_config is unchanged, so Kubernetes will not use the nodes. Move the registry mirrors and TLS settings in it and in its imports to hosts.toml files, set config_path = \"$cri_hosts\" in the CRI plugin's registry table, and restart containerd"
         return
     fi
@@ -80,7 +82,7 @@ takes_effect() {
     mkdir -p "${file%/*}" && { [ ! -e "$file" ] || cp -p "$file" "$file.edgenode"; } || return
     printf '%s\n' "$text" >"$file" && read_cri_settings || config_path=''
     if [ -e "$file.edgenode" ]; then cat "$file.edgenode" >"$file" && rm "$file.edgenode"; else rm -f "$file"; fi
-    [ "$config_path" = "$cri_hosts" ]
+    [ "$config_path" = "$cri_hosts" ] && ! has_cri_conflict
 }
 restart_containerd() {
     [ -z "$root" ] || return 0
