@@ -1,5 +1,6 @@
 """The relay and the refresh timer of a site's clients (docs/reference/clients.md), with systemd and real clients."""
 
+import os
 import random
 import re
 import subprocess
@@ -241,6 +242,25 @@ class AllClients(ShopScenario):
 
         self.till.run("curl -fsS https://localhost:4898/client-config/uninstall | sh")
         self.assertEqual(self.till.run("find /etc /var/lib -maxdepth 4 -name '*edgenode*'; su cashier -c 'go env GONOSUMDB'"), "own.example\n")
+
+    def test_docker_follows_a_renamed_head_office_and_finds_the_node_by_its_name(self):
+        self.open_shop("dockerd", "containerd", "go")
+        self.configure_till(self.first)
+        name = "registry.newcorp.example:4890"
+        self.hq.configure(self.hq.text.replace("[registry]\n", f'[registry]\nhosts = ["{name}", "{self.hq.place.address}:4890"]\n'))
+        self.hq.stop()
+        self.hq.start()
+        self.refresh_until(f"test -e /etc/docker/certs.d/{name}/edgenode.crt")
+
+        # A scan is not due.
+        self.move(self.first, "192.168.1.78")
+        self.till.run("echo 999999999 600 >/run/edgenode-refresh.scan")
+        self.refresh(check=False)
+        self.assertEqual(self.relay_nodes(), ["192.168.1.11"])
+        self.till.run(f"echo 192.168.1.78 {os.uname().nodename} >>/etc/hosts")
+        self.assertEqual((self.refresh(), self.relay_nodes()), ("ok", ["192.168.1.78"]))
+        for client in "docker", "containerd", "go":
+            self.pull(client, name)
 
     def test_the_machine_of_a_node_uses_loopback_with_and_without_a_relay(self):
         self.open_shop("go")
