@@ -109,7 +109,10 @@ class Script(SiteScenario):
         till = Machine(self, "client", shared=[go])
 
         def apply(target):
-            return till.run("sh", self.shop.ask("GET", f"/client-config/{target}").body.decode())
+            """This till cannot reach the node, so a setup script fails at its final check."""
+            output = till.run("sh", self.shop.ask("GET", f"/client-config/{target}").body.decode(), check=target == "uninstall")
+            self.assertEqual("no node answers" in output, target != "uninstall", output)
+            return output
 
         def settings(user):
             return till.run(f"su {user} -c '{go}/bin/go env GOPROXY GOPRIVATE'").split()

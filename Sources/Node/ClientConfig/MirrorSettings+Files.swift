@@ -178,10 +178,11 @@ extension MirrorSettings {
                     "docker does not name the registry when it pulls Docker Hub images from a mirror, but this"
                         + " node's registry.default is another registry: set it to \"docker.io\"")
             }
+            // With its proxy, dockerd pulls every registry from the nodes.
+            if isApplied, registryAuthority != nil, hasAllRegistries { break }
             notes.append(
                 "docker before release 29, or without its containerd image store, mirrors docker.io only;"
-                    + " pull from \(isApplied && !redirectableRegistries.isEmpty ? "other public" : "other") registries as \(nodes[0].authority)/quay.io/..."
-            )
+                    + " pull from other registries as \(directNodes[0].authority)/quay.io/...")
         case .containerd:
             guard hostsFolder == Self.standardHostsFolder else { break }
             defer { notes.append("ctr reads these files with --hosts-dir /etc/containerd/certs.d") }
