@@ -120,6 +120,7 @@ NODE_ROWS = [
     # Only the connections between members have these.
     Row("CertificateService.path", "/api/v1/tls/certificate", {}, set()),
     Row("ClaimResponder.path", "/api/v1/fleet/claim", {}, set()),
+    Row("PlatformResponder.path", "/api/v1/fleet/platforms", {}, set()),
     Row("RotationService.path", "/api/v1/cluster/rotation", {}, set()),
     # Only the control socket has these, for the token in the run file.
     Row("AdminProtocol.prefix", "/api/v1/admin/reload", {}, set()),

@@ -1,6 +1,5 @@
 """Follows docs/how-to/keep-your-registry.md with docker-registry, systemd and real clients."""
 
-import json
 import re
 import unittest
 from pathlib import Path
@@ -8,13 +7,13 @@ from pathlib import Path
 from harness import PROGRAM, ROOT
 from machines import Machine, recipe
 from networks import Network, ShopNetwork
+from registry_machine import PASSWORD, start_registry
 from requirements import needs_root, needs_tools
 
 PAGE = "docs/how-to/keep-your-registry.md"
 REGISTRY, IMAGE = "registry.corp.example", "registry.corp.example/retail/pos:1"
-# The second form is how docker and HTTP Basic authentication encode the login.
-PASSWORD, ENCODED_LOGIN = "pull-only-4f7c1e", "ZWRnZTpwdWxsLW9ubHktNGY3YzFl"
-PASSWORD_HASH = "$2b$04$UGQI66u5aCqqZAoYvmwKGe8pH/XyteB6g.WFtxd9EfHzsygok1F1S"
+# This is how docker and HTTP Basic authentication encode the login.
+ENCODED_LOGIN = "ZWRnZTpwdWxsLW9ubHktNGY3YzFl"
 
 
 def client_command(output):
@@ -37,20 +36,6 @@ class Guide(unittest.TestCase):
             cp edgenode.service /lib/systemd/system && systemctl daemon-reload""")
         return machine
 
-    def start_registry(self, machine):
-        machine.put("docker-registry", (ROOT / ".cache/clients/usr/bin/docker-registry").read_bytes())
-        machine.put("htpasswd", f"edge:{PASSWORD_HASH}\n".encode())
-        machine.put("registry.yaml", json.dumps({
-            "version": "0.1",
-            "storage": {"inmemory": {}},
-            "auth": {"htpasswd": {"realm": "corp", "path": "/tmp/htpasswd"}},
-            "http": {"addr": ":443", "tls": {"certificate": "/tmp/registry.crt", "key": "/tmp/registry.key"}},
-        }).encode())
-        machine.run(f"""
-            openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=registry -addext subjectAltName=DNS:{REGISTRY} \\
-                -keyout registry.key -out registry.crt
-            chmod +x docker-registry && systemd-run --unit registry /tmp/docker-registry serve /tmp/registry.yaml""")
-
     def test_tills_pull_offline_and_only_the_head_office_has_the_password(self):
         wan = Network(self, "198.51.100")
         office, ci = self.machine("hq", wan), self.machine("ci", wan)
@@ -61,10 +46,7 @@ class Guide(unittest.TestCase):
             --host-record=hq.corp.example,{office.address} --host-record={REGISTRY},{ci.address}""")
         for machine in office, ci, node, till:
             machine.run(f"printf 'nameserver {office.address}\\noptions timeout:1 attempts:1\\n' >/etc/resolv.conf")
-        self.start_registry(ci)
-        for machine in office, ci:
-            machine.put("corp.crt", ci.get("registry.crt"))
-            machine.run("cp corp.crt /usr/local/share/ca-certificates && cat corp.crt >>/etc/ssl/certs/ca-certificates.crt")
+        start_registry(ci, ci.address, [REGISTRY], [office, ci], has_login=True)
 
         output = office.run("edgenode setup --name hq.corp.example --site-scope rollouts")
         ci.run(client_command(output))

@@ -25,7 +25,8 @@ API = "/api/v1/"
 OTHER_PATHS = {
     API + path
     for path in (
-        "cluster/rotation", "fetch/", "fleet/claim", "fleet/pack", "fleet/poll", "fleet/replica", "fleet/sync", "names", "oidc/keys",
+        "cluster/rotation", "fetch/", "fleet/claim", "fleet/pack", "fleet/platforms", "fleet/poll",
+        "fleet/replica", "fleet/sync", "names", "oidc/keys",
         "oidc/revocations", "sites/join", "sites/self", "tls/certificate",
     )
 }
