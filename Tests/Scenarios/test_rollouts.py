@@ -53,7 +53,8 @@ class Delivery(FullStores, RolloutScenario):
         self.cut(shop)
         self.restart(shop)
         self.assert_runs(shop, "prod", new)
-        wait_until(lambda: json.loads(shop.ask("GET", "/api/v1/status").body)["node"]["site"]["rollouts"]["till"] == traffic, "the same figures", 30)
+        wait_until(lambda: json.loads(shop.ask("GET", "/api/v1/status").body)["node"]["site"]["rollouts"]["till"] | {"clients": 0} == traffic | {"clients": 0},
+                   "the same figures", 30)
         wait_until(lambda: site_of(self.hq, "shop-a")["state"] == "offline", "the site is offline")
         self.assertRegex(self.hq.command("rollout", "status", "till").stdout, r"shop-a +2 .*\(offline\) +complete")
         self.assertIn('edgenode_site_up{site="shop-a"} 0', self.hq.ask("GET", "/metrics").body.decode())

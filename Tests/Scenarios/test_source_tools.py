@@ -109,8 +109,8 @@ class SourceTools(RolloutScenario):
         self.start({"a/compose.yaml": f"services:\n  a: {{image: '{APP}:v1'}}\n", "a/compose.override.yaml": f"services:\n  a: {{image: '{APP}:v2'}}\n"})
         self.write({"b/compose.yaml": f"include: [../a/compose.yaml]\nservices:\n  b: {{image: '{APP}:v3', profiles: [rare]}}\n"})
         self.assertEqual(self.tags("a"), ["v1", "v2"])
-        for source in "a/compose.yaml", "b":
-            self.refused(source, r"docker compose is not installed.*docker compose -f .* config \|")
+        self.assertEqual(self.tags("a/compose.yaml"), ["v1"])
+        self.refused("b", r"docker compose is not installed.*docker compose -f .* config \|")
         self.install("docker-compose")
         self.assertEqual(self.tags("b"), ["v1", "v3"])
         self.assertEqual(self.tags("a/compose.yaml"), ["v1", "v2"])

@@ -58,7 +58,9 @@ struct Rendering {
             }
             // The file is read without its override too, because it is often deployed alone.
             if source.directories.isEmpty, let override = override(of: file) {
-                renderings.append(Rendering(composing: [file, override], covers: []))
+                var merged = Rendering(composing: [file, override], covers: [])
+                merged.isRequired = false
+                renderings.append(merged)
             }
         }
         let outermost = renderings.filter { !included.contains($0.file.realPath) }

@@ -51,7 +51,11 @@ package struct WorkloadReader {
             do throws(RenderCommand.Failure) {
                 guard
                     let (text, name) = try releases.render(release.chart, in: file.path, runsTools: runsTools)
-                else { continue }
+                else {
+                    // The chart's output may be that of another release.
+                    lines += Self.lines(release.images, named: file.name)
+                    continue
+                }
                 lines += collect(&failures) { reader throws(CommandFailure) in
                     try reader.read(text, .yaml, named: name, path: file.path ?? "-").lines
                 }

@@ -92,8 +92,8 @@ package struct WarmRequest: Sendable {
             )
         } catch {
             if error.kind == .cancelled { throw error }
-            // A node tries again later, and must not release the image in the meantime.
-            return isConfigured && error.kind == .unavailable ? nil : error.description
+            // The image may exist, so it stays in the request, and fails or is retried like any other.
+            return error.kind == .unavailable || error.kind == .noSpace ? nil : error.description
         }
         // Controllers also name the helpers for their Windows nodes.
         let systems = (try? Manifest(parsing: stored.bytes))?.manifests.compactMap(\.platform?.os) ?? []

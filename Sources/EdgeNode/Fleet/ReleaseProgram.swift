@@ -29,6 +29,8 @@ struct ReleaseProgram: Sendable {
         environment["ROLLOUT_IMAGES"] = images.map(\.text).joined(separator: "\n")
         // The program has its own process group, which would outlive this process.
         let signals = [SIGTERM, SIGINT, SIGHUP]
+        // If a supervisor has left SIGCHLD ignored, the kernel discards the program's exit status.
+        signal(SIGCHLD, SIG_DFL)
         for number in signals { signal(number) { _ in stopRequested.store(true, ordering: .relaxed) } }
         defer { for number in signals { signal(number, SIG_DFL) } }
         let result = Watched(RunStatus?.none)

@@ -51,7 +51,8 @@ struct InferredImages {
 
     private mutating func visit(mapping node: YAMLNode, key: String, isUsed: Bool) {
         let kind = node["kind"]?.scalar
-        guard kind != "CustomResourceDefinition" else { return }
+        // A password can look like an image, and must reach neither a registry nor a warning.
+        guard kind != "CustomResourceDefinition", kind != "Secret" else { return }
         // The image of a disabled component, or the output of a build, may not exist.
         let isUsed = isUsed && node["enabled"]?.scalar != "false" && key != "output"
         let listsImages = ["image", "images"].contains(where: key.lowercased().hasSuffix)

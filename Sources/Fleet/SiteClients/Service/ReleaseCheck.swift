@@ -32,7 +32,6 @@ package struct ReleaseCheck {
     private static let period = 120
     /// A new address or name reaches the certificate within this time.
     private static let settlingTime = Duration.seconds(8)
-    private static let candidateLimit = 16
 
     private let monitor: ClientMonitor
     private let configuration: NodeConfiguration
@@ -91,7 +90,8 @@ package struct ReleaseCheck {
                 check.name =
                     content.images.contains { $0.reference?.repository.registry.isShort == true }
                     ? hostedName?.host : nil
-                check.addresses = hasRemoteClients ? monitor.table.withLock { $0.addresses.own } : []
+                let addresses = monitor.table.withLock { $0.addresses }
+                check.addresses = hasRemoteClients && addresses.tracksPulls ? addresses.own : []
                 if let failure = try await check.failure() { return failure }
             }
             return try await failure(of: groups, at: origin)
@@ -117,7 +117,8 @@ package struct ReleaseCheck {
         tls.trustRoots = .certificates([])
         let client = HTTPClient(eventLoopGroupProvider: .singleton, configuration: .base(tls: tls))
         defer { client.shutdown { _ in } }
-        let known = Array(monitor.knownClients.prefix(Self.candidateLimit))
+        // The node's own machine says nothing about the rights of other clients.
+        let known = monitor.knownClients.filter { $0 != SiteAddresses.local }
         let candidates =
             known.isEmpty ? monitor.table.withLock { $0.addresses.own } + [SiteAddresses.local] : known
         for resource in resources {
