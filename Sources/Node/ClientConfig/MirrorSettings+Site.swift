@@ -21,12 +21,14 @@ extension MirrorSettings {
 
     /// Settings for some registries leave dockerd without a proxy, which would apply to all.
     private func dockerCommands(at site: ClientSetupInfo.Site) -> (before: [String], after: [String]) {
-        guard let registryAuthority, hasAllRegistries else { return ([], ["reload_docker"]) }
         func list(_ words: [String]) -> String { ShellText.quoted(words.joined(separator: " ")) }
         let names = registries.map(\.name).filter { $0 != .dockerHub }.map(\.text)
         let headOffice = list(redirectableRegistries.map(\.text))
-        let pem = ShellText.quoted(String(registryAuthority.dropLast()))
         let ports = list(site.ports.map(String.init))
+        guard let registryAuthority, hasAllRegistries else {
+            return (["configure_without_proxy \(ports) \(headOffice)"], ["reload_docker"])
+        }
+        let pem = ShellText.quoted(String(registryAuthority.dropLast()))
         return (
             ["configure_docker_proxy \(list(names)) \(headOffice)", "registry_ca=\(pem)"]
                 + names.map { "trust_registry_ca \(ShellText.argument($0)) \"$registry_ca\"" },

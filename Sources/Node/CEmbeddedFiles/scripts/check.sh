@@ -22,7 +22,8 @@ find_answering_nodes() {
         0:200:*) answering="$answering $node" ;;
         *:*:?*) ;;
         0:404:) unchecked "any client, because $node runs an earlier release; upgrade it and run this again" && return 1 ;;
-        0:*) unchecked "any client, because $node says: $(head -n 1 "$scratch/answer" | tr -cd '[:print:]')" && return 1 ;;
+        0:40[13]:) unchecked "any client, because $node says: $(head -n 1 "$scratch/answer" | tr -cd '[:print:]')" && return 1 ;;
+        0:*) silent="${silent:+$silent; }$node: HTTP status $code" ;;
         *) silent="${silent:+$silent; }$node: $(head -n 1 "$scratch/error")" ;;
         esac
     done
@@ -182,6 +183,8 @@ report_check() {
     outcome=ok refreshes=no
     [ "$status" = 0 ] || outcome=$(printf '%s\n' "${check_failure:-${refusal:-the setup script failed; run it again to see why}}" | head -n 1)
     [ -z "$relay_url" ] || { refreshes=yes && store_check && store "$relay_dir/result" "$outcome"; }
+    # No pull can show that any other failure has ended, so it lasts until the script runs again.
+    [ -z "$relay_url" ] || [ "$status" = 0 ] || [ "$check_failure" ] || store "$relay_dir/refusal" "$outcome"
     ask_node "$first_node" "$check_ca" "refresh=$refreshes" "$outcome" || true
 }
 store_check() {
@@ -190,7 +193,7 @@ store_check() {
 }
 # repeat_failed_check CA: prints the stored failure. The pulls are repeated every five minutes, until they succeed.
 repeat_failed_check() (
-    [ -s "$relay_dir/failed-check" ] || return 0
+    [ -s "$relay_dir/failed-check" ] || { cat "$relay_dir/refusal" 2>/dev/null; return 0; }
     { read -r earlier && read -r configured && read -r uses_cri && read -r names; } <"$relay_dir/failed-check"
     if [ "$(find "$relay_dir/failed-check" -mmin +5)" ]; then
         nodes=$relay_url

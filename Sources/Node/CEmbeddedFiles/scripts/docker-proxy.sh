@@ -21,7 +21,7 @@ trust_registry_ca() {
 }
 # Prints the text of daemon.json with the proxy, if dockerd must read it there. That file overrides the environment.
 with_proxy() {
-    case $proxy_method$1 in
+    case ${proxy_method:-$(sed -n 's/^# Method: //p' "$root$proxy_file" 2>/dev/null)}$1 in
     json* | *'"proxies"'*) printf '%s\n' "$1" | awk -v proxy="$docker_proxy" -v no_proxy="$docker_no_proxy" "$(cat json-proxy.awk)" ;;
     *) printf '%s\n' "$1" ;;
     esac

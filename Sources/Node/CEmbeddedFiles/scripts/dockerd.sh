@@ -32,7 +32,7 @@ restart_dockerd() {
 forget_docker_proxy() {
     [ "$docker_proxy" ] || return 0
     ! grep -qsF "\"$docker_proxy\"" "$root/etc/docker/daemon.json" ||
-        { refuse "remove the proxy $docker_proxy from $root/etc/docker/daemon.json, and restart dockerd" && return; }
+        { refuse "remove the proxy $docker_proxy from $root/etc/docker/daemon.json, restart dockerd, and run this again"; return 1; }
     inspect_dockerd
     [ "$dockerd_proxy" != "$docker_proxy" ] || { can_restart_dockerd && restart_dockerd; } ||
         say "note: dockerd uses the proxy $docker_proxy until you restart it, which stops the running containers"

@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # Maintains the lines of /etc/hosts that end with "# edgenode". Other programs edit that file too. The lines are the last
-# resort for a dockerd before release 23 that no init system starts, because no file can give it a proxy.
+# resort for a dockerd without a proxy, such as one before release 23 that no init system starts.
 . ./files.sh
 
 has_hosts() { grep -qs ' # edgenode$' "$root/etc/hosts"; }
@@ -38,8 +38,8 @@ map_head_office() {
     done | awk '!seen[$1]++ { print $1 }')
     for registry in $2; do
         obstacle=$(hosts_obstacle "$1")
-        [ -z "$obstacle" ] || { refuse "until then docker cannot pull from $registry either: /etc/hosts is no help, because $obstacle" && return; }
+        [ -z "$obstacle" ] || { refuse "without its proxy, docker cannot pull $registry from the nodes: /etc/hosts is no help, because $obstacle" && return; }
         for address in $addresses; do entries="$entries$address ${registry%:*} # edgenode$nl"; done
     done
-    set_hosts "$entries" && [ "$entries" ] && echo "until then /etc/hosts maps the head office to the nodes, for all programs"
+    set_hosts "$entries" && [ "$entries" ] && echo "/etc/hosts maps the head office to the nodes, for all programs, while dockerd has no proxy"
 }

@@ -97,7 +97,7 @@ store_tunnels() {
 # Runs after the clients' files are written. It refreshes them once, which adds the other nodes to the relay.
 finish_relay() {
     [ "$relay_url" ] || return 0
-    rm -f "$relay_dir/applied" "$relay_dir/result" "$relay_dir/failed-check"
+    rm -f "$relay_dir/applied" "$relay_dir/result" "$relay_dir/failed-check" "$relay_dir/refusal"
     # shellcheck disable=SC2086 # A list of units.
     if store_tunnels && store "$relay_dir/refresh.sh" "$(print_refresh)" && systemctl -q --no-reload enable --now $relay_units; then
         exec 9>&-
@@ -109,7 +109,8 @@ finish_relay() {
 }
 # dockerd keeps its proxy until it restarts, so it gets a relay without nodes that lasts until the machine restarts.
 keep_proxy_for_dockerd() {
-    pid=$(systemctl show -p MainPID --value docker 2>/dev/null) && grep -qsa '=http://127.0.0.1:4899' "/proc/$pid/environ" || return
+    [ "${dockerd_proxy-}" = http://127.0.0.1:4899 ] ||
+        { pid=$(systemctl show -p MainPID --value docker 2>/dev/null) && grep -qsa '=http://127.0.0.1:4899' "/proc/$pid/environ"; } || return
     mkdir -p /run/edgenode-client && cp -p "$relay_dir/relay.sh" /run/edgenode-client || return
     [ ! -e "$relay_dir/earlier-proxy" ] || cp -p "$relay_dir/earlier-proxy" /run/edgenode-client
     store_socket /run/systemd/system edgenode-relay-proxy 4899 /run/edgenode-client/relay.sh proxy

@@ -73,6 +73,7 @@ choose_proxy() {
 }
 install_proxy() {
     put "$proxy_file" "# The proxy through which dockerd pulls from the site's nodes. Written by edgenode's client script.
+# Method: $proxy_method
 HTTPS_PROXY=$docker_proxy
 NO_PROXY=$docker_no_proxy"
     case $proxy_method in
@@ -103,6 +104,14 @@ configure_docker_proxy() {
         fi
     fi
     finish docker-proxy prune
+}
+# configure_without_proxy PORTS HEAD_OFFICE_NAMES: takes the place of the proxy in the settings for some registries.
+configure_without_proxy() {
+    [ -z "$docker_proxy" ] || { say "note: dockerd keeps the proxy from an earlier run; to remove it, run uninstall first" && return; }
+    inspect_dockerd
+    [ "$2" ] && [ "$ca" ] && ! docker_has_mirrors || return 0
+    for registry in $2; do authority "$ca" "/etc/docker/certs.d/$registry/site-ca.crt"; done
+    map_head_office "$1" "$2"
 }
 dockerd_uses_proxy() { [ "$dockerd_proxy $dockerd_no_proxy" = "$docker_proxy $docker_no_proxy" ]; }
 # activate_docker_proxy PORTS HEAD_OFFICE_NAMES [restart]: runs after docker's files are written. The entries that

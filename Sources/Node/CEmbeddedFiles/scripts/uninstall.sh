@@ -15,7 +15,8 @@ for directory in /etc/edgenode-ca /usr/local/share/ca-certificates; do
     [ ! -d "$state/written$directory" ] || { update_trust --fresh && break; }
 done
 [ -z "$incomplete" ] || status=73
+# While daemon.json names the relay, docker pulls nothing without it.
+forget_docker_proxy || exit 73
 [ "$status" != 0 ] || rm -rf "$state"
-forget_docker_proxy
 remove_relay
 echo "note: now restart or reload the container clients" >&2
