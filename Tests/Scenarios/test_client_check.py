@@ -162,7 +162,8 @@ class RealClients(SiteScenario):
         wait_until(lambda: "podman does not pull" in json.dumps(site_of(self.hq, "oslo")), "the head office shows the failure", 90)
         till.run("systemctl start edgenode-refresh", check=False)
         self.assertIn("podman does not pull", till.run("cat /etc/edgenode-relay/result"))
-        till.run(f"rm {override} && touch -d '10 minutes ago' /etc/edgenode-relay/failed-check && systemctl start edgenode-refresh")
+        till.run(f"cat >>{override}", '[[registry.mirror]]\nlocation = "localhost:4898/hq.corp.example_4890"\n')
+        till.run("touch -d '10 minutes ago' /etc/edgenode-relay/failed-check && systemctl --no-block start edgenode-refresh")
         wait_until(lambda: "podman does not pull" not in json.dumps(site_of(self.hq, "oslo")), "the repeated check ends the problem", 90)
 
     def test_a_container_build_downloads_a_private_module(self):

@@ -44,7 +44,8 @@ package struct BuiltInImage: Sendable {
             let platform = #""os":"linux","architecture":"\#(parts[0])"\#(variant)"#
             let config = Content(
                 "application/vnd.oci.image.config.v1+json",
-                #"{\#(platform),"config":{},"rootfs":{"type":"layers","diff_ids":["\#(layer.digest)"]}}"#.utf8)
+                #"{\#(platform),"config":{},"rootfs":{"type":"layers","diff_ids":["\#(layer.digest)"]}}"#.utf8
+            )
             let manifest = Self.manifest(
                 MediaType.manifest, #""config":{\#(config.members)},"layers":[{\#(layer.members)}]"#)
             contents += [config, manifest]

@@ -15,6 +15,7 @@ extension ClientFile {
     /// The CA's key in base64 at each of the three offsets, so that a shell can find it in a PEM file.
     var keyMarks: [String] {
         guard let key = try? Certificate.all(pem: text).first?.publicKey.der else { return [] }
-        return (0..<3).map { offset in Base64.encode(key.dropFirst(offset).dropLast((key.count - offset) % 3)) }
+        return (0..<3).map { offset in Base64.encode(key.dropFirst(offset).dropLast((key.count - offset) % 3))
+        }
     }
 }

@@ -45,7 +45,8 @@ package final class PullCheck: Sendable {
             if let refusal = request.readOnlyRefusal { return refusal }
             let tag = QueryFields(request.query).values("tag").first ?? ""
             let isServed = check.served.withLock { $0.contains(tag) }
-            return .now(.text(.ok, isServed ? "served" : "not served", headers: ["Cache-Control": "no-store"]))
+            return .now(
+                .text(.ok, isServed ? "served" : "not served", headers: ["Cache-Control": "no-store"]))
         }
     }
 
