@@ -46,7 +46,8 @@ package struct FailedPull: Codable, Sendable, Equatable {
             let name = try reader.readTruncated() ?? ""
             let reason = try reader.readTruncated() ?? ""
             let clients = Int(try reader.readOptional() ?? 0)
-            entries.append(FailedPull(name: name.printableASCII, reason: reason.printableASCII, clients: clients))
+            entries.append(
+                FailedPull(name: name.printableASCII, reason: reason.printableASCII, clients: clients))
         }
         return entries
     }
