@@ -46,6 +46,8 @@ def table_in_manual():
 @needs_root
 @needs_tools("systemd-root/.stamp", "go/1.27.3", "builders/sid/.stamp", "clients/usr/bin/docker-registry")
 class Table(unittest.TestCase):
+    maxDiff = None
+
     def machine(self, name, network, installs=False):
         machine = Machine(self, name, shared=[GO, NEW_DOCKER])
         network.attach(machine)
@@ -108,8 +110,8 @@ class Table(unittest.TestCase):
     def open_shop(self, office, name, node_store, till_store):
         shop = ShopNetwork(self, self.wan)
         node, till = self.machine(name, shop, installs=True), self.machine(f"{name}-till", shop)
-        # The stand-in for sum.golang.org has a key of its own.
-        node.run("cat >/etc/edgenode/conf.d/sumdb.toml", self.checksums.table)
+        # The stand-in for sum.golang.org has a key of its own. Without a URL, the node asks its parent.
+        node.run("cat >/etc/edgenode/conf.d/sumdb.toml", self.checksums.table.partition("url =")[0])
         command = client_command(node.run(re.search(r"sudo edgenode join \S+", office.run(f"edgenode site add {name}"))[0]))
         shop.clients = [(node, "one machine", node_store), (till, "till", till_store)]
         for machine, _, store in shop.clients:
