@@ -4,7 +4,7 @@ import re
 import unittest
 from pathlib import Path
 
-from harness import PROGRAM, ROOT
+from harness import PROGRAM, ROOT, wait_until
 from machines import Machine, recipe
 from networks import Network, ShopNetwork
 from registry_machine import PASSWORD, start_registry
@@ -58,7 +58,11 @@ class Guide(unittest.TestCase):
         ci.put("compose.yaml", f"services:\n  pos:\n    image: {IMAGE}\n".encode())
 
         office.run(recipe(PAGE, "Give the head office a login").replace("REGISTRY_PASSWORD", PASSWORD))
-        ci.run(recipe(PAGE, "Roll out its images"))
+        # The node's own docker is configured before the site knows the registry, and a runner pulls at once.
+        node.run(f"systemctl start docker && {client_command(joined)} && systemctl stop edgenode-refresh.timer")
+        node.run(f"systemd-run --unit runner edgenode rollout run pos -- docker pull {IMAGE}")
+        wait_until(lambda: "waiting for revisions" in node.run("journalctl -u runner"), "the runner starts")
+        ci.run(recipe(PAGE, "Roll out its images") + "edgenode rollout wait pos --run --timeout 2m")
         till.run(f"systemctl start docker && {client_command(joined)}")
         shop.cut_link()
         node.run("systemctl restart edgenode")

@@ -16,7 +16,8 @@ import Testing
                     }
                 }
             }
-            try await runs.value()
+            // A caller that arrives after the work has ended would start it again.
+            while inFlight.waiterCount < 32 { await Task.yield() }
             gate.fulfil(())
             return try await group.reduce(into: []) { $0.append($1) }
         }

@@ -42,9 +42,14 @@ struct ReleaseProgram: Sendable {
     }
 
     private func runBlocking(_ environment: [String: String]) -> RunStatus? {
-        // The shell only joins both streams, so that the output keeps its order.
+        // A revision may name a registry that this machine's clients do not know until their next refresh. The shell
+        // also joins both streams, so that the output keeps its order.
+        let script = """
+            [ ! -e /etc/edgenode-relay/refresh.sh ] || systemctl --no-ask-password start edgenode-refresh 2>/dev/null
+            exec "$@" 2>&1
+            """
         let invocation = ChildProcess.Invocation(
-            program: "/bin/sh", arguments: ["-c", "exec \"$@\" 2>&1", "edgenode"] + words,
+            program: "/bin/sh", arguments: ["-c", script, "edgenode"] + words,
             environment: environment,
             time: timeout, hasNoTerminal: true, isUnwanted: { Self.isStopping })
         let deadline = ContinuousClock.now + timeout
