@@ -45,7 +45,7 @@ class Script(SiteScenario):
         return (self.etc / name).read_text()
 
     def proxy(self):
-        return dict(line.split("=") for line in self.read("docker/edgenode-proxy.env").splitlines()[1:])
+        return dict(line.split("=") for line in self.read("docker/edgenode-proxy.env").splitlines() if not line.startswith("#"))
 
     def test_docker_gets_a_proxy_instead_of_entries_in_etc_hosts(self):
         self.open_shop()

@@ -46,7 +46,8 @@ package struct WarmRequest: Sendable {
             case .list(let lines):
                 let countBefore = imageNames.count + inferred.count
                 try add(lines, parser)
-                guard lines.isEmpty || imageNames.count + inferred.count > countBefore else {
+                let isOnlyInferred = !lines.isEmpty && lines.allSatisfy(\.isInferred)
+                if isOnlyInferred, imageNames.count + inferred.count == countBefore {
                     let messages = reader.warnings + warnings + ["\(subject) names no usable image"]
                     throw CommandFailure(.badData, messages.joined(separator: "\n"))
                 }
