@@ -106,7 +106,10 @@ pull_with_containers_tool() {
     if [ "$tool" = skopeo ]; then
         timeout 30 skopeo --policy "$scratch/policy.json" copy "docker://$image" "dir:$scratch/image"
     else
-        timeout 30 "$tool" --root "$scratch/root" --runroot "$scratch/run" --storage-driver vfs pull --signature-policy "$scratch/policy.json" "$image"
+        set -- timeout 30 "$tool" --root "$scratch/root" --runroot "$scratch/run" --storage-driver vfs
+        # A tool that does not start is like a daemon that is not running: no setting of the script is the cause.
+        "$@" images >/dev/null || return 69
+        "$@" pull --signature-policy "$scratch/policy.json" "$image"
     fi
 }
 pull_with_go() {
