@@ -74,7 +74,7 @@ struct RenderCommand {
     }
 
     /// These tools read further files, fetch URLs and start plugins, all as the files and the user's configuration
-    /// direct. Whoever wrote those must not gain root's rights.
+    /// direct. The author of those files must not gain root's rights.
     private var actsForAnotherUser: Bool {
         guard geteuid() == 0 else { return false }
         let environment = ProcessInfo.processInfo.environment
