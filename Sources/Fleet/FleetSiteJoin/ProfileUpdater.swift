@@ -52,7 +52,8 @@ package struct ProfileUpdater: Sendable {
             do { try await offered.wait(within: timeout, clock: clock) { $0 != nil } } catch { return nil }
             let hash = offered.update { $0.take() }
             var failure: String?
-            let isCurrent = hash == configuration().siteProfile?.hash
+            let profile = configuration().siteProfile
+            let isCurrent = hash == profile?.hash || hash == profile?.baseHash
             let isUnverified = hasVerificationFailed.update { exchange(&$0, with: false) }
             do {
                 if isCurrent, !isUnverified {

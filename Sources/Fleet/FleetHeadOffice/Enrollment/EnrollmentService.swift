@@ -73,7 +73,7 @@ package final class EnrollmentService: Sendable {
     }
 
     /// Records the address of a node that has joined, and returns the hash of its profile.
-    package func checkIn(_ node: NodeID, address: String?) async -> [UInt8]? {
+    package func checkIn(_ node: NodeID, report: NodeReport, address: String?) async -> [UInt8]? {
         let key = "\(node)"
         guard let member = store.read({ $0.member(key: key) })?.value.value, member.credential != nil else {
             return nil
@@ -91,7 +91,8 @@ package final class EnrollmentService: Sendable {
         } catch {
             logger.error("failed to save the address of \(member.node.name): \(error)")
         }
-        return try? await profile(ofNode: key).hash
+        let profile = try? await profile(ofNode: key)
+        return report.sections == nil ? profile?.baseHash : profile?.hash
     }
 
     func profile(ofNode key: String) async throws -> SiteProfile {
@@ -115,6 +116,7 @@ package final class EnrollmentService: Sendable {
             let authority = index.authority(ofSite: id)
             profile.ca = authority?.kind
             profile.certificateVersion = SiteIssuer(authority, profile: profile)?.version
+            profile.additions = SiteProfile.Additions()
             return profile
         }
     }

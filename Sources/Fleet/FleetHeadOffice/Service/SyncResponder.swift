@@ -135,7 +135,7 @@ package struct SyncResponder: Responder {
             reply.wanted = fleet.lostLists(in: report)
             // Clones would change the address back and forth.
             reply.profileHash = await fleet.office.value.enrollment.checkIn(
-                signed.node, address: isCurrent ? report.origin?.address : nil)
+                signed.node, report: report, address: isCurrent ? report.origin?.address : nil)
         }
         if isCurrent, isProtected, !isForMembers, !fields.values("watch").isEmpty,
             fleet.reserveConnection(of: request, for: signed.node)

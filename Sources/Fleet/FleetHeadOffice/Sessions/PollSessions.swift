@@ -177,7 +177,8 @@ final class PollSessions: Sendable {
         let (node, report) = (session.node, session.report)
         var profile = session.profile
         if profile.version != snapshot.version.profiles {
-            profile = (await office.value.enrollment.checkIn(node, address: nil), snapshot.version.profiles)
+            let hash = await office.value.enrollment.checkIn(node, report: report, address: nil)
+            profile = (hash, snapshot.version.profiles)
             state.withLock {
                 if $0.sessions[node]?.end === session.end { $0.sessions[node]?.profile = profile }
             }

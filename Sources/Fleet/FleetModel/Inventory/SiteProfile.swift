@@ -2,6 +2,11 @@ import Support
 
 /// What an enrolled node learns from the head office. The node derives its default settings from it.
 package struct SiteProfile: Codable, Sendable, Equatable {
+    /// The fields that only nodes with `NodeReport.sections` know. Each must be optional.
+    package struct Additions: Codable, Sendable, Equatable {
+        package init() {}
+    }
+
     package static let path = "/api/v1/sites/self"
 
     package var site: SiteRecord
@@ -19,6 +24,8 @@ package struct SiteProfile: Codable, Sendable, Equatable {
     package var ca: SiteAuthority.Kind?
     /// Changes whenever the nodes need a new certificate from the head office. Nil if they issue their own.
     package var certificateVersion: String?
+    /// Nil if the head office node runs release 0.4.0, which says nothing about the previous value.
+    package var additions: Additions?
 
     package init(site: SiteRecord, secret: String, parents: [String], signers: [String]) {
         (self.site, self.secret, self.parents, self.signers) = (site, secret, parents, signers)
@@ -30,5 +37,12 @@ package struct SiteProfile: Codable, Sendable, Equatable {
         var hashed = self
         hashed.ca = nil
         return Array(SHA256.hash(Inventory.json(hashed)).prefix(16))
+    }
+
+    /// The hash between two nodes of which one does not know `additions`.
+    package var baseHash: [UInt8] {
+        var base = self
+        base.additions = nil
+        return base.hash
     }
 }

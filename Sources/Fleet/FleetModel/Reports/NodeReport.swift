@@ -52,6 +52,8 @@ package struct NodeReport: Sendable, Equatable {
     package var namesInUse: NamesInUse?
     /// Nil in the reports of release 0.3 and earlier.
     package var origin: ReportOrigin?
+    /// Nil if the node knows neither sections nor `SiteProfile.additions`, as in release 0.4.0.
+    package var sections: ReportSections?
 
     package init(name: String, site: SiteIdentity, interval: Duration) {
         (self.name, self.site, self.interval) = (name, site, interval)
@@ -98,6 +100,7 @@ extension SignedReport {
         var runs = report.rollouts.compactMapValues(\.progress.run)
         for name in report.idleRunners { runs[name] = RunStatus(.pending) }
         if !runs.isEmpty { additions |= 64 }
+        if report.sections != nil { additions |= 128 }
         writer.write(parts | additions | (report.isRelay ? 1 : 0))
         for text in [report.name, report.site.name, health.version] { writer.writeTruncated(text, limit: 63) }
         writer.writeNumber(report.site.labels.count)
@@ -134,6 +137,9 @@ extension SignedReport {
             FailedPull.write(health.failedPulls, to: &writer, detailLimit: detailLimit)
         }
         if !runs.isEmpty { RunStatus.write(runs, to: &writer, detailLimit: detailLimit) }
+        if let sections = report.sections {
+            (detailLimit == 0 ? ReportSections() : sections).write(to: &writer)
+        }
         return writer.bytes
     }
 
@@ -202,6 +208,7 @@ extension SignedReport {
                 report.rollouts[name]?.progress.run = run
             }
         }
+        if flags & 128 != 0 { report.sections = try ReportSections(from: &reader) }
         self.init(report: report, node: node, bytes: bytes)
     }
 }

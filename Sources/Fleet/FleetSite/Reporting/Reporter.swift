@@ -146,6 +146,7 @@ actor Reporter {
     func nextReport(namesInUse: Set<String>?) async -> SignedReport {
         let (figures, current) = (await health(), environment.value)
         var report = NodeReport(name: current.name, site: current.site, interval: current.settings.interval)
+        report.sections = ReportSections()
         sequence += 1
         report.sequence = sequence
         report.health = figures
