@@ -4,6 +4,9 @@ import Support
 package struct SiteProfile: Codable, Sendable, Equatable {
     /// The fields that only nodes with `NodeReport.sections` know. Each must be optional.
     package struct Additions: Codable, Sendable, Equatable {
+        /// The site's settings, in the order of rising precedence. No layer is empty.
+        package var settings: [SettingsLayer]?
+
         package init() {}
     }
 
