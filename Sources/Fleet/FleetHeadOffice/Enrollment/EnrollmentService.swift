@@ -37,24 +37,18 @@ package final class EnrollmentService: Sendable {
     /// Returns the reports that claim a site and do not count.
     package typealias Candidates = @Sendable (_ site: String) -> [SignedReport]
 
-    private struct Replicas: Sendable {
-        let urls: @Sendable () -> [String]
-    }
-
     let store: InventoryStore
     private let office: HeadOffice
     private let logger: Logger
-    private let replicas = Watched<Replicas?>(nil)
+    let replicator = Watched<(any InventoryReplicator)?>(nil)
     private let lastAddress = Mutex<(value: Address, expires: ContinuousClock.Instant)?>(nil)
 
     package init(_ store: InventoryStore, office: HeadOffice, logger: Logger) {
         (self.store, self.office, self.logger) = (store, office, logger)
     }
 
-    /// Adds the other head office nodes to the parents in each profile.
-    package func connect(otherURLs: @escaping @Sendable () -> [String]) {
-        replicas.update { $0 = Replicas(urls: otherURLs) }
-    }
+    /// Replicates changes to the other head office nodes, and adds those to the parents in each profile.
+    func connect(_ replicator: any InventoryReplicator) { self.replicator.update { $0 = replicator } }
 
     /// The names in a profile that come from this node's configuration.
     package var hostedNames: [String] { office.registryHosts + office.hostedContent }
@@ -67,7 +61,7 @@ package final class EnrollmentService: Sendable {
     var profileVersion: Int {
         var hasher = Hasher()
         hasher.combine(store.generation)
-        hasher.combine(Set(replicas.value?.urls() ?? []))
+        hasher.combine(Set(replicator.value?.peerURLs ?? []))
         hasher.combine(Set(office.signers()))
         return hasher.finalize()
     }
@@ -104,7 +98,7 @@ package final class EnrollmentService: Sendable {
             // Sorted, so that every head office node computes the same profile.
             let parents =
                 site.settings.parent.map { [$0] }
-                ?? url.map { Set([$0] + (replicas.value?.urls() ?? [])).sorted() }
+                ?? url.map { Set([$0] + (replicator.value?.peerURLs ?? [])).sorted() }
             guard let parents else {
                 throw CommandFailure(
                     .unavailable, "the head office has no TLS certificate; run edgenode tls init there")
@@ -151,7 +145,7 @@ package final class EnrollmentService: Sendable {
         try change.checkPatterns(office.patternComplaint)
         let (address, pattern, now) = (try await address(), TextPattern(change.name), Self.now)
         var (records, reply) = (Inventory(), SiteListing())
-        try await store.update { index in
+        let commit = try await self.change { index in
             let matching = reports { change.action == .adopt ? pattern.matches($0) : $0 == change.name }
             let edit = try InventoryEdit(
                 change, of: index, reports: unenrolled(matching, in: index),
@@ -163,6 +157,7 @@ package final class EnrollmentService: Sendable {
         store.read {
             reply.list(sites: Array(records.sites.keys), tokens: Array(records.tokens.keys), in: $0, now: now)
         }
+        reply.notReplicatedTo = commit.notReplicatedTo
         return reply.applying(office.defaultScope)
     }
 

@@ -86,11 +86,13 @@ package final class InventoryStore: SiteLogins, InventorySource {
     }
 
     /// Saves and applies the change that `body` returns. Updates run one at a time.
-    func update(_ body: (InventoryIndex) throws -> Inventory) async throws {
+    /// - Returns: whether anything changed.
+    @discardableResult
+    func update(_ body: (InventoryIndex) throws -> Inventory) async throws -> Bool {
         try checkReadable()
-        try await writing.locked {
+        return try await writing.locked {
             let change = try read { try body($0).newer(than: $0.inventory) }
-            guard !change.isEmpty else { return }
+            guard !change.isEmpty else { return false }
             let appends = try await StateFile.onThread { try self.write(change) }
             state.withLock {
                 $0.index.merge(change)
@@ -98,6 +100,7 @@ package final class InventoryStore: SiteLogins, InventorySource {
                 $0.appends = appends
                 $0.digest = nil
             }
+            return true
         }
     }
 

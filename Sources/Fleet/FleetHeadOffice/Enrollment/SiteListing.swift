@@ -102,6 +102,8 @@ package struct SiteListing: Codable, Sendable {
     package var validImagingTokens: [String]?
     /// After a token is revoked: the nodes that joined with it and remain enrolled.
     package var joinedNodes: [Node]?
+    /// After a change: the names of the head office nodes that have not stored it.
+    package var notReplicatedTo: [String]?
 
     package init() {}
 

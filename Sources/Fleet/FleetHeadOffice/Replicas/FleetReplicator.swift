@@ -9,7 +9,7 @@ import Upstream
 
 /// Replicates the inventory and the rollouts among the nodes of a head office (docs/reference/head-office-replicas.md).
 /// Each node polls the summaries of the others and pulls the parts that are newer than its own.
-actor FleetReplicator {
+actor FleetReplicator: InventoryReplicator {
     static let path = "/api/v1/fleet/replica"
     private static let byteLimit = 256 << 20
     private static let changeTimeout = Duration.seconds(120)
@@ -24,9 +24,9 @@ actor FleetReplicator {
     /// The last URL that each peer has announced, by key.
     private nonisolated let urls: Watched<[String: String]>
     private let urlFile: StateFile
-    private let changing = AsyncMutex()
+    private nonisolated let changing = AsyncMutex()
     private let pulling = AsyncMutex()
-    private var isChanging = false
+    private nonisolated let isChanging = Watched(false)
     /// The peers whose last pull succeeded.
     private var synchronized: Set<NodeID> = []
     /// When the presence of sites was last requested from each peer.
@@ -91,43 +91,47 @@ actor FleetReplicator {
     // MARK: changes
 
     /// Runs a change of a rollout, and adds a note for each peer that has not stored it.
-    func change(_ body: @Sendable () async throws -> RolloutChange) async throws -> RolloutChange {
+    nonisolated func change(_ body: () async throws -> RolloutChange) async throws -> RolloutChange {
         var change = try await exclusively(body)
+        change.notes += InventoryCommit.notes(notReplicatedTo: await push())
+        return change
+    }
+
+    func push() async -> [String] {
+        var missing: [String] = []
         for peer in environment.headOfficePeers {
             if reachablePeers.contains(peer.node), (try? await get("part=changed", from: peer.node)) != nil {
                 continue
             }
-            change.notes.append(
-                "not replicated to the head office node \(peer.name ?? "\(peer.node)") yet; see edgenode status"
-            )
+            missing.append(peer.name ?? "\(peer.node)")
         }
-        return change
+        return missing
     }
 
-    /// Runs `body` on the newest state of all reachable nodes, while none of them runs another.
-    func exclusively<Result: Sendable>(_ body: @Sendable () async throws -> Result) async throws -> Result {
-        try await changing.locked { @Sendable in try await self.whenPeersAreIdle(body) }
+    nonisolated func exclusively<Result: Sendable>(_ body: () async throws -> Result) async throws -> Result {
+        try await changing.locked {
+            defer { isChanging.update { $0 = false } }
+            try await waitForIdlePeers()
+            return try await body()
+        }
     }
 
     /// A node sets its flag before it reads those of its peers, so of two nodes at least one sees the other's and retries.
-    private func whenPeersAreIdle<Result: Sendable>(_ body: @Sendable () async throws -> Result) async throws
-        -> Result
-    {
-        defer { isChanging = false }
+    private func waitForIdlePeers() async throws {
         let deadline = clock.now + Self.changeTimeout
         while clock.now < deadline {
-            isChanging = true
-            if await pullFromAll() { return try await body() }
-            isChanging = false
+            isChanging.update { $0 = true }
+            if await pullFromAll() { return }
+            isChanging.update { $0 = false }
             try await clock.sleep(until: clock.now + .milliseconds(Int.random(in: 20...400)), tolerance: nil)
         }
         throw CommandFailure(
-            .unavailable, "another head office node is still changing a rollout; try again later")
+            .unavailable, "another head office node is still changing a rollout or a site; try again later")
     }
 
     // MARK: pulling
 
-    /// - Returns: false if a peer is changing a rollout.
+    /// - Returns: false if a peer is changing a rollout or the inventory.
     private func pullFromAll() async -> Bool {
         let peers = reachablePeers
         synchronized.formIntersection(peers)
@@ -252,7 +256,7 @@ actor FleetReplicator {
         switch fields.values("part").first {
         case "summary":
             // The flag is read first, so that the versions include every change that has ended.
-            let flag = isChanging
+            let flag = isChanging.value
             return try JSONCoding.encode(
                 ReplicaSummary(
                     inventory: Base64URL.encode(current.inventory.digest),

@@ -58,7 +58,7 @@ package final class FleetService: Sendable {
 
     private func connect() {
         RolloutGrants.connect(library, publisher.savedRecords, to: site.environment)
-        office.value.enrollment.connect { [replicator] in replicator.peerURLs }
+        office.value.enrollment.connect(replicator)
     }
 
     /// Runs until the task is cancelled.

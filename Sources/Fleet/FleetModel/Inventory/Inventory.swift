@@ -91,41 +91,59 @@ package struct Inventory: Codable, Sendable, Equatable {
         }
     }
 
+    /// One write of a field that merges independently of all others. It is removed by the writes that have seen it,
+    /// so a field with several remaining writes was changed concurrently.
+    package struct Field: Codable, Sendable, Equatable {
+        /// The ID of a site or member, or another name such as `all`.
+        package var owner: String
+        package var name: String
+        /// Nil if the write unsets the field.
+        package var text: String?
+    }
+
     package struct FormatError: Error, CustomStringConvertible {
         package let description: String
     }
 
     private struct Header: Decodable { let format: Int }
 
+    package typealias Table<Value: Codable & Sendable & Equatable> = [String: Entry<Value>]
+
     private var format = 1
     /// By random ID.
-    package var sites: [String: Entry<Site>] = [:]
+    package var sites: Table<Site> = [:]
     /// By an ID that is derived from the key and the token, or random for an adopted node.
-    package var members: [String: Entry<Member>] = [:]
+    package var members: Table<Member> = [:]
     /// By the hash of the secret.
-    package var tokens: [String: Entry<Token>] = [:]
-    /// By the ID of a site, or by the hash of an imaging token. This is a table of its own, because release 0.4.0
-    /// drops unknown fields of the entries that it replicates. It is nil rather than empty, so that an inventory
-    /// without scopes has the same bytes in that release.
-    private var scopes: [String: Entry<SiteScope>]?
-    /// By the ID of the site. This table and the next are separate from `sites` and `members`, because a head office
-    /// node of release 0.4.0 drops unknown fields from the entries that it changes. They are nil rather than empty.
-    package var authorities: [String: Entry<SiteAuthority>]?
+    package var tokens: Table<Token> = [:]
+
+    // Newer data has tables of its own, because release 0.4.0 drops unknown fields of the entries that it replicates.
+    // They are nil rather than empty, so that an inventory without them has the same bytes in that release.
+
+    /// By the ID of a site, or by the hash of an imaging token.
+    var scopes: Table<SiteScope>?
+    /// By the ID of the site.
+    package var authorities: Table<SiteAuthority>?
     /// The networks for which a node gets certificates, by the ID of the member.
-    package var networks: [String: Entry<[String]>]?
+    package var networks: Table<[String]>?
+    /// By the ID of the write.
+    package var fields: Table<Field>?
+
+    private static var tables: [any InventoryTable] {
+        [
+            StoredTable(\.sites), StoredTable(\.members), StoredTable(\.tokens),
+            StoredTable(\.scopes.orEmpty),
+            StoredTable(\.authorities.orEmpty), StoredTable(\.networks.orEmpty),
+            StoredTable(\.fields.orEmpty),
+        ]
+    }
 
     package init() {}
 
     package subscript(scopeOf id: String) -> Entry<SiteScope>? {
         get { scopes?[id] }
-        set {
-            var table = scopes.take() ?? [:]
-            table[id] = newValue
-            scopes = table.isEmpty ? nil : table
-        }
+        set { scopes.orEmpty[id] = newValue }
     }
-
-    var scopeIDs: [String] { scopes.map { Array($0.keys) } ?? [] }
 
     /// Merges lines of JSON. An unterminated line after the first is an interrupted append, and is ignored.
     package init(parsing bytes: [UInt8]) throws(FormatError) {
@@ -145,41 +163,25 @@ package struct Inventory: Codable, Sendable, Equatable {
     /// One line of JSON. Equal inventories have equal bytes.
     package var encoded: [UInt8] { Self.json(self) + [UInt8(ascii: "\n")] }
 
-    package var count: Int {
-        sites.count + members.count + tokens.count + (authorities?.count ?? 0) + (networks?.count ?? 0)
-            + (scopes?.count ?? 0)
-    }
+    package var count: Int { Self.tables.reduce(0) { $0 + $1.count(in: self) } }
     package var isEmpty: Bool { count == 0 }
 
     /// Returns the entries that would change `other` in a merge.
     package func newer(than other: Inventory) -> Inventory {
         var change = Inventory()
-        change.sites = sites.filter { $1.supersedes(other.sites[$0]) }
-        change.members = members.filter { $1.supersedes(other.members[$0]) }
-        change.tokens = tokens.filter { $1.supersedes(other.tokens[$0]) }
-        for (id, scope) in scopes ?? [:] where scope.supersedes(other[scopeOf: id]) {
-            change[scopeOf: id] = scope
-        }
-        change.authorities = Self.newer(authorities, than: other.authorities)
-        change.networks = Self.newer(networks, than: other.networks)
+        for table in Self.tables { table.copy(from: self, newerThan: other, to: &change) }
         return change
     }
 
-    private static func newer<Value>(_ table: [String: Entry<Value>]?, than other: [String: Entry<Value>]?)
-        -> [String: Entry<Value>]?
-    {
-        guard let found = table?.filter({ $1.supersedes(other?[$0]) }), !found.isEmpty else { return nil }
-        return found
+    package mutating func merge(_ other: Inventory) {
+        for table in Self.tables { table.merge(other, into: &self) }
     }
 
-    package mutating func merge(_ other: Inventory) {
-        let change = other.newer(than: self)
-        sites.merge(change.sites) { $1 }
-        members.merge(change.members) { $1 }
-        tokens.merge(change.tokens) { $1 }
-        for (id, scope) in change.scopes ?? [:] { self[scopeOf: id] = scope }
-        if let added = change.authorities { authorities = (authorities.take() ?? [:]).merging(added) { $1 } }
-        if let added = change.networks { networks = (networks.take() ?? [:]).merging(added) { $1 } }
+    /// Returns the entries of all tables that have these IDs.
+    func entries(withIDs ids: Set<String>) -> Inventory {
+        var part = Inventory()
+        for table in Self.tables { table.copy(ids, from: self, to: &part) }
+        return part
     }
 
     static func json(_ value: some Encodable) -> [UInt8] {

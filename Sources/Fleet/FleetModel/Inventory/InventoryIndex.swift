@@ -14,6 +14,8 @@ package struct InventoryIndex: Sendable {
     package private(set) var directory = SiteDirectory()
     private var sitesByName: [String: Sites] = [:]
     private var membersByField: [MemberField: Members] = [:]
+    /// The writes that have not been replaced, by owner and field name.
+    private(set) var writes: [String: [String: Inventory.Table<Inventory.Field>]] = [:]
 
     package init(_ inventory: Inventory = Inventory()) { merge(inventory) }
 
@@ -33,8 +35,13 @@ package struct InventoryIndex: Sendable {
             }
             for field in Self.fields(of: member.value) { membersByField[field, default: [:]][id] = member }
         }
+        for (id, write) in change.fields.orEmpty {
+            writes[write.value.owner, default: [:]][write.value.name, default: [:]][id] =
+                write.removed ? nil : write
+        }
         inventory.merge(change)
-        let changedSites = Array(change.sites.keys) + change.scopeIDs + formerMembers.map(\.site)
+        let changedSites =
+            Array(change.sites.keys) + Array(change.scopes.orEmpty.keys) + formerMembers.map(\.site)
         updateDirectory(
             names: Set(formerNames + changedSites.compactMap { inventory.sites[$0]?.value.name }),
             keys: Set((formerMembers + change.members.values.map(\.value)).map(\.node.key)))
