@@ -6,16 +6,24 @@ import Support
 package enum SystemService {
     private static let unit = "edgenode.service"
 
-    /// Enables the service and starts or restarts it. Blocks until the node is ready.
-    /// - Parameter file: the configuration file that the command uses.
-    /// - Returns: false, with nothing changed, unless that is the system-wide file and systemd has the unit.
-    package static func start(for file: String?) throws(CommandFailure) -> Bool {
-        guard file == ConfigurationFile.systemWide, access("/run/systemd/system", F_OK) == 0,
-            systemctl("cat")
-        else { return false }
+    package static var isActive: Bool { systemctl("is-active") }
+    package static var isEnabled: Bool { systemctl("is-enabled") }
+
+    /// Whether `file` is the system-wide configuration file, and systemd has the unit.
+    package static func manages(_ file: String?) -> Bool {
+        file == ConfigurationFile.systemWide && access("/run/systemd/system", F_OK) == 0 && systemctl("cat")
+    }
+
+    /// Enables the service and starts it. Blocks until the node is ready.
+    /// - Parameters:
+    ///   - file: the configuration file that the command uses.
+    ///   - restarts: whether to restart the service if it is running.
+    /// - Returns: false, with nothing changed, unless systemd `manages` the node.
+    package static func start(for file: String?, restarts: Bool = true) throws(CommandFailure) -> Bool {
+        guard manages(file) else { return false }
         // Earlier failures may have reached the unit's start limit.
         _ = systemctl("reset-failed")
-        for verb in ["enable", "restart"] where !systemctl(verb) {
+        for verb in ["enable", restarts ? "restart" : "start"] where !systemctl(verb) {
             throw CommandFailure(
                 .unavailable,
                 "the settings are saved, but `systemctl \(verb) edgenode` failed; run it with sudo, "
