@@ -270,6 +270,12 @@ let fleet: [Target] = [
             "HTTPFront", "NodeConfig",
             "NodeEnvironment", "NodeCluster", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix", "NIOSSL",
         ], compact),
+    library(
+        "HeadOfficeSetup",
+        [
+            "Support", "HTTPFront", "Gossip", "Access", "AutoTLS", "Certificates", "FleetModel", "NodeConfig",
+            "NodeEnvironment", "NodeCluster", "NIOCore",
+        ], compact),
 ]
 
 let node: [Target] = [
@@ -357,6 +363,7 @@ let topLevel: [Target] = [
     program(
         "EdgeNode",
         [
+            "HeadOfficeSetup",
             "SiteClients",
             "ContainerdConfig", "ContentAdmin", "FleetModel", "FleetHeadOffice", "Workloads", "Support",
             "Holds", "Prefetch", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore",

@@ -65,6 +65,7 @@ struct EdgeNodeCommand: AsyncParsableCommand {
 
     /// Must run before the first suspension. libdispatch then parks the main thread, and glibc no longer changes its user.
     private static func preparePrivileges(for command: any ParsableCommand) throws {
+        ProcessUser.clearAmbientCapabilities()
         guard geteuid() == 0 else { return }
         if (command as? any CallerFileCommand)?.needsCallerAccess == true { ProcessUser.keepFileAccess() }
         if let run = command as? RunCommand, let loaded = try? ConfigurationFile.load(run.options.config) {

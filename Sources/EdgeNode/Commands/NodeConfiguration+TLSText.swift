@@ -3,7 +3,30 @@ import NodeConfig
 import Support
 import Upstream
 
+/// How clients reach and verify a node. It is the JSON of `edgenode tls show`.
+struct ClientAccess: Encodable {
+    let url: String
+    let names: [HostName]
+    /// Nil with the operator's own certificate, which clients verify with their system's CAs.
+    let pin: String?
+    let caFingerprint: String?
+    let clientCommand: String
+}
+
 extension NodeConfiguration {
+    /// Nil if the node has no certificate.
+    var clientAccess: ClientAccess? {
+        guard let certificate = servedCertificate, let origin = secureOrigin,
+            let key = try? certificate.publicKey
+        else { return nil }
+        let pin = tls == nil ? key.pin : nil
+        let options = pin.map { "-fsSk --pinnedpubkey \($0)" } ?? "-fsS"
+        return ClientAccess(
+            url: "\(origin)", names: certifiedHosts, pin: pin,
+            caFingerprint: tls == nil ? tlsDirectory.authority.map { "\($0.fingerprint)" } : nil,
+            clientCommand: "curl \(options) \(origin)/client-config | sudo sh")
+    }
+
     /// The node's https URL for other machines, by a name that its certificate has.
     var secureOrigin: UpstreamOrigin? {
         guard let certificate = servedCertificate else { return nil }
@@ -19,13 +42,10 @@ extension NodeConfiguration {
 
     /// Returns the lines that tell how to connect a client to an enrolled node.
     func siteClientInstructions() throws -> [String] {
-        guard let certificate = servedCertificate, let origin = secureOrigin else {
+        guard let access = clientAccess, let origin = secureOrigin else {
             return ["", "On each client, run: curl -fsS https://HOST:PORT/client-config | sudo sh"]
         }
-        let options = tls == nil ? "-fsSk --pinnedpubkey \(try certificate.publicKey.pin)" : "-fsS"
-        var lines = [
-            "", "On each client of this site, run:", "  curl \(options) \(origin)/client-config | sudo sh",
-        ]
+        var lines = ["", "On each client of this site, run:", "  " + access.clientCommand]
         if origin.isLoopback, !node.listen.allSatisfy(\.isLoopback) {
             lines.append(
                 "The certificate has no private address of this machine. For other machines, see \"Other addresses\" in docs/reference/joining.md."
@@ -42,7 +62,7 @@ extension NodeConfiguration {
 
     /// Returns the text of `edgenode tls show`.
     func describeTLS() throws -> [String] {
-        guard let certificate = servedCertificate, let origin = secureOrigin else {
+        guard let certificate = servedCertificate, let origin = secureOrigin, let access = clientAccess else {
             throw CommandFailure(
                 .noInput,
                 "this node has no TLS certificate; run edgenode tls init here or on a member of its cluster")
@@ -63,7 +83,7 @@ extension NodeConfiguration {
         if case .enrolled = mode.site { return lines + (try siteClientInstructions()) }
         return lines + [
             "", "On each client, install the CA and the settings. The pin verifies this node:",
-            "  curl -fsSk --pinnedpubkey \(try certificate.publicKey.pin) \(origin)/client-config | sudo sh",
+            "  " + access.clientCommand,
             "Only on sites where you set upstream.parent by hand:",
             "  sudo edgenode tls trust \(origin) --fingerprint \(authority.fingerprint)",
         ]

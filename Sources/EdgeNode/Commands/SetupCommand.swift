@@ -1,13 +1,12 @@
 import Access
 import ArgumentParser
+import AutoTLS
 import Certificates
-import FleetModel
-import NodeCluster
+import HeadOfficeSetup
 import NodeConfig
 import NodeEnvironment
 import Support
-
-extension SiteScope.Mode: ExpressibleByArgument {}
+import Upstream
 
 struct SetupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -18,121 +17,132 @@ struct SetupCommand: AsyncParsableCommand {
             shown only once. Clients outside private networks need a login. Then runs `edgenode tls init`, and \
             starts the systemd service.
 
-            EXAMPLE
+            With --converge, the command can be repeated. It applies the options that you give, and keeps the tokens, \
+            the CA and your edits.
+
+            EXAMPLES
               sudo edgenode setup --name edge.corp.example --site-scope rollouts
+              sudo edgenode setup --name edge.corp.example --port 443 --converge --json
             """)
 
-    @Option(help: "The name of the registry, which is the first part of its images' names.") var registry =
-        "site"
-    @Option(help: "The name of CI's token.") var user = "ci"
-    @Option(help: ArgumentHelp("A DNS name of this machine. May be repeated.", valueName: "host")) var name:
-        [String] = []
-    @Option(
-        help: ArgumentHelp(
-            "Where to listen. The default is node.listen if it is set, else 0.0.0.0:4890.",
-            valueName: "address"))
-    var listen: String?
-    @Option(
-        help: ArgumentHelp(
-            "Host the Go modules below this path. May be repeated. The default is the domain of the first --name.",
-            valueName: "pattern"))
-    var modules: [String] = []
-    @Flag(help: "Host no Go modules.") var noModules = false
-    @Option(
-        help: ArgumentHelp(
-            "The hosted content that each site may pull: only that of its own rollouts, or all. The default is all.",
-            valueName: "scope"))
-    var siteScope: SiteScope.Mode?
+    private struct Output: Encodable {
+        let changed: Bool
+        /// False if the node must still be started or restarted by hand.
+        let running: Bool
+        let url: String?
+        let registryHost: String?
+        let pin: String?
+        let clientCommand: String?
+        let token: String?
+        let adminToken: String?
+    }
+
+    @OptionGroup var wanted: SetupOptions
+    @Flag(help: "If the head office is set up already, change it to match the options instead of failing.")
+    var converge = false
+    @Flag(help: "Print JSON.") var json = false
     @OptionGroup var names: AuthorityOptions
     @OptionGroup var options: ConfigurationOptions
-
-    func validate() throws {
-        if noModules, !modules.isEmpty {
-            throw ValidationError("--modules and --no-modules exclude each other")
-        }
-    }
 
     func run() async throws {
         let (before, file) = try options.load()
         try before.checkEnrollment()
         let setup = try SetupFile(beside: file)
-        let (path, secret, adminSecret) = (setup.path, AccessToken.newSecret(), AccessToken.newSecret())
-        guard !setup.exists else {
+        let isNew = !setup.exists
+        guard isNew || converge else {
             throw CommandFailure(
                 .cannotCreate,
-                "\(path) exists; edit it, or remove it to get a new token. See also edgenode tls show")
-        }
-        if before.tls == nil { try AuthorityOptions.checkIssuer(before) }
-        let settings = settings(
-            try ConfigurationFile.load(file).parsed, secret: secret, adminSecret: adminSecret)
-        try setup.create(Array(settings.text.utf8))
-        Terminal.show("wrote \(path)\ntoken        \(secret)\nadmin token  \(adminSecret)")
-        if !settings.modules.isEmpty {
-            Terminal.show(
-                "Go modules   \(settings.modules.joined(separator: ", ")): hosted here, and never fetched from upstreams"
+                "\(setup.path) exists; add --converge to apply the options to it and keep the tokens. See also edgenode tls show"
             )
         }
+        if before.tls == nil { try AuthorityOptions.checkIssuer(before) }
+        var tokens = try SetupTokens(wanted)
+        var changed = try write(setup, over: try ConfigurationFile.load(file).parsed, tokens: &tokens)
+        if changed { show("wrote \(setup.path)") }
+        if let secret = tokens.generated[.deployer] { show("token        \(secret)") }
+        if let secret = tokens.generated[.admin] { show("admin token  \(secret)") }
+        if !json { try setup.setUnshownTokens([]) }
+
         let after = try options.load().configuration
-        Terminal.show(
-            after.access.settings.limitsSites
+        try DataDirectory(after.node.dataDirectory).enter()
+        if needsAuthority(after) {
+            let previous = after.servedCertificate?.der
+            let authority = after.tlsDirectory.authority?.der
+            try await names.createAuthority(options, describes: false, show: show)
+            changed =
+                changed || after.servedCertificate?.der != previous
+                || after.tlsDirectory.authority?.der != authority
+        }
+        let activation = try await SetupActivation(after, file: file, restarts: isNew && !converge)
+        changed = changed || activation.changed
+        guard json else { return try describe(after, isRunning: activation.isCurrent, changed: changed) }
+        let clients = after.clientAccess
+        try FleetText.show(
+            json: Output(
+                changed: changed, running: activation.isCurrent, url: clients?.url,
+                registryHost: after.registryHosts.first, pin: clients?.pin,
+                clientCommand: clients?.clientCommand, token: tokens.generated[.deployer],
+                adminToken: tokens.generated[.admin]))
+        try setup.setUnshownTokens([])
+    }
+
+    private func show(_ line: String) { if !json { Terminal.show(line) } }
+
+    /// Returns whether the file has changed.
+    private func write(_ setup: SetupFile, over parsed: NodeConfiguration.Parsed, tokens: inout SetupTokens)
+        throws -> Bool
+    {
+        guard let document = try setup.document() else {
+            let text = wanted.settings(over: parsed, tokens: &tokens).text
+            try setup.setUnshownTokens(tokens.generated.keys.map(\.name))
+            try setup.create(Array(text.utf8))
+            return true
+        }
+        var edit = SetupEdit(options: wanted, parsed: parsed, document: document, tokens: tokens)
+        try edit.apply(replacing: setup.unshownTokens)
+        tokens = edit.tokens
+        try setup.setUnshownTokens(tokens.generated.keys.map(\.name))
+        return try setup.update(to: edit.document)
+    }
+
+    /// Whether the built-in CA must be created, or lacks a name.
+    private func needsAuthority(_ configuration: NodeConfiguration) -> Bool {
+        guard configuration.tls == nil else { return false }
+        let directory = configuration.tlsDirectory
+        guard directory.hasCertificate else { return true }
+        guard directory.isIssuer else { return false }
+        guard let issuer = try? Issuer(directory) else { return true }
+        return !configuration.uncertified(configuration.https.names).isEmpty
+            || !Set(names.permit.compactMap { NameConstraint($0) }).isSubset(of: issuer.constraints)
+            || !Set(names.shared.compactMap { HostName($0) }).isSubset(of: issuer.shared)
+    }
+
+    private func describe(_ configuration: NodeConfiguration, isRunning: Bool, changed: Bool) throws {
+        let modules = configuration.go.hosted.flatMap(\.modules.patterns).map(\.text)
+        if !modules.isEmpty {
+            show("Go modules   \(modules.joined(separator: ", ")): hosted here, and never fetched from upstreams")
+        }
+        show(
+            configuration.access.settings.limitsSites
                 ? "site scope   rollouts: each site's network can read public content and that site's own releases"
                 : "site scope   all: every device on each site's network can read all images and Go modules hosted "
                     + "here; to limit that, set access.site_scope = \"rollouts\"")
-        if after.tls == nil, after.tlsDirectory.hasCertificate, !after.tlsDirectory.isIssuer {
-            try after.describeTLS().forEach(Terminal.show)
-        } else if after.tls == nil {
-            try await names.createAuthority(options)
-        }
-        let host = after.secureOrigin?.authority ?? "HOST:4890"
-        Terminal.show(
+        if configuration.tls == nil { try configuration.describeTLS().forEach(show) }
+        let host = configuration.secureOrigin?.authority ?? "HOST:4890"
+        let registry = wanted.registry ?? configuration.registry.hosted.last?.host.text ?? "site"
+        show(
             """
             In CI, then log in. Both commands ask for the first token:
-              docker login -u \(user) \(host)
+              docker login -u \(wanted.user ?? "ci") \(host)
               edgenode login https://\(host) --token-stdin
               docker push \(host)/\(registry)/app:1
             Log in to the web pages with any user name and the admin token:
               https://\(host)/
             """)
-        guard try SystemService.start(for: file) else {
-            return Terminal.show("Now start the node, or restart it if it is running:\n  edgenode run")
-        }
-        Terminal.show("The node is running. To enroll a site:\n  sudo edgenode site add NAME")
-    }
-
-    private func settings(_ parsed: NodeConfiguration.Parsed, secret: String, adminSecret: String)
-        -> SetupSettings
-    {
-        let current = parsed.configuration
-        var settings = SetupSettings(
-            registry: registry, deployer: AccessToken(secret: secret, name: user, role: .deployer),
-            admin: AccessToken(secret: adminSecret, name: "setup-admin", role: .admin))
-        settings.listen = listen ?? (parsed.isSet(["node", "listen"]) ? nil : "0.0.0.0:4890")
-        settings.restrictsStatus = !parsed.isSet(["access", "status"])
-        settings.restrictsAnonymous = !parsed.isSet(["access", "anonymous_networks"])
-        settings.siteScope = siteScope
-        if !name.isEmpty {
-            settings.names = name + current.https.names.map(\.description).filter { !name.contains($0) }
-        }
-        if name.isEmpty, current.https.names.isEmpty {
-            // The first name is also the registry's, which must not change with the machine's addresses.
-            var listening = current
-            if let text = settings.listen, let address = try? ListenAddress(parsing: text) {
-                listening.node.listen = [address]
-            }
-            let host = listening.secureOrigin?.host ?? listening.ownHosts.first?.description
-            settings.names = host.map { [$0] } ?? []
-        }
-        let hasOwnProxy = current.go.upstreams.entries.contains {
-            $0.upstream.base.origin.host != "proxy.golang.org"
-        }
-        // Hosted modules would hide those that the node already gets from elsewhere.
-        let hasSource =
-            !current.go.private.isEmpty || !current.go.git.isEmpty || !current.go.hosts.isEmpty
-            || !current.upstream.parents.isEmpty || current.upstream.netrcFile != nil
-            || current.isClusterMember || hasOwnProxy
-        settings.modules =
-            !modules.isEmpty || noModules || hasSource
-            ? modules : name.prefix(1).compactMap(SetupSettings.moduleDomain)
-        return settings
+        if !changed { show("Nothing has changed.") }
+        show(
+            isRunning
+                ? "The node is running. To enroll a site:\n  sudo edgenode site add NAME"
+                : "Now start the node, or restart it if it is running:\n  edgenode run")
     }
 }

@@ -1,6 +1,8 @@
 import FoundationEssentials
 import Glibc
+import HeadOfficeSetup
 import NodeConfig
+import NodeEnvironment
 import Support
 
 /// conf.d/setup.toml, which `edgenode setup` writes. It is the only configuration file in a backup.
@@ -11,6 +13,7 @@ struct SetupFile {
     private let main: String
     private let directory: String
     var path: String { directory + "/setup.toml" }
+    private var unshownPath: String { directory + "/.setup-unshown-tokens" }
     var exists: Bool { access(path, F_OK) == 0 }
 
     /// - Parameter file: the main configuration file, if there is one.
@@ -32,22 +35,73 @@ struct SetupFile {
         return Array(data)
     }
 
+    /// Returns nil if the file does not exist.
+    func document() throws(CommandFailure) -> EditableTOML? {
+        guard let bytes = try read() else { return nil }
+        guard let text = try? TextDecoding.decode(bytes) else {
+            throw CommandFailure(.configuration, "\(path) is not a text file")
+        }
+        return try EditableTOML(text, file: path)
+    }
+
     /// Creates the file, unless it exists or would make the configuration invalid.
     func create(_ bytes: [UInt8]) throws(CommandFailure) {
+        try writing {
+            if access(main, F_OK) != 0 { try AtomicFile.write([UInt8](), to: main, mode: 0o644) }
+            try AtomicFile.write(bytes, to: path, mode: 0o644, ifExists: .fail)
+        }
+        try validate { _ = unlink(path) }
+    }
+
+    /// Replaces the file, unless that would make the configuration invalid. Its owner and mode are kept.
+    /// - Returns: false if the file has this content already.
+    func update(to next: EditableTOML) throws(CommandFailure) -> Bool {
+        guard let previous = try read(), try document()?.text != next.text else { return false }
+        var status = stat()
+        stat(path, &status)
+        func replace(with bytes: [UInt8]) throws {
+            try AtomicFile.write(bytes, to: path, mode: status.st_mode & 0o777)
+            _ = chown(path, status.st_uid, status.st_gid)
+        }
+        try writing { try replace(with: Array(next.text.utf8)) }
+        try validate { try replace(with: previous) }
+        return true
+    }
+
+    /// The roles of the tokens that were generated but never shown, because the command was interrupted.
+    var unshownTokens: [String] {
+        ((try? TextFile(unshownPath).text) ?? "").split(separator: "\n").map(String.init)
+    }
+
+    func setUnshownTokens(_ roles: [String]) throws(CommandFailure) {
+        guard roles.sorted() != unshownTokens else { return }
+        try writing {
+            guard !roles.isEmpty else { return try FileManager.default.removeItem(atPath: unshownPath) }
+            try AtomicFile.write(Array(roles.sorted().joined(separator: "\n").utf8), to: unshownPath, mode: 0o644)
+        }
+    }
+
+    private func validate(undo: () throws -> Void) throws(CommandFailure) {
+        do { _ = try ProcessUser.asRoot { try ConfigurationFile.load(main) } } catch {
+            try writing(undo)
+            if !exists { try setUnshownTokens([]) }
+            throw CommandFailure(
+                .usage, "the configuration was not changed, because the settings would be invalid:\n\(error)")
+        }
+    }
+
+    private func writing(_ body: () throws -> Void) throws(CommandFailure) {
         // The node's user must be able to read what root creates.
         let mask = umask(0o022)
         defer { umask(mask) }
         do {
-            try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
-            if access(main, F_OK) != 0 { try AtomicFile.write([UInt8](), to: main, mode: 0o644) }
-            try AtomicFile.write(bytes, to: path, mode: 0o644, ifExists: .fail)
+            try ProcessUser.asRoot {
+                try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
+                try body()
+            }
         } catch {
-            throw CommandFailure(.noPermission, "cannot write \(path); run this with sudo")
-        }
-        do { _ = try ConfigurationFile.load(main) } catch {
-            unlink(path)
             throw CommandFailure(
-                .usage, "the configuration was not changed, because the settings would be invalid:\n\(error)")
+                .noPermission, "cannot write \(path); run this with sudo, and check that the disk is writable")
         }
     }
 

@@ -24,23 +24,11 @@ struct SetupSettings {
     }
 
     var text: String {
-        let quoted = StringLiteral.quoted
-        func list(_ items: [String]) -> String { "[\(items.map(quoted).joined(separator: ", "))]" }
-        let push = "push = " + list(["token:" + deployer.name])
         var tables = ["# Written by `edgenode setup`. You can edit this file."]
-        if let listen { tables.append("[node]\nlisten = \(list([listen]))") }
-        if !names.isEmpty { tables.append("[tls]\nnames = \(list(names))") }
-        tables.append(
-            """
-            [[registry.hosted]]
-            name = \(quoted(registry))
-            \(push)
-            delete = ["role:admin"]
-            #pull = ["anyone"]
-            """)
-        if !modules.isEmpty {
-            tables.append("[[go.hosted]]\nmodules = \(list(modules))\n\(push)\npull = [\"role:admin\"]")
-        }
+        if let listen { tables.append("[node]\nlisten = \(Self.list([listen]))") }
+        if !names.isEmpty { tables.append("[tls]\nnames = \(Self.list(names))") }
+        tables.append(Self.table(ofRegistry: registry, user: deployer.name))
+        if !modules.isEmpty { tables.append(Self.table(ofModules: modules, user: deployer.name)) }
         var access = ["[access]"]
         if restrictsStatus {
             access += ["# The web pages, the status and the metrics need a login.", "status = \"viewer\""]
@@ -53,15 +41,41 @@ struct SetupSettings {
             siteScope.map { "site_scope = \"\($0.rawValue)\"" } ?? "#site_scope = \"rollouts\"",
         ]
         tables.append(access.joined(separator: "\n"))
-        for token in [deployer, admin] {
-            tables.append(
-                """
-                [[access.token]]
-                name = \(quoted(token.name))
-                role = "\(token.role.name)"
-                sha256 = "\("\(token.digest)".suffix(64))"
-                """)
-        }
+        tables += [deployer, admin].map { Self.table(of: $0) }
         return tables.joined(separator: "\n\n") + "\n"
+    }
+
+    static func table(ofRegistry name: String, user: String) -> String {
+        """
+        [[registry.hosted]]
+        name = \(StringLiteral.quoted(name))
+        push = \(list(["token:" + user]))
+        delete = ["role:admin"]
+        #pull = ["anyone"]
+        """
+    }
+
+    static func table(ofModules modules: [String], user: String) -> String {
+        """
+        [[go.hosted]]
+        modules = \(list(modules))
+        push = \(list(["token:" + user]))
+        pull = ["role:admin"]
+        """
+    }
+
+    static func table(of token: AccessToken) -> String {
+        """
+        [[access.token]]
+        name = \(StringLiteral.quoted(token.name))
+        role = "\(token.role.name)"
+        sha256 = "\(hash(of: token))"
+        """
+    }
+
+    static func hash(of token: AccessToken) -> String { String("\(token.digest)".suffix(64)) }
+
+    private static func list(_ items: [String]) -> String {
+        "[\(items.map(StringLiteral.quoted).joined(separator: ", "))]"
     }
 }

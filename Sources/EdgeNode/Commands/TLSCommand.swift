@@ -43,11 +43,13 @@ struct TLSCommand: AsyncParsableCommand {
             commandName: "show",
             abstract: "Show the certificate, and the commands that make clients and sites trust it.")
 
+        @Flag(help: "Print the URL, the pin and the clients' command as JSON.") var json = false
         @OptionGroup var options: ConfigurationOptions
 
         func run() throws {
             let configuration = try options.load().configuration
             try DataDirectory(configuration.node.dataDirectory).enter()
+            if json, let access = configuration.clientAccess { return try FleetText.show(json: access) }
             try configuration.describeTLS().forEach(Terminal.show)
         }
     }
@@ -134,7 +136,10 @@ struct AuthorityOptions: ParsableArguments {
                 + "edgenode tls init, or run: edgenode cluster grant \(own.node) issuer")
     }
 
-    func createAuthority(_ options: ConfigurationOptions) async throws {
+    /// - Parameter describes: whether the output includes that of `edgenode tls show`.
+    func createAuthority(
+        _ options: ConfigurationOptions, describes: Bool = true, show: (String) -> Void = Terminal.show
+    ) async throws {
         let configuration = try options.load().configuration
         guard configuration.tls == nil else {
             throw CommandFailure(
@@ -142,7 +147,11 @@ struct AuthorityOptions: ParsableArguments {
                 "this node has its own certificate; remove tls.certificate_file to use the built-in CA")
         }
         try configuration.checkEnrollment()
-        if configuration.mode.isEnrolled { return try await extendSiteAuthority(configuration) }
+        if configuration.mode.isEnrolled {
+            try await extendSiteAuthority(configuration)
+            if describes { try configuration.describeTLS().forEach(show) }
+            return
+        }
         let (data, directory) = (DataDirectory(configuration.node.dataDirectory), configuration.tlsDirectory)
         try data.enter()
         try Self.checkIssuer(configuration)
@@ -156,10 +165,10 @@ struct AuthorityOptions: ParsableArguments {
             hosts: hosts + memberHosts,
             shared: shared.compactMap(HostName.init))
         try issuer.renew(for: hosts)
-        try configuration.describeTLS().forEach(Terminal.show)
+        if describes { try configuration.describeTLS().forEach(show) }
         if let earlier, earlier.der != issuer.authority.certificate.der {
             Terminal.printError(
-                "warning: the CA permits more names now; run the commands above again on all clients and sites, except for sites that joined with a token"
+                "warning: the CA permits more names now; run the commands of `edgenode tls show` again on all clients and sites, except for sites that joined with a token"
             )
         }
         guard configuration.isClusterMember else { return }
@@ -173,7 +182,8 @@ struct AuthorityOptions: ParsableArguments {
                     + configuration.mode.cluster.remedy(granting: "issuer", to: node)
             )
         }
-        try await Self.showRequests(of: members.filter { $0.state == "alive" }.map(\.node), in: directory)
+        let alive = members.filter { $0.state == "alive" }.map(\.node)
+        try await Self.showRequests(of: alive, in: directory, show: show)
     }
 
     private func extendSiteAuthority(_ configuration: NodeConfiguration) async throws {
@@ -187,16 +197,17 @@ struct AuthorityOptions: ParsableArguments {
         let previous = configuration.tlsDirectory.authority
         try await configuration.extendSiteAuthority()
         configuration.warnIfAuthorityDiffers(from: previous)
-        try configuration.describeTLS().forEach(Terminal.show)
     }
 
     /// Waits briefly for the requests of the members that are up, so that one command can grant them all.
-    private static func showRequests(of nodes: [String], in directory: TLSDirectory) async throws {
-        Terminal.show(
+    private static func showRequests(of nodes: [String], in directory: TLSDirectory, show: (String) -> Void)
+        async throws
+    {
+        show(
             "\nMembers get certificates only for the names that you grant. `edgenode tls grants` lists them:")
         try await PeriodicTask.poll(every: .milliseconds(250), within: .seconds(10)) {
             try Set(nodes).isSubset(of: directory.readGrants().members.keys)
         }
-        TLSGrantsCommand.lines(try directory.readGrants()).forEach(Terminal.show)
+        TLSGrantsCommand.lines(try directory.readGrants()).forEach(show)
     }
 }

@@ -124,7 +124,8 @@ struct PackagingTests {
             try text("debian/postinst").contains(
                 "install -d -m 0700 -o edgenode -g edgenode /var/lib/edgenode"))
         for hardening in [
-            "NoNewPrivileges=yes", "ProtectSystem=strict", "CapabilityBoundingSet=", "ProtectHome=yes",
+            "NoNewPrivileges=yes", "ProtectSystem=strict", "ProtectHome=yes",
+            "CapabilityBoundingSet=CAP_NET_BIND_SERVICE",
             "SystemCallFilter=@system-service", "MemoryDenyWriteExecute=yes", "RestrictNamespaces=yes",
         ] { #expect(unit.contains(Substring(hardening)), "\(hardening) is missing") }
     }

@@ -29,11 +29,23 @@ package enum ProcessUser {
     /// Keeps root's access to files after a switch to the node's user, who still owns the files that are created.
     /// Call it before any thread starts, because threads inherit the setting.
     package static func keepFileAccess() {
-        // Swift does not import variadic functions.
-        typealias Control = @convention(c) (Int32, UInt, UInt, UInt, UInt) -> Int32
-        guard geteuid() == 0, let prctl = dlsym(nil, "prctl") else { return }
+        guard geteuid() == 0 else { return }
         let (setSecureBits, noSetuidFixup): (Int32, UInt) = (28, 1 << 2)
         // If this fails, the command reports each file that the node's user cannot open.
-        _ = unsafeBitCast(prctl, to: Control.self)(setSecureBits, noSetuidFixup, 0, 0, 0)
+        control(setSecureBits, noSetuidFixup)
+    }
+
+    /// Keeps the service's capability to listen on port 443 from the programs that this process runs. Call it before
+    /// any thread starts.
+    package static func clearAmbientCapabilities() {
+        let (ambient, clearAll): (Int32, UInt) = (47, 4)
+        control(ambient, clearAll)
+    }
+
+    /// Calls prctl(2), which Swift does not import because it is variadic.
+    private static func control(_ option: Int32, _ argument: UInt) {
+        typealias Control = @convention(c) (Int32, UInt, UInt, UInt, UInt) -> Int32
+        guard let prctl = dlsym(nil, "prctl") else { return }
+        _ = unsafeBitCast(prctl, to: Control.self)(option, argument, 0, 0, 0)
     }
 }

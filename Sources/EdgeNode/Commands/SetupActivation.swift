@@ -1,0 +1,26 @@
+import NodeConfig
+import NodeEnvironment
+import Support
+
+/// The result of making the node run with the configuration on disk.
+struct SetupActivation {
+    /// Whether the node was started, restarted or has applied new settings.
+    private(set) var changed = false
+    /// False if the operator must still start or restart the node, because systemd does not manage it.
+    private(set) var isCurrent = false
+
+    /// Reloads a running node, and restarts the service only if a setting needs that.
+    /// - Parameter restarts: whether a restart is needed in any case.
+    init(_ configuration: NodeConfiguration, file: String?, restarts: Bool = false) async throws {
+        let data = DataDirectory(configuration.node.dataDirectory)
+        if !restarts, data.isInUse, let running = try configuration.nodeIfRunning() {
+            let report = try await running.reload()
+            changed = !report.taken.isEmpty
+            isCurrent = report.needRestart.isEmpty
+        }
+        guard SystemService.manages(file), !isCurrent || !SystemService.isEnabled else { return }
+        _ = try SystemService.start(for: file, restarts: !isCurrent)
+        changed = true
+        isCurrent = true
+    }
+}
