@@ -22,6 +22,15 @@ struct TestOffice {
 
     func site(_ name: String) -> Inventory.Site? { index.site(named: name)?.value.value }
 
+    mutating func save(_ records: Inventory) { index.merge(index.entries(saving: records, now: now)) }
+
+    /// Returns the alarms.
+    mutating func pull(from other: TestOffice) -> [String] {
+        let merge = InventoryMerge(other.index.inventory, into: index)
+        index.merge(merge.change)
+        return merge.alarms
+    }
+
     /// Returns the secret of the token that the change has issued, or else an empty string.
     @discardableResult
     mutating func apply(
@@ -34,7 +43,7 @@ struct TestOffice {
         let edit = try InventoryEdit(
             change, of: index, reports: [], candidates: [], address: .init(url: url, fingerprint: nil),
             now: now)
-        index.merge(edit.records)
+        save(edit.records)
         return try edit.reply.token.map { try SiteToken(parsing: $0).secret } ?? ""
     }
 
@@ -55,7 +64,7 @@ struct TestOffice {
             let change = try index.join(request, now: now, newSite: InventoryEdit.randomSite()) {
                 $0 == "shop-manual"
             }
-            index.merge(change)
+            save(change)
             return nil
         } catch {
             return error.description

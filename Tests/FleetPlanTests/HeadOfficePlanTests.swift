@@ -90,6 +90,33 @@ struct HeadOfficePlanTests {
         #expect(change.notes.first?.contains("has two revisions 2") == true)
     }
 
+    @Test(arguments: [
+        ("create", "create create", "has two revisions 2"), ("remove", "create", "its removal is lost"),
+        ("create", "remove", "its revision 2 is lost"),
+        ("promote", "create", "promotion of its revision 1 is lost"),
+        ("", "create create", ""), ("", "promote create", ""), ("", "remove", ""), ("", "remove create", ""),
+        ("remove", "remove create", ""),
+    ])
+    func aMergeReportsTheChangeThatItOverrides(own: String, other: String, note: String) throws {
+        var (first, build) = (Office(), 2)
+        try first.create(build, canaries: "shop-1")
+        var second = first
+        func run(_ commands: String, at office: inout Office) throws {
+            for command in commands.split(separator: " ") {
+                build += 2
+                switch command {
+                case "create": try office.create(build)
+                case "remove": office.commit(try office.plan.remove())
+                default: office.commit(try office.plan.promote(id: nil, author: nil))
+                }
+            }
+        }
+        try run(own, at: &first)
+        try run(other, at: &second)
+        let notes = first.plan.merge(try #require(second.list), second.record).notes
+        #expect(note.isEmpty ? notes.isEmpty : notes.first?.contains(note) == true, "\(notes)")
+    }
+
     @Test func aRecoveredCandidateWaitsForTheOperator() throws {
         var office = Office()
         try office.create(2)

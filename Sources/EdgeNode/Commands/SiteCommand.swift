@@ -241,5 +241,6 @@ extension FleetOptions {
     fileprivate func show(_ response: Data, as text: (SiteListing) -> [String]) throws {
         let listing = try FleetResponder.decoder().decode(SiteListing.self, from: response)
         try show(listing, lines: text(listing))
+        for note in listing.notes ?? [] { Terminal.printError("note: \(note)") }
     }
 }

@@ -10,6 +10,13 @@ package struct InventoryCommit: Sendable {
     /// For the operator.
     package var notes: [String] { Self.notes(notReplicatedTo: notReplicatedTo) }
 
+    var removalNotes: [String] {
+        notReplicatedTo.map {
+            "not replicated to the head office node \($0) yet, which still accepts the revoked nodes and tokens; "
+                + "reconnect or stop it, and see edgenode status"
+        }
+    }
+
     package static func notes(notReplicatedTo peers: [String]) -> [String] {
         peers.map { "not replicated to the head office node \($0) yet; see edgenode status" }
     }
@@ -25,6 +32,9 @@ protocol InventoryReplicator: Sendable {
 
     /// Makes the peers pull this node's state, and returns the names of those that have not.
     func push() async -> [String]
+
+    /// Like `push()`, but waits only briefly, because a machine that joins cannot act on the result.
+    func pushBriefly() async
 }
 
 extension EnrollmentService {

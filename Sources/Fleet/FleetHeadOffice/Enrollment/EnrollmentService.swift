@@ -123,6 +123,8 @@ package final class EnrollmentService: Sendable {
             change.authorities = index.firstAuthority(for: request, joining: change, now: Self.now)
             return change
         }
+        // The profile lists the other nodes, which must accept the login.
+        await replicator.value?.pushBriefly()
         return try await profile(ofNode: request.key)
     }
 
@@ -158,6 +160,8 @@ package final class EnrollmentService: Sendable {
             reply.list(sites: Array(records.sites.keys), tokens: Array(records.tokens.keys), in: $0, now: now)
         }
         reply.notReplicatedTo = commit.notReplicatedTo
+        reply.notes =
+            [.remove, .replace, .revoke].contains(change.action) ? commit.removalNotes : commit.notes
         return reply.applying(office.defaultScope)
     }
 

@@ -19,6 +19,7 @@ package final class InventoryStore: SiteLogins, InventorySource {
     /// Why the journal could not be read. If set, no site can log in and nothing can be changed.
     package let failure: String?
     private let file: StateFile
+    private let logger: Logger
     private let state: Mutex<State>
     private let writing = AsyncMutex()
 
@@ -34,7 +35,9 @@ package final class InventoryStore: SiteLogins, InventorySource {
             logger.critical("\(message)")
             failure = message
         }
-        (self.file, self.failure) = (file, failure)
+        self.file = file
+        self.failure = failure
+        self.logger = logger
         state = Mutex(State(index: InventoryIndex(inventory)))
     }
 
@@ -61,10 +64,16 @@ package final class InventoryStore: SiteLogins, InventorySource {
         return digest
     }
 
-    /// Merges the records that another node or a backup has exported.
+    /// Merges the records that another node or a backup has exported, and raises an alarm for each conflict.
     package func merge(_ bytes: [UInt8]) async throws {
         let other = try Inventory(parsing: bytes)
-        try await update { _ in other }
+        var alarms: [String] = []
+        try await save { index in
+            let merge = InventoryMerge(other, into: index)
+            alarms = merge.alarms
+            return merge.change
+        }
+        for alarm in alarms { logger.critical("\(alarm)") }
     }
 
     /// Returns the site's name and the node's key for a node's bearer token.
@@ -85,13 +94,18 @@ package final class InventoryStore: SiteLogins, InventorySource {
         if let failure { throw CommandFailure(.unavailable, failure) }
     }
 
-    /// Saves and applies the change that `body` returns. Updates run one at a time.
+    /// Saves and applies the records that `body` has edited. Updates run one at a time.
     /// - Returns: whether anything changed.
     @discardableResult
     func update(_ body: (InventoryIndex) throws -> Inventory) async throws -> Bool {
+        try await save { $0.entries(saving: try body($0), now: Int64(time(nil))) }
+    }
+
+    @discardableResult
+    private func save(_ body: (InventoryIndex) throws -> Inventory) async throws -> Bool {
         try checkReadable()
         return try await writing.locked {
-            let change = try read { try body($0).newer(than: $0.inventory) }
+            let change = try read(body)
             guard !change.isEmpty else { return false }
             let appends = try await StateFile.onThread { try self.write(change) }
             state.withLock {

@@ -60,8 +60,9 @@ package struct SiteChange: Codable, Sendable {
         next.certificateNames = try Self.hosts(certificateNames).union(next.certificateNames).subtracting(
             removed
         ).sorted()
-        guard next.certificateNames.count <= 16 else {
-            throw CommandFailure(.usage, "a site has at most 16 certificate names")
+        guard next.certificateNames.count <= Inventory.Settings.certificateNameLimit else {
+            throw CommandFailure(
+                .usage, "a site has at most \(Inventory.Settings.certificateNameLimit) certificate names")
         }
         if let timeZone { next.timeZone = timeZone.isEmpty ? nil : timeZone }
         if let parent { next.parent = parent.isEmpty ? nil : try Self.origin(parent) }

@@ -104,6 +104,8 @@ package struct SiteListing: Codable, Sendable {
     package var joinedNodes: [Node]?
     /// After a change: the names of the head office nodes that have not stored it.
     package var notReplicatedTo: [String]?
+    /// After a change: the same for the operator, with its consequence.
+    package var notes: [String]?
 
     package init() {}
 

@@ -11,8 +11,10 @@ import Upstream
 /// Each node polls the summaries of the others and pulls the parts that are newer than its own.
 actor FleetReplicator: InventoryReplicator {
     static let path = "/api/v1/fleet/replica"
+    private static let inventoryQuery = "part=inventory&merges=fields"
     private static let byteLimit = 256 << 20
     private static let changeTimeout = Duration.seconds(120)
+    private static let joinTimeout = Duration.seconds(5)
 
     /// Changes with this node's configuration.
     nonisolated let configuration = Watched(UInt32.random(in: 0...UInt32.max))
@@ -29,6 +31,8 @@ actor FleetReplicator: InventoryReplicator {
     private nonisolated let isChanging = Watched(false)
     /// The peers whose last pull succeeded.
     private var synchronized: Set<NodeID> = []
+    /// The peers whose last summary took too long. A change does not wait for them a second time.
+    private var timedOut: Set<NodeID> = []
     /// When the presence of sites was last requested from each peer.
     private var presencePulls: [NodeID: ContinuousClock.Instant] = [:]
     private var reportPulls: [NodeID: ContinuousClock.Instant] = [:]
@@ -100,12 +104,26 @@ actor FleetReplicator: InventoryReplicator {
     func push() async -> [String] {
         var missing: [String] = []
         for peer in environment.headOfficePeers {
-            if reachablePeers.contains(peer.node), (try? await get("part=changed", from: peer.node)) != nil {
+            guard reachablePeers.contains(peer.node), !timedOut.contains(peer.node),
+                (try? await get("part=changed", from: peer.node)) != nil
+            else {
+                missing.append(peer.name ?? "\(peer.node)")
                 continue
             }
-            missing.append(peer.name ?? "\(peer.node)")
+            // A peer of release 0.4.0 does not say which version it has changed, so the one that it has now is recorded.
+            if peerConfigurations.value[peer.node] == nil { try? await mergeInventory(of: peer.node) }
         }
         return missing
+    }
+
+    func pushBriefly() async {
+        guard !reachablePeers.isEmpty else { return }
+        await withTaskGroup(of: Void.self) { [clock] group in
+            group.addTask { _ = await self.push() }
+            group.addTask { try? await clock.sleep(until: clock.now + Self.joinTimeout, tolerance: nil) }
+            await group.next()
+            group.cancelAll()
+        }
     }
 
     nonisolated func exclusively<Result: Sendable>(_ body: () async throws -> Result) async throws -> Result {
@@ -163,7 +181,21 @@ actor FleetReplicator: InventoryReplicator {
     }
 
     private func summary(of peer: NodeID) async throws -> ReplicaSummary {
-        try JSONCoding.decode(ReplicaSummary.self, from: try await get("part=summary", from: peer))
+        let start = clock.now
+        do {
+            let bytes = try await get("part=summary", from: peer)
+            timedOut.remove(peer)
+            return try JSONCoding.decode(ReplicaSummary.self, from: bytes)
+        } catch {
+            if clock.now - start > Self.joinTimeout { timedOut.insert(peer) }
+            throw error
+        }
+    }
+
+    private func mergeInventory(of peer: NodeID) async throws {
+        try await pulling.locked { @Sendable in
+            try await self.office.value.inventory.merge(try await self.get(Self.inventoryQuery, from: peer))
+        }
     }
 
     private func pull(_ summary: ReplicaSummary, from peer: NodeID) async throws {
@@ -171,7 +203,7 @@ actor FleetReplicator: InventoryReplicator {
         if summary.inventory != mergedInventories[peer],
             summary.inventory != Base64URL.encode(inventory.digest)
         {
-            try await inventory.merge(try await get("part=inventory", from: peer))
+            try await inventory.merge(try await get(Self.inventoryQuery, from: peer))
             mergedInventories[peer] = summary.inventory
         }
         failoverObstacles[peer] = summary.failover.obstacle(for: try await office.value.failoverOffer())
@@ -263,7 +295,10 @@ actor FleetReplicator: InventoryReplicator {
                     rollouts: await publisher.versions,
                     changing: flag, failover: try await current.failoverOffer(),
                     configuration: configuration.value))
-        case "inventory": return current.inventory.exported
+        case "inventory":
+            // Release 0.4.0 replaces whole records, so its own changes must be part of what it gets.
+            if fields.values("merges").isEmpty { try await mergeInventory(of: peer) }
+            return current.inventory.exported
         case "reports": return table.value.encoded
         case "presence":
             let seconds = fields.values("seconds").first.flatMap { UInt32($0) } ?? 0

@@ -26,8 +26,7 @@ package struct InventoryBackup {
         guard let saved = try files[Self.path].map({ try Inventory(parsing: $0) }) else { return [] }
         let bytes = try file.read()
         let current = bytes.flatMap { try? Inventory(parsing: $0) }
-        var merged = current ?? Inventory()
-        merged.merge(saved)
+        let merged = current.map { InventoryMerge(saved, into: InventoryIndex($0)).index.inventory } ?? saved
         guard merged != current else { return [] }
         if let obstacle { return ["the site inventory was not restored: \(obstacle)"] }
         var notes = [

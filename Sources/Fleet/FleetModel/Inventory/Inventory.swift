@@ -11,12 +11,17 @@ package struct Inventory: Codable, Sendable, Equatable {
         package var version: Int64
         package var removed = false
 
-        package init(_ value: Value, now: Int64) { (self.value, version) = (value, now) }
+        package init(_ value: Value, now: Int64) {
+            self.value = value
+            version = now
+        }
+
+        var nextVersion: Int64 { min(version, .max - 1) + 1 }
 
         package func updated(now: Int64, _ change: (inout Value) -> Void) -> Entry {
             var next = self
             change(&next.value)
-            if next != self { next.version = max(now, min(version, .max - 1) + 1) }
+            if next != self { next.version = max(now, nextVersion) }
             return next
         }
 
@@ -36,6 +41,8 @@ package struct Inventory: Codable, Sendable, Equatable {
 
     /// The properties of a site that an operator can change.
     package struct Settings: Codable, Sendable, Equatable {
+        package static let certificateNameLimit = 16
+
         package var labels: [String] = []
         package var timeZone: String?
         package var certificateNames: [String] = []
@@ -55,8 +62,11 @@ package struct Inventory: Codable, Sendable, Equatable {
         package var settings: Settings
 
         package init(name: String, created: Int64, origin: Origin, secret: String, settings: Settings) {
-            (self.name, self.created, self.origin) = (name, created, origin)
-            (self.secret, self.settings) = (secret, settings)
+            self.name = name
+            self.created = created
+            self.origin = origin
+            self.secret = secret
+            self.settings = settings
         }
     }
 
@@ -71,7 +81,10 @@ package struct Inventory: Codable, Sendable, Equatable {
         package var credential: String?
 
         package init(site: String, node: SiteRecord.Node, token: String? = nil, credential: String? = nil) {
-            (self.site, self.node, self.token, self.credential) = (site, node, token, credential)
+            self.site = site
+            self.node = node
+            self.token = token
+            self.credential = credential
         }
     }
 
@@ -87,7 +100,9 @@ package struct Inventory: Codable, Sendable, Equatable {
         package var singleUse: Bool
 
         package init(scope: Scope, expires: Int64, singleUse: Bool) {
-            (self.scope, self.expires, self.singleUse) = (scope, expires, singleUse)
+            self.scope = scope
+            self.expires = expires
+            self.singleUse = singleUse
         }
     }
 
@@ -128,13 +143,15 @@ package struct Inventory: Codable, Sendable, Equatable {
     package var networks: Table<[String]>?
     /// By the ID of the write.
     package var fields: Table<Field>?
+    /// For each site and member that has fields: their values in the newest record that was written without fields.
+    var baselines: Table<[String: String]>?
 
     private static var tables: [any InventoryTable] {
         [
             StoredTable(\.sites), StoredTable(\.members), StoredTable(\.tokens),
             StoredTable(\.scopes.orEmpty),
             StoredTable(\.authorities.orEmpty), StoredTable(\.networks.orEmpty),
-            StoredTable(\.fields.orEmpty),
+            StoredTable(\.fields.orEmpty), StoredTable(\.baselines.orEmpty),
         ]
     }
 

@@ -48,7 +48,9 @@ extension Inventory {
     mutating func write(
         _ field: Field, replacing seen: Table<Field>, id: String = Hex.encode(Blake2b.random(12)), now: Int64
     ) {
-        let next = seen.values.map { min($0.version, .max - 1) + 1 }.max() ?? now
+        // An address may change often, so its writes share one entry instead of leaving tombstones.
+        let id = field.name == "node.address" ? "\(field.owner).address" : id
+        let next = seen.values.map(\.nextVersion).max() ?? now
         fields.orEmpty.merge(seen.mapValues(\.tombstone)) { $1 }
         fields.orEmpty[id] = Entry(field, now: max(now, next))
     }

@@ -81,12 +81,15 @@ package struct InventoryIndex: Sendable {
     /// Includes revoked enrollments.
     package func allMembers(_ field: MemberField) -> Members { membersByField[field] ?? [:] }
 
+    package func site(named name: String) -> Sites.Element? { rankedSites(named: name).first }
+
     /// If a name was added twice, an operator's site takes precedence over an imaged one, and then the older one.
-    package func site(named name: String) -> Sites.Element? {
+    /// `InventoryMerge` sees to it that a site with members comes before one without.
+    func rankedSites(named name: String) -> [Sites.Element] {
         func rank(_ site: Sites.Element) -> (Int, Int64, String) {
             (site.value.value.origin == .imaged ? 1 : 0, site.value.value.created, site.key)
         }
-        return allSites(named: name).filter { !$1.removed }.min { rank($0) < rank($1) }
+        return allSites(named: name).filter { !$1.removed }.sorted { rank($0) < rank($1) }
     }
 
     /// Returns nil if the site was removed or lost a conflict over its name.
@@ -109,10 +112,10 @@ package struct InventoryIndex: Sendable {
     package func record(id: String) -> SiteRecord? {
         guard let site = site(id: id) else { return nil }
         var record = SiteRecord(id: id, name: site.name)
-        (record.labels, record.timeZone) = (site.settings.labels, site.settings.timeZone)
-        (record.certificateNames, record.nodes) = (
-            site.settings.certificateNames, members(.site(id)).map(\.node)
-        )
+        record.labels = site.settings.labels
+        record.timeZone = site.settings.timeZone
+        record.certificateNames = site.settings.certificateNames
+        record.nodes = members(.site(id)).map(\.node)
         return record
     }
 
@@ -120,7 +123,9 @@ package struct InventoryIndex: Sendable {
     package func defect(ofToken hash: String, now: Int64) -> String? {
         guard let token = inventory.tokens[hash] else { return "is not known to this head office" }
         if case .site(let id) = token.value.scope, site(id: id) == nil {
-            return "is for a site that was removed"
+            return inventory.sites[id]?.removed == false
+                ? "is for a site that was added twice, and the other one is in effect"
+                : "is for a site that was removed"
         }
         if token.removed { return "was revoked" }
         if token.value.expires <= now { return "has expired" }

@@ -1,21 +1,49 @@
 import FleetModel
 
 /// Merges the revisions that another head office node has created, or that this node has lost and a site has returned.
-/// A change has a note if two revisions had the same number.
+/// A change has a note if it overrides one that its author did not know.
 extension HeadOfficePlan {
     /// Adopts a peer's state, which must be newer than this node's.
     package func merge(_ rollout: Rollout, _ other: PublishedRollout?) -> Change {
         var change = Change(list: rollout, record: other)
-        guard let current, let other else { return change }
-        if let next = rollout.renumbered(after: current) {
+        if let current, let other, let next = rollout.renumbered(after: current) {
             change = publish(next, draft: other.draft, author: other.log?.last?.author)
             change.notes = [conflict(of: current, with: next)]
-        } else if other.log?.contains(where: { $0.revision == current.revision && $0.id != current.id })
-            == true
-        {
-            change.notes = [conflict(of: current, with: rollout)]
+        } else if let note = loss(adopting: rollout, other) {
+            change.notes = [note]
         }
         return change
+    }
+
+    /// Describes this node's last change if the author of `rollout` did not know it.
+    private func loss(adopting rollout: Rollout, _ other: PublishedRollout?) -> String? {
+        guard let last else { return nil }
+        let cause = "at a head office node that was disconnected or restored"
+        if rollout.removed {
+            guard let current, current.revision > rollout.revision else { return nil }
+            return
+                "rollout \(name) was removed \(cause), and its revision \(current.revision) is lost; create it again if you need it"
+        }
+        // The log starts anew after a removal.
+        guard let log = other?.log, let first = log.first, first.revision <= last.revision else { return nil }
+        if last.removed {
+            return
+                "rollout \(name) was changed \(cause), and its removal is lost; repeat edgenode rollout remove \(name)"
+        }
+        guard let current else { return nil }
+        guard let known = log.first(where: { $0.revision == current.revision }) else {
+            // A log that was rebuilt from a site's list has gaps.
+            return other?.edits == -1 ? nil : conflict(of: current, with: rollout)
+        }
+        // Two nodes give the same ID to revisions that they create within one second, or after a clock was ahead.
+        let own = RolloutHistory.Revision(current)
+        guard
+            (known.id, known.delivery, known.images, known.modules, known.settings)
+                == (own.id, own.delivery, own.images, own.modules, own.settings)
+        else { return conflict(of: current, with: rollout) }
+        guard current.promoted, known.outcome == .withdrawn else { return nil }
+        return
+            "rollout \(name) was changed \(cause), and the promotion of its revision \(current.revision) is lost; check edgenode rollout history \(name)"
     }
 
     /// Makes a list that this head office has signed and lost the current one again. Returns nil if it is not newer.
