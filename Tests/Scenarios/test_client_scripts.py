@@ -40,6 +40,23 @@ class Scripts(Scenario):
         self.edge.configure(text)
         self.edge.command("reload")
 
+    def test_each_run_says_whether_it_changed_anything(self):
+        def result(name, status=0):
+            done = self.edge.command("client-config", name, "--into", str(self.root), "--json", check=False)
+            self.assertEqual(done.returncode, status, done.stderr)
+            return json.loads(done.stdout)
+
+        changed, unchanged = {"changed": True, "error": None}, {"changed": False, "error": None}
+        self.assertEqual([result("podman"), result("podman")], [changed, unchanged])
+        (self.root / "etc/containers/registries.conf.d/edgenode.conf").unlink()
+        self.assertEqual(result("podman"), changed)
+        self.change(registries("a.test"))
+        self.assertEqual([result("podman"), result("podman")], [changed, unchanged])
+        self.write("etc/default/docker", 'DOCKER_OPTS="--registry-mirror=https://own.test"\n')
+        refused = result("docker", status=73)
+        self.assertEqual((refused["changed"], refused["error"][:20]), (False, "docker is unchanged:"))
+        self.assertEqual([result("uninstall"), result("uninstall")], [changed, unchanged])
+
     def test_other_registries_then_tls_then_uninstall(self):
         self.write("etc/docker/daemon.json", '{\n  "debug": true\n}\n')
         self.write("etc/rancher/k3s/registries.yaml", "mirrors:\n  own.test:\n    endpoint:\n      - https://own.test\n")

@@ -24,7 +24,7 @@ extension ContainerClientCommand {
         settings.replacesFiles = choice.replace
         settings.fallsBack = !choice.noFallback
         settings.followsSite = choice.into != nil && choice.nodes.url.isEmpty
-        if let root = choice.into { try ClientScript(Self.client, settings).run(below: root) }
+        if let root = choice.into { try ClientScript(Self.client, settings).run(below: root, json: choice.json) }
         let files = try settings.files(for: Self.client) + settings.ownHosts(for: Self.client)
         // Print daemon.json alone, so that the output can be redirected to that file.
         let shown = Self.client == .docker ? Array(files.prefix(1)) : files
@@ -41,7 +41,7 @@ extension ContainerClientCommand {
 extension ClientScript {
     /// Replaces this process with a shell that runs the script, which writes the files below `root`.
     /// - Throws: `CommandFailure` if there is no shell or no space for the script.
-    fileprivate func run(below root: String) throws(CommandFailure) -> Never {
+    fileprivate func run(below root: String, json: Bool) throws(CommandFailure) -> Never {
         var path = Array("\(FileManager.default.temporaryDirectory.path)/edgenode.XXXXXX".utf8CString)
         let file = mkstemp(&path)
         guard file >= 0 else { throw Self.failure }
@@ -57,7 +57,7 @@ extension ClientScript {
         sigemptyset(&none)
         pthread_sigmask(SIG_SETMASK, &none, nil)
         signal(SIGPIPE, SIG_DFL)
-        let words = ["sh", "-s", "--", root].map { (word: String) in strdup(word) }
+        let words = (["sh", "-s", "--"] + (json ? ["--json", root] : [root])).map { (word: String) in strdup(word) }
         execv("/bin/sh", words + [nil])
         throw Self.failure
     }
@@ -90,8 +90,12 @@ struct ContainerClientOptions: ParsableArguments {
         false
     @Flag(help: "Do not let the client ask the registry itself if the nodes deny an image or are down.")
     var noFallback = false
+    @Flag(help: "With --into, print as JSON whether anything was changed.") var json = false
     @OptionGroup var nodes: ClientNodeOptions
 
+    func validate() throws {
+        if json, into == nil { throw ValidationError("--json needs --into") }
+    }
 }
 
 extension ClientConfigCommand {
@@ -192,7 +196,8 @@ extension ClientConfigCommand {
         static let configuration = CommandConfiguration(
             commandName: "uninstall", abstract: "Undo the changes of --into and of the node's setup scripts.")
         @Option(help: ArgumentHelp("The root directory of the files.", valueName: "directory")) var into = "/"
+        @Flag(help: "Print as JSON whether anything was changed.") var json = false
 
-        func run() throws { try ClientScript(uninstalling: []).run(below: into) }
+        func run() throws { try ClientScript(uninstalling: []).run(below: into, json: json) }
     }
 }

@@ -93,6 +93,9 @@ static const char *const files[][2] = {
     {"relay.sh", (const char[]){
 #embed "scripts/relay.sh"
     , 0}},
+    {"result.sh", (const char[]){
+#embed "scripts/result.sh"
+    , 0}},
     {"set-config-path.awk", (const char[]){
 #embed "scripts/set-config-path.awk"
     , 0}},

@@ -5,7 +5,7 @@ import Support
 /// The script is idempotent. It replaces and removes its own files, merges into another file if the format permits, and
 /// otherwise replaces that file only after confirmation. If a new file would disable settings in other files,
 /// they are copied into it; if that is not possible, the script explains why and exits with status 73. Its
-/// first argument is the root directory for all files, `/` by default.
+/// arguments are an optional `--json`, and the root directory for all files, `/` by default.
 package struct ClientScript: Sendable, Equatable {
     package let text: String
 
@@ -75,7 +75,7 @@ package struct ClientScript: Sendable, Equatable {
     /// - Parameter client: nil for every client.
     private init(_ client: ContainerClient?, _ settings: MirrorSettings, files: [String], _ lines: String) {
         let subject = client?.rawValue ?? "every client on this machine"
-        let files = files + ["preflight.sh", "check.sh"]
+        let files = files + ["preflight.sh", "check.sh", "result.sh"]
         let nodes = settings.nodes.map(\.description)
         let functions = ScriptFiles.text(
             of: files + settings.siteScriptFiles + (settings.authority == nil ? [] : ["system-ca.sh"]))

@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # Stores the go settings for every user of a machine. go has no system-wide file that survives an upgrade.
-# shellcheck disable=SC2016 # The user's shell expands the commands.
+# shellcheck disable=SC2016,SC2034 # The user's shell expands the commands, and result.sh reads $changed.
 . ./files.sh
 
 # sudo drops the usual location of go from the path.
@@ -39,11 +39,12 @@ configure_go() {
 configure_go_users() {
     for user in $(go_users); do
         as_user '[ -w ~ ]' </dev/null 2>/dev/null || continue
-        copies=$state/go/$user
+        copies=$state/go/$user before=$(read_go_env)
         # GONOPROXY=none would override a GOPRIVATE that the user's shell exports.
         if mkdir -p "$copies" && text=$(own_go_env) && printf '%s\n' "$text" >"$copies/original" &&
             as_user "$1"'[ $? = 0 ] && { [ "$(go env GOPRIVATE)$(go env GONOPROXY)" != none ] || go env -u GONOPROXY; }' </dev/null &&
             read_go_env >"$copies/written"; then
+            [ "$before" = "$(cat "$copies/written")" ] || changed=true
             printf '%s\n' "configured go for $user"
         else
             refuse "cannot configure go for $user; as that user run: curl -fsS '${nodes%% *}/client-config/go?form=go-env' | sh"

@@ -4,6 +4,7 @@
 . ./etc-hosts.sh
 . ./relay.sh
 . ./site-go.sh
+. ./result.sh
 
 [ -e "$state" ] || { echo "no client settings of edgenode are recorded on this machine"; exit 0; }
 [ -w "$state" ] || { echo "cannot read $state; run this as root" >&2; exit 73; }
