@@ -1,4 +1,5 @@
 import Bundles
+import FleetModel
 import FleetSite
 import FoundationEssentials
 import HTTPFront
@@ -45,6 +46,14 @@ enum AdminProtocol {
         var certificate: Data?
     }
 
+    struct DoctorRequest: Codable, Sendable { var offline: Bool }
+
+    struct DoctorReply: Codable, Sendable {
+        var findings: [Finding]
+        /// The origins of the node's outbound proxies.
+        var proxies: [String]
+    }
+
     struct NoArguments: Codable, Sendable {}
     struct RotateRequest: Codable, Sendable { var force: Bool? }
     struct CollectRequest: Codable, Sendable { var purge: Bool? }
@@ -58,6 +67,7 @@ enum AdminProtocol {
     static let rotateKeys = AdminCall<RotateRequest, [String]>("rotate", field: "notes")
     static let getCertificate = AdminCall<CertificateRequest, Data>("certificate", field: "certificate")
     static let applyCertificate = AdminCall<CertificateRequest, Bool>("certificate", field: "changed")
+    static let doctor = AdminCall<DoctorRequest, DoctorReply>("doctor", field: "doctor")
     static let reload = AdminCall<NoArguments, ReloadReport>("reload", field: "reloaded")
     static let runner = AdminCall<RunnerService.Request, RunnerService.Reply>("runner", field: "runner")
     static let pins = AdminCall<NoArguments, [String]>("pins", field: "pins")

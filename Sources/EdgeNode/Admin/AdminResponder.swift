@@ -20,6 +20,8 @@ package struct AdminResponder: Responder {
     private let backup: BackupResponder?
     private let runners: RunnerService?
     private let reload: Reload
+    /// The calls that other components serve.
+    private var otherHandlers: [AdminHandler] = []
 
     /// Makes the node reload its configuration.
     package typealias Reload = @Sendable () async throws -> ReloadReport
@@ -37,6 +39,12 @@ package struct AdminResponder: Responder {
         self.cluster = cluster
         self.token = Array("Bearer \(token)".utf8)
         self.audit = audit
+    }
+
+    func adding(_ handler: AdminHandler) -> AdminResponder {
+        var responder = self
+        responder.otherHandlers.append(handler)
+        return responder
     }
 
     package func takesUpload(_ method: HTTPMethod, _ target: String) -> Bool {
@@ -62,7 +70,8 @@ package struct AdminResponder: Responder {
             return AdminHandler.answer { AdminHandler.file(try await backup.answer(call, request)) }
         }
         let name = request.target.dropFirst(AdminProtocol.prefix.count)
-        guard let handler = (nodeHandlers + storeHandlers).first(where: { $0.name == name }) else {
+        guard let handler = (nodeHandlers + storeHandlers + otherHandlers).first(where: { $0.name == name })
+        else {
             return .now(
                 .text(
                     .notFound,

@@ -53,7 +53,7 @@ struct RunCommand: AsyncParsableCommand {
                 if let previous { await Task { await previous.stop() }.value }
                 do {
                     let node = try await Node.start(
-                        configuration, output: output, reading: reading, change: change,
+                        configuration, output: output, file: file, reading: reading, change: change,
                         progress: { manager.starting($0) })
                     happened.yield(.started(node))
                     if let reason = await node.restarts.next(reading: reading) {
@@ -90,6 +90,7 @@ struct RunCommand: AsyncParsableCommand {
                 logger.notice("restarting as a node of the site \(next.fleet.site)")
                 start = launch(next, replacing: running.take())
             case .failed(let error):
+                if !start.isCancelled { output.keep(.error, "failed to start: \(error)") }
                 output.flush()
                 if start.isCancelled { return }
                 throw error

@@ -18,6 +18,7 @@ struct SiteCommand: AsyncParsableCommand {
         subcommands: [
             Add.self, List.self, Show.self, Update.self, Token.self, Revoke.self, Replace.self, Remove.self,
             Adopt.self,
+            SiteDoctorCommand.self, SiteLogsCommand.self,
         ], defaultSubcommand: List.self)
 
     struct SettingOptions: ParsableArguments {

@@ -1,6 +1,7 @@
 import Bandwidth
 import ClientConfig
 import DeltaTransfer
+import FleetModel
 import FleetSite
 import Gossip
 import NodeCluster
@@ -26,6 +27,10 @@ struct FleetParts: FleetNode {
     var link: LinkBytes { persistent.bandwidth.link }
 
     func profileOffered(_ hash: [UInt8]) { persistent.profiles.offer(hash) }
+
+    func diagnose(_ query: DiagnosticQuery) async -> DiagnosticAnswer {
+        await persistent.diagnostics.answer(query)
+    }
 
     func namesAnnounced(by parent: Upstream, version: String?) async {
         await persistent.names.follow(parent, version: version)

@@ -46,13 +46,14 @@ package final class Node: Sendable {
 
     /// Opens the store, starts serving and writes the run file. No upstream has to be reachable.
     /// - Parameters:
+    ///   - file: the main configuration file, for `doctor`.
     ///   - reading: rereads the configuration for `reload`.
     ///   - change: the cluster membership that the previous node's `restarts` returned.
     ///   - progress: called every second with the current step if the store is slow to open. Cancelling the
     ///     task aborts the opening.
     /// - Throws: `CommandFailure` with the remedy. Nothing is left running.
     package static func start(
-        _ configuration: NodeConfiguration, output: LogOutput,
+        _ configuration: NodeConfiguration, output: LogOutput, file: String? = nil,
         reading: (@Sendable () throws -> NodeConfiguration)? = nil,
         change: KubernetesMembership.Change? = nil,
         progress: @escaping @Sendable (String) -> Void = { _ in }
@@ -69,6 +70,7 @@ package final class Node: Sendable {
         try folder.enter(permanently: true)
         // If another process keeps the directory locked, a later step reports it.
         _ = await folder.isReleased(within: .seconds(5))
+        output.recent.persist(to: folder.recentLog)
         if folder.isReadOnly {
             logger.error(
                 "the data directory is read-only; serving cached content without storing anything new",
@@ -117,6 +119,10 @@ package final class Node: Sendable {
                 enrollment: EnrollmentWatcher(configuration, logger: logger), kubernetes: kubernetes,
                 cluster: cluster)
             parts.status.follows(restarts)
+            parts.persistent.diagnostics.connect(
+                NodeDiagnostics.Source(
+                    log: output.recent, file: file, reading: reading,
+                    active: { [weak parts] in parts.map { ($0.configuration, $0.secrets) } }))
             return try await serve(parts, reloader, restarts, configuration, folder: folder, repair: repair)
         } catch {
             await parts.close()
@@ -154,7 +160,9 @@ package final class Node: Sendable {
             accessLog: nil)
         let server: HTTPServer
         do {
-            let accessLog = configuration.log.requests ? AccessLog(logger: output.logger("http")).write : nil
+            let accessLog =
+                configuration.log.requests
+                ? AccessLog(logger: output.logger(LogOutput.accessLabel)).write : nil
             server = try await listen(
                 configuration.frontConfiguration, reloader.responder(), metrics: parts.metrics.front,
                 accessLog: accessLog)
@@ -166,6 +174,7 @@ package final class Node: Sendable {
         let runFile = RunFile(
             version: Version.text, process: getpid(), control: url(of: control, secure: false).first ?? "",
             front: url(of: server, secure: configuration.refusesHTTP), token: parts.persistent.commandSecret)
+        parts.persistent.diagnostics.connect(runFile)
         let warming = ScheduledWarming(
             parts.warmingEnvironment, file: folder.warmings, logger: output.logger("warm"))
         parts.status.follows(warming)

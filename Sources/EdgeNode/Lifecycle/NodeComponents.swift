@@ -190,6 +190,8 @@ final class NodeComponents: Sendable {
     /// The active configuration.
     var configuration: NodeConfiguration { serving.withLock { $0.configuration } }
 
+    var secrets: NodeSecrets { serving.withLock { $0.secrets } }
+
     var certificates: CertificateService {
         certificateService.withLock { service in
             if let service { return service }
@@ -268,7 +270,8 @@ final class NodeComponents: Sendable {
                     token: persistent.commandSecret, audit: persistent.audit, cluster: persistent.cluster,
                     backup: BackupResponder(
                         LocalBackupNode(persistent.hosting, pins: fleet.pins, audit: persistent.audit)),
-                    runners: fleet.service.site.runners, reload: reload))
+                    runners: fleet.service.site.runners, reload: reload
+                ).adding(persistent.diagnostics.adminHandler))
         ]
     }
 

@@ -51,6 +51,7 @@ struct PersistentComponents: Sendable {
     let profiles = ProfileUpdater()
     let preloads = PreloadRegistry()
     let pullCheck = PullCheck()
+    let diagnostics = NodeDiagnostics()
     let hosting: HostingService
     let deltas: DeltaService
     let history: TrafficHistory
@@ -253,6 +254,7 @@ struct ServingComponents: Sendable {
             Router.Route(.exact(ScanReport.path), about: "vulnerable and outdated modules as JSON", scan)
         ]
         others += sites.routes
+        others += DiagnosticsResponder.routes(fleet.service, audit: persistent.audit)
         others.append(
             Router.Route(
                 .exact(PackResponder.path), about: "what a site lacks of a revision",
@@ -300,7 +302,8 @@ struct ServingComponents: Sendable {
         let platforms = Router.Route(
             .exact(PlatformResponder.path), about: "the platforms of a node's clients",
             PlatformResponder(fleet.clients))
-        let common = [sync, claims, platforms] + (identity?.nodeRoutes ?? [])
+        var common = [sync, claims, platforms] + (identity?.nodeRoutes ?? [])
+        common += DiagnosticPeerResponder.memberRoutes(fleet.service)
         guard configuration.cluster.isParent else { return common }
         return common + statusRoutes(status, fleet).filter { $0.path == "/healthz" } + contentRoutes
     }

@@ -52,6 +52,7 @@ package final class SiteService: Sendable {
     package func reportNow() { Task { await reporter.restart() } }
 
     package var neighborhood: Neighborhood { reporter.neighborhood }
+    package var diagnostics: SiteDiagnostics { reporter.diagnostics }
 
     /// Runs until the task is cancelled.
     package func run(

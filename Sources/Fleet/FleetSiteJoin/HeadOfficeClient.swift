@@ -204,7 +204,11 @@ package struct HeadOfficeClient: Sendable {
     }
 
     private static func unreachable(_ url: UpstreamURL, _ reason: String) -> CommandFailure {
-        CommandFailure(
+        if let remedy = ProxyRefusal.remedy(for: reason, reaching: url.origin) {
+            return CommandFailure(
+                .unavailable, "the proxy refused to connect to the head office \(url.origin); \(remedy)")
+        }
+        return CommandFailure(
             .unavailable,
             "cannot reach the head office \(url.origin): \(reason); check DNS, the firewall and upstream.proxy"
         )

@@ -1,4 +1,5 @@
 import EdgeNode
+import FleetModel
 import Foundation
 import Gossip
 import NodeCluster

@@ -16,6 +16,7 @@ package final class FleetService: Sendable {
     /// The addresses from which nodes without a login have recently sent accepted reports.
     let reportingAddresses = Watched(ExpiringCache<String, Bool>(limit: FleetTable.nodeLimit))
     let revocations = Watched(RevocationList?.none)
+    let diagnostics = Watched(DiagnosticQueue())
     let publisher: RolloutPublisher
     let replicator: FleetReplicator
     let sessions: PollSessions

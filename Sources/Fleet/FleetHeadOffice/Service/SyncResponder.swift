@@ -143,6 +143,12 @@ package struct SyncResponder: Responder {
             reply.session = fleet.sessions.open(
                 for: signed, profileHash: reply.profileHash, neighbors: neighbors, in: snapshot)
         }
+        // This comes after the session is opened, so that a later request ends it.
+        if report.sections != nil, let login = environment.access.site(of: request), login.node == key {
+            reply.diagnostics = fleet.diagnostics.update {
+                $0.take(ofSite: login.site, by: key, now: fleet.clock.now)
+            }
+        }
         reply.time = environment.clock.undisputedTime
         return Self.binary(reply.encoded)
     }

@@ -170,6 +170,11 @@ final class PollSessions: Sendable {
 
     // MARK: news
 
+    /// Makes the nodes that poll report again. Their state stays, so the neighbors that they poll for do not.
+    func endPolls(of nodes: [NodeID]) {
+        state.withLock { state in for node in nodes { state.sessions[node]?.end.fulfil(.report) } }
+    }
+
     /// Ends a session if there is news for its node, or if the node's report no longer counts.
     /// - Returns: whether the session continues.
     @discardableResult

@@ -14,6 +14,12 @@ package struct SyncReply: Sendable, Equatable {
     package var wanted: [String] = []
     /// Nil if the node has to repeat its report at every interval, as with release 0.4.0.
     package var session: PollSession?
+    /// The signed diagnostic requests for the nodes of the site. Only a node with `NodeReport.sections` gets any.
+    package var diagnostics: [[UInt8]] = []
+
+    /// Takes the place of a missing session if further fields follow.
+    private static let noSession = PollSession(
+        ticket: Array(repeating: 0, count: PollRequest.ticketLength), state: 0, configuration: 0)
 
     package init(to report: NodeReport, sequence: UInt64, rollouts: some Sequence<Rollout>) {
         self.sequence = sequence
@@ -35,9 +41,12 @@ package struct SyncReply: Sendable, Equatable {
         }
         writer.writeOptional(time)
         writer.writeBlock(profileHash ?? [])
+        let session = diagnostics.isEmpty ? session : session ?? Self.noSession
         if !wanted.isEmpty || session != nil { writer.writeNumber(wanted.count) }
         for name in wanted { writer.writeText(name) }
         session?.write(to: &writer)
+        if !diagnostics.isEmpty { writer.writeNumber(diagnostics.count) }
+        for request in diagnostics { writer.writeBlock(request) }
         return writer.bytes
     }
 
@@ -60,5 +69,10 @@ package struct SyncReply: Sendable, Equatable {
             wanted.append(try reader.readText(limit: 63))
         }
         if !reader.isAtEnd { session = try PollSession(from: &reader) }
+        if session == Self.noSession { session = nil }
+        if reader.isAtEnd { return }
+        for _ in 0..<(try reader.readCount(limit: DiagnosticRequest.countLimit)) {
+            diagnostics.append(Array(try reader.readBlock(limit: DiagnosticRequest.byteLimit)))
+        }
     }
 }

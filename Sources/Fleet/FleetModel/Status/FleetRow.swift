@@ -58,6 +58,8 @@ package struct FleetRow: Sendable {
     var reportCount: Int { displaced.count + 1 }
     var reports: [ReceivedReport] { displaced + [latest] }
 
+    package func isOffline(now: Int64) -> Bool { latest.isOffline(now: now) }
+
     /// An old report would make the node appear to be online for too long.
     package func isForwardable(now: Int64) -> Bool {
         .milliseconds(now - received) < signed.report.interval + .seconds(10)

@@ -52,6 +52,8 @@ package protocol FleetNode: Sendable {
     func profileOffered(_ hash: [UInt8])
     /// Fetches a parent's names if their version is new. Without a version, the names are polled.
     func namesAnnounced(by parent: Upstream, version: String?) async
+    /// Performs a verified request of the head office. The answer contains no secrets.
+    func diagnose(_ query: DiagnosticQuery) async -> DiagnosticAnswer
 }
 
 /// What the fleet needs from one version of the node's configuration.
@@ -81,6 +83,8 @@ package struct FleetEnvironment: Sendable {
     let parentRegistries: Set<String>?
     /// At an enrolled site: the keys of its nodes.
     let siteKeys: Set<String>?
+    /// Whether this node logs in to a parent as its site.
+    let usesSiteLogin: Bool
 
     package init(
         _ configuration: NodeConfiguration, name: String, node: any FleetNode, prefetcher: Prefetcher,
@@ -106,6 +110,9 @@ package struct FleetEnvironment: Sendable {
         profileHash = profile?.hash
         timeZone = profile?.site.timeZone
         siteKeys = configuration.mode.isEnrolled ? Set(profile?.site.nodes.map(\.key) ?? []) : nil
+        usesSiteLogin = configuration.mode.parents.contains {
+            if case .enrollment = $0 { true } else { false }
+        }
         let names = configuration.inherited
         // A registry that is listed only for its credentials is not hosted.
         let hosts = names.registries.filter {

@@ -26,6 +26,7 @@ actor Reporter {
     /// The parents, by URL, that keep this node online at their replicas, with the version of their configurations.
     nonisolated let replicating = Watched<[String: UInt64]>([:])
     nonisolated let neighborhood: Neighborhood
+    nonisolated let diagnostics: SiteDiagnostics
     nonisolated let key: NodeKey
     nonisolated let clock: FleetClock
     nonisolated let library: RolloutLibrary
@@ -40,6 +41,7 @@ actor Reporter {
     private let machine = LocalMachine.identity()
     private var measureHealth: @Sendable () async -> NodeReport.Health = { NodeReport.Health() }
     private var lastHealth: (value: NodeReport.Health, at: ContinuousClock.Instant)?
+    private var hasReply = false
     private var profileOffer: (hash: [UInt8], at: ContinuousClock.Instant)?
 
     init(
@@ -50,6 +52,7 @@ actor Reporter {
         clock = environment.value.clock
         sequence = UInt64(clamping: clock.milliseconds)
         neighborhood = Neighborhood(process: process, environment)
+        diagnostics = SiteDiagnostics(environment, logger: logger)
         self.library = library
         self.agent = agent
         self.runs = runs
@@ -147,6 +150,9 @@ actor Reporter {
         let (figures, current) = (await health(), environment.value)
         var report = NodeReport(name: current.name, site: current.site, interval: current.settings.interval)
         report.sections = ReportSections()
+        // Only the head office's replies have the hash of a profile.
+        report.isIndirect =
+            current.siteKeys != nil && (!current.usesSiteLogin || hasReply && profileOffer == nil)
         sequence += 1
         report.sequence = sequence
         report.health = figures
@@ -170,6 +176,7 @@ actor Reporter {
 
     /// Takes the time, the sequence number and the profile's hash from a reply.
     func take(_ reply: SyncReply) {
+        hasReply = true
         sequence = max(sequence, reply.sequence)
         synchronizeClock(with: reply.time)
         guard let hash = reply.profileHash, environment.value.profileHash != nil else { return }

@@ -128,6 +128,7 @@ struct UplinkSession: Sendable {
         let neighbors = uplink.parentURL.map(reporter.neighborhood.nameListeners) ?? []
         let reply = try await uplink.send(signed, pollingFor: neighbors, environment)
         await reporter.take(reply)
+        if case .parent(let parent) = uplink { reporter.diagnostics.take(reply.diagnostics, from: parent) }
         guard reply.sequence <= signed.report.sequence else { return false }
         let hadSession = exchange(&self.reply, with: reply)?.session != nil
         // A parent that failed to protect the names gives no session, and one that gives the first may have released them.

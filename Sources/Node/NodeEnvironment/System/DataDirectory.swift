@@ -40,6 +40,8 @@ package struct DataDirectory: Sendable {
     package var pushCredentials: String { path + "/push-logins.json" }
     /// The events that await delivery to webhooks.
     package var webhooks: String { path + "/webhooks" }
+    /// The most recent lines of the log.
+    package var recentLog: String { path + "/recent.log" }
     /// The file that tells commands how to reach the running node.
     package var runFile: String { path + "/run.json" }
 

@@ -1,3 +1,4 @@
+import FleetModel
 import Glibc
 import NodeConfig
 import NodeEnvironment

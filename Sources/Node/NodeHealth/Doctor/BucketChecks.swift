@@ -1,4 +1,5 @@
 import BucketStore
+import FleetModel
 import Glibc
 import Logging
 import NodeConfig

@@ -1,3 +1,4 @@
+import FleetModel
 import NodeConfig
 import Replication
 import StatusReport

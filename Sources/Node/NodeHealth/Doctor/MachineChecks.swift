@@ -1,4 +1,5 @@
 import Certificates
+import FleetModel
 import FoundationEssentials
 import Glibc
 import Gossip

@@ -1,3 +1,5 @@
+import FleetModel
+import FleetSiteJoin
 import NodeConfig
 import Upstream
 
@@ -44,6 +46,9 @@ struct ParentChecks {
         do throws(UpstreamFailure) { try await client.probe(parent) } catch {
             // Unlike an outage, this does not end by itself. The message includes the remedy.
             if HTTPSOnly.isCause(of: error) { return [.bad("parent", "\(error)")] }
+            if let remedy = ProxyRefusal.remedy(for: "\(error)", reaching: parent.base.origin) {
+                return [.warning("parent", "\(error)", remedy)]
+            }
             let isUntrusted = "\(error)".contains(TLSFailure.untrusted)
             return [.warning("parent", "\(error)", isUntrusted ? Self.trustRemedy : Self.remedy)]
         }

@@ -57,7 +57,10 @@ package struct SiteChecks {
         guard let enrollment = configuration.enrollment else { return [] }
         let site = enrollment.profile.site.name
         do {
-            _ = try await HeadOfficeClient(configuration).profile(for: enrollment)
+            let client = try await NodeSecrets.threads.get().run { [configuration] in
+                try HeadOfficeClient(configuration)
+            }
+            _ = try await client.profile(for: enrollment)
             return [.good("site", "the head office accepts this node as a node of \(site)")]
         } catch let refusal as HeadOfficeClient.Refusal {
             return [

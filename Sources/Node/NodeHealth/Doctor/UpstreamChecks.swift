@@ -1,3 +1,4 @@
+import FleetModel
 import Logging
 import NIOPosix
 import NodeCluster
@@ -13,13 +14,15 @@ package enum UpstreamChecks {
 
     package static func findings(_ configuration: NodeConfiguration, version: String) async -> [Finding] {
         do {
-            let secrets = try NodeSecrets.read(for: configuration)
+            let secrets = try await NodeSecrets.readAside(for: configuration)
             var settings = configuration.upstreamConfiguration(secrets, version: version)
             settings.connectTimeout = min(settings.connectTimeout, .seconds(5))
             settings.firstByteTimeout = min(settings.firstByteTimeout, .seconds(10))
             let logger = Logger(label: "doctor") { _ in SwiftLogNoOpLogHandler() }
-            let client = try HTTPUpstreamClient(
-                settings, group: MultiThreadedEventLoopGroup.singleton, logger: logger)
+            let client = try await NodeSecrets.threads.get().run { [settings] in
+                try HTTPUpstreamClient(settings, group: MultiThreadedEventLoopGroup.singleton, logger: logger)
+            }
+            defer { Task { try? await client.shutdown() } }
             var findings: [Finding] = []
             let parents = ParentChecks(configuration: configuration, client: client)
             for parent in configuration.mode.parents {
@@ -29,20 +32,25 @@ package enum UpstreamChecks {
                 case .cluster: findings.append(cluster(configuration))
                 }
             }
-            findings += await probe(try upstreams(configuration, secrets), with: client)
-            findings += try await logins(configuration, secrets, client, logger)
-            try? await client.shutdown()
-            return findings
+            let locations = try upstreams(configuration, secrets)
+            var results = await probe(locations, with: client)
+            let (logins, answered) = try await logins(configuration, secrets, client, logger)
+            // On a busy machine, the first request can time out although the registry answers the login.
+            for (index, location) in locations.enumerated() where answered.contains(location.base.origin) {
+                if case .failure = results[index] { results[index] = await probe(location, client) }
+            }
+            return findings + Self.findings(of: locations, results) + logins
         } catch {
             return [.bad("upstreams", "\(error)")]
         }
     }
 
     /// Checks that the registries accept the node's credentials.
+    /// - Returns: the findings, and the origins of the registries that have accepted them.
     private static func logins(
         _ configuration: NodeConfiguration, _ secrets: NodeSecrets, _ client: HTTPUpstreamClient,
         _ logger: Logger
-    ) async throws -> [Finding] {
+    ) async throws -> ([Finding], Set<UpstreamOrigin>) {
         let metrics = Metrics()
         let registries = try RegistryClient(
             configuration.registryUpstreams(secrets.registries),
@@ -50,12 +58,16 @@ package enum UpstreamChecks {
             metrics: metrics.registries, upstreamMetrics: metrics.upstreams,
             logger: logger)
         let tried = await registries.triedLogins()
+        let accepted = configuration.registryUpstreams(secrets.registries).filter { upstream in
+            tried.contains { $0.registry == upstream.host && $0.failure == nil }
+        }
         let failed = registries.ecrFailures.map { registry, reason in
             Finding.warning(
                 "login", "the ECR login for \(registry) failed: \(reason)",
                 "check [aws] or the AWS_ variables, and ecr_region and ecr_url of its [[registry.upstream]]")
         }
-        return failed
+        let findings =
+            failed
             + tried.map { registry, failure -> Finding in
                 guard let failure else {
                     return .good("login", "\(registry) accepts this node's credentials")
@@ -70,6 +82,7 @@ package enum UpstreamChecks {
                 }
                 return .warning("login", "cannot test this node's credentials for \(registry): \(failure)")
             }
+        return (findings, Set(try accepted.flatMap { try $0.locations() }.map(\.base.origin)))
     }
 
     /// Checks a parent in the cluster, which only the running node can probe.
@@ -97,7 +110,10 @@ package enum UpstreamChecks {
         return locations.filter { !$0.isParent && seen.insert($0.name).inserted }
     }
 
-    private static func probe(_ locations: [Upstream], with client: HTTPUpstreamClient) async -> [Finding] {
+    /// - Returns: the results by the index of their location.
+    private static func probe(_ locations: [Upstream], with client: HTTPUpstreamClient) async
+        -> [Int: Result<Duration, UpstreamFailure>]
+    {
         await withTaskGroup(of: (Int, Result<Duration, UpstreamFailure>).self) { group in
             var (found, next) = ([Int: Result<Duration, UpstreamFailure>](), 0)
             func add() {
@@ -111,17 +127,23 @@ package enum UpstreamChecks {
                 found[number] = result
                 add()
             }
-            var findings = Self.findings(
-                locations.indices.compactMap { index in
-                    found[index].map { (location: "\(locations[index].base)", result: $0) }
-                })
-            // Give one remedy for all failures, since the usual cause is a single WAN outage.
-            if let last = findings.lastIndex(where: { $0.verdict != .good }) {
-                findings[last].remedy =
-                    "cached content is still served; check DNS, routing, upstream.proxy and upstream.ca_files"
-            }
-            return findings
+            return found
         }
+    }
+
+    private static func findings(of locations: [Upstream], _ found: [Int: Result<Duration, UpstreamFailure>])
+        -> [Finding]
+    {
+        var findings = Self.findings(
+            locations.indices.compactMap { index in
+                found[index].map { (location: "\(locations[index].base)", result: $0) }
+            })
+        // Give one remedy for all failures, since the usual cause is a single WAN outage.
+        if let last = findings.lastIndex(where: { $0.verdict != .good }) {
+            findings[last].remedy =
+                "cached content is still served; check DNS, routing, upstream.proxy and upstream.ca_files"
+        }
+        return findings
     }
 
     private static func probe(

@@ -65,12 +65,15 @@ package final class LineWriter: Sendable {
     }
 
     /// Blocks until all previously appended lines are written. Do not call it on an event loop or in a task.
-    package func flush() {
+    package func flush(within timeout: Duration? = nil) {
+        let deadline = timeout.map { monotonicNanoseconds() + UInt64($0 / .nanoseconds(1)) }
         let goal = queue.update(waking: .all) {
             $0.isUrgent = true
             return $0.appended
         }
-        queue.wait { $0.written >= goal ? .done(()) : .until(nil) }
+        queue.wait {
+            $0.written >= goal || monotonicNanoseconds() >= deadline ?? .max ? .done(()) : .until(deadline)
+        }
     }
 
     /// Writes the queued lines and stops the thread. Later lines are dropped.

@@ -5,6 +5,10 @@ import Synchronization
 
 /// The destination and log level that all loggers of the process share.
 package final class LogOutput: Sendable {
+    /// The label of the access log, which would displace all other lines of `recent`.
+    package static let accessLabel = "http"
+
+    package let recent = RecentLog()
     private let writer: LineWriter
     private let format: LogFormat
     private let least: Mutex<Logger.Level>
@@ -56,6 +60,14 @@ package final class LogOutput: Sendable {
             format.line(
                 time: Date(), level: event.level, label: label, message: "\(event.message)", metadata: fields)
         )
+        if label != Self.accessLabel { keep(event.level, "\(event.message)", fields) }
+    }
+
+    /// Adds a message to `recent` only.
+    package func keep(_ level: Logger.Level, _ message: String, _ fields: [(String, String)] = []) {
+        let line = LogFormat(.human).line(
+            time: Date(), level: level, label: "", message: message, metadata: fields)
+        recent.append(line, persists: level >= .info)
     }
 
     /// The most recent critical messages since startup, which an operator must not miss.
@@ -67,7 +79,10 @@ package final class LogOutput: Sendable {
     }
 
     /// Blocks until all logged lines are written. Do not call it on an event loop.
-    package func flush() { writer.flush() }
+    package func flush() {
+        writer.flush()
+        recent.flush()
+    }
 }
 
 /// Forwards each event to the node's `LogOutput`.

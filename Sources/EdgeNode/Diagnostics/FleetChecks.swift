@@ -1,6 +1,6 @@
 import FleetModel
 import NodeConfig
-import NodeHealth
+import Support
 
 /// The findings of `edgenode doctor` about the sites that report to a head office.
 enum FleetChecks {

@@ -2,7 +2,7 @@ import Glibc
 import NodeConfig
 import Support
 
-/// An error in opening or writing an audit file.
+/// An error in opening or writing a `RotatingFile`.
 package struct RotatingFileError: Error, CustomStringConvertible {
     package var path: String
     package var reason: String

@@ -1,0 +1,146 @@
+import FleetModel
+import FoundationEssentials
+import Glibc
+import Gossip
+import HTTPFront
+import NodeCluster
+import NodeConfig
+import NodeEnvironment
+import NodeHealth
+import Support
+
+/// The checks of `edgenode doctor`. They run in the node, or in the command if no node can run them.
+struct Doctor: Sendable {
+    let configuration: NodeConfiguration
+    /// The configuration as it is on disk now, which differs from a node's after `join` or `cluster init`.
+    let saved: NodeConfiguration
+    /// The main configuration file.
+    let file: String?
+    /// How to reach the running node. It is nil if there is none, and a failure if its run file is unreadable.
+    let running: Result<RunFile?, CommandFailure>
+
+    /// - Parameter offline: whether to skip the upstream checks.
+    func findings(offline: Bool) async throws -> [Finding] {
+        let served = await served()
+        let (local, key) = try await DataDirectory.threads.get().run { localFindings(served: served) }
+        var findings = local + (await node(ClusterChecks(configuration: saved, key: key)))
+        if !offline {
+            findings += await SiteChecks(configuration).login()
+            findings += await UpstreamChecks.findings(configuration, version: Version.text)
+            findings += await BucketChecks.findings(configuration, version: Version.text)
+        }
+        return findings
+    }
+
+    static func finding(forConfiguration file: String?) -> Finding {
+        .good("configuration", file ?? "no file; using the defaults")
+    }
+
+    /// Blocks.
+    private func localFindings(served: ServedCertificate?) -> ([Finding], NodeKey?) {
+        let machine = MachineChecks(configuration: configuration)
+        let (key, keyFindings) = machine.key()
+        var findings = machine.disk() + keyFindings
+        findings += machine.clock(served: served) + machine.git()
+        findings += ClusterChecks(configuration: saved, key: key).papers() + SiteChecks(saved).local
+        let dropIns = file.flatMap { ConfigurationFile.dropInDirectory(of: $0) }
+        let isSetUp = dropIns.map { access("\($0)/setup.toml", F_OK) == 0 } ?? false
+        findings += AccessChecks.findings(configuration, isSetUp: isSetUp)
+        return (findings, key)
+    }
+
+    /// Returns the certificate that the running node serves, which may differ from the one in its file.
+    private func served() async -> ServedCertificate? {
+        let urls = ((try? running.get())?.front ?? []).compactMap { URL(string: $0) }
+        guard let url = urls.first(where: { $0.scheme == "https" }), let host = url.host, let port = url.port
+        else { return nil }
+        let bare = host.trimmed { $0 == "[" || $0 == "]" }
+        return try? await ServedCertificate(of: bare, port: port)
+    }
+
+    /// Checks the running node, or runs the checks that are possible when none is running.
+    private func node(_ cluster: ClusterChecks) async -> [Finding] {
+        let machine = MachineChecks(configuration: configuration)
+        do {
+            guard let running = try running.get() else { return await absent(machine, cluster) }
+            return try await present(NodeClient(running), running, cluster)
+        } catch is NodeClient.Unreachable {
+            return await absent(machine, cluster)
+        } catch {
+            return [.bad("node", "\(error)")]
+        }
+    }
+
+    private func absent(_ machine: MachineChecks, _ cluster: ClusterChecks) async -> [Finding] {
+        if machine.folder.isInUse {
+            return [
+                .bad(
+                    "node",
+                    "a node is running, but commands cannot reach it: \(machine.folder.runFile) is missing or stale",
+                    "repair the disk or free space on it; the node then writes the file within seconds")
+            ]
+        }
+        var findings = [
+            Finding.warning("node", "no node is running with this data directory", "edgenode run")
+        ]
+        findings += HostingChecks.findings(cluster.configuration)
+        findings += await machine.addresses()
+        if cluster.configuration.isClusterMember { findings += await cluster.seeds(except: []) }
+        return findings
+    }
+
+    private func present(
+        _ client: NodeClient, _ running: RunFile, _ cluster: ClusterChecks
+    ) async throws -> [Finding] {
+        let status = try await client.status().report.node
+        var findings: [Finding] = []
+        if let reason = status.notReadyBecause {
+            findings.append(.bad("node", "running, but not ready: \(reason)"))
+        } else {
+            findings.append(
+                .good("node", "version \(status.version) is running as process \(running.process)"))
+        }
+        findings += status.problems.map { .bad("node", $0) }
+        // The other upstreams are probed directly.
+        for upstream in status.upstreams where !upstream.isHealthy {
+            if upstream.name.hasPrefix("git ") {
+                findings.append(
+                    .warning(
+                        "git", "\(upstream.url): \(upstream.detail)",
+                        "run git ls-remote for a repository as the node's user"))
+            } else if upstream.configuredURL == "cluster" {
+                findings.append(
+                    .warning("parent", upstream.detail, "cached content is still served; see edgenode peers"))
+            }
+        }
+        findings += HostingChecks.findings(status.hosted)
+        if let fleet = try? await client.fleet() {
+            findings += FleetChecks.findings(fleet, cluster.configuration)
+        }
+        findings += status.alarms.map { .bad("alarm", $0, "see the node's log") }
+        // An older node does not support this call.
+        if let damage = try? await client.checkIndex() {
+            findings += damage.map { .bad("index", $0, "the index is being repaired; check the disk") }
+            if damage.isEmpty { findings.append(.good("index", "the store's index is intact")) }
+        }
+        guard let members = try await client.cluster() else {
+            if status.aloneBecause == nil, cluster.configuration.isClusterMember {
+                findings.append(
+                    .bad("cluster", "the node was started before it joined the cluster", "restart the node"))
+            }
+            return findings
+        }
+        let mode = cluster.configuration.mode.cluster
+        findings += members.sharedKeys.map { .bad("key", $0, "on the cloned machine, \(mode.cloneRemedy)") }
+        if case .site(let list, _, _) = mode, list.members.count == 1 { return findings }
+        if cluster.isOnlyPod, members.peers.isEmpty { return findings }
+        let connectivityProbes = try await client.connectivityProbes()
+        let refusals = cluster.refusals(members)
+        // A rejection shows that the network path works, so skip the connectivity findings.
+        if connectivityProbes.isEmpty, !refusals.isEmpty { return findings + refusals }
+        findings += refusals
+        findings += ClusterChecks.findings(connectivityProbes)
+        findings += await cluster.seeds(except: Set(connectivityProbes.map(\.address)))
+        return findings
+    }
+}

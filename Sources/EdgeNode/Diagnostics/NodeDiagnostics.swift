@@ -1,0 +1,83 @@
+import FleetModel
+import FoundationEssentials
+import NodeConfig
+import NodeEnvironment
+import NodeLogging
+import Support
+import Synchronization
+import Upstream
+
+/// Runs the doctor's checks in the node and reads its log, for `edgenode doctor` and for the head office.
+final class NodeDiagnostics: Sendable {
+    struct Source: Sendable {
+        let log: RecentLog
+        /// The main configuration file.
+        let file: String?
+        /// Reads the configuration from disk. Blocks.
+        let reading: (@Sendable () throws -> NodeConfiguration)?
+        /// Returns nil after the node has stopped.
+        let active: @Sendable () -> (configuration: NodeConfiguration, secrets: NodeSecrets)?
+    }
+
+    private let source = Mutex<Source?>(nil)
+    private let runFile = Mutex<RunFile?>(nil)
+    /// The checks read the whole index and probe every peer, so only one run takes place at a time.
+    private let checking = AsyncMutex()
+
+    func connect(_ source: Source) { self.source.withLock { $0 = source } }
+    func connect(_ runFile: RunFile) { self.runFile.withLock { $0 = runFile } }
+
+    var adminHandler: AdminHandler {
+        .result(AdminProtocol.doctor) { try await self.doctor(offline: $0.offline) }
+    }
+
+    /// Answers the head office, without secrets.
+    func answer(_ query: DiagnosticQuery) async -> DiagnosticAnswer {
+        guard let source = source.withLock({ $0 }), let active = source.active() else {
+            return DiagnosticAnswer(failure: "the node is stopping")
+        }
+        var answer = DiagnosticAnswer()
+        switch query.verb {
+        case .logs: answer.lines = Self.select(source.log.lines, for: query, now: Date())
+        case .doctor:
+            do { answer.findings = try await doctor(offline: query.offline == true)?.findings } catch {
+                answer.failure = "the checks failed: \(error)"
+            }
+        }
+        var secrets = active.secrets.values(for: active.configuration)
+        if let token = runFile.withLock({ $0?.token }) { secrets.append(token) }
+        return answer.mapTexts(SecretRedactor(secrets: secrets).redact)
+    }
+
+    private static func select(_ lines: [String], for query: DiagnosticQuery, now: Date) -> [LogLine] {
+        let start = query.sinceSeconds.map {
+            Timestamp.text(max(now - Double($0), Date(timeIntervalSince1970: 0)))
+        }
+        let selected = lines.compactMap { LogLine(parsing: $0) }.filter {
+            $0.level.reaches(query.level ?? .debug) && $0.time >= start ?? ""
+        }
+        return selected.suffix(query.lines ?? DiagnosticQuery.defaultLines)
+    }
+
+    /// Returns nil unless the node is serving.
+    private func doctor(offline: Bool) async throws -> AdminProtocol.DoctorReply? {
+        guard let source = source.withLock({ $0 }), let runFile = runFile.withLock({ $0 }),
+            let active = source.active()
+        else { return nil }
+        var saved = active.configuration
+        var first = Doctor.finding(forConfiguration: source.file)
+        do {
+            if let reading = source.reading {
+                saved = try await NodeSecrets.threads.get().run { try reading() }
+            }
+        } catch {
+            first = .bad(
+                "configuration", "\(error)", "correct it before the node restarts, or it will not start")
+        }
+        let doctor = Doctor(
+            configuration: active.configuration, saved: saved, file: source.file, running: .success(runFile))
+        let findings = try await checking.locked { try await doctor.findings(offline: offline) }
+        return AdminProtocol.DoctorReply(
+            findings: [first] + findings, proxies: active.secrets.proxies.map { "\($0.origin)" })
+    }
+}
