@@ -51,7 +51,10 @@ extension Inventory {
         // An address may change often, so its writes share one entry instead of leaving tombstones.
         let id = field.name == "node.address" ? "\(field.owner).address" : id
         let next = seen.values.map(\.nextVersion).max() ?? now
-        fields.orEmpty.merge(seen.mapValues(\.tombstone)) { $1 }
+        for (id, var replaced) in seen {
+            replaced.value.text = nil
+            fields.orEmpty[id] = replaced.tombstone
+        }
         fields.orEmpty[id] = Entry(field, now: max(now, next))
     }
 }
