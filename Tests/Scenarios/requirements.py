@@ -1,6 +1,7 @@
 """Decorators that skip a test or a class unless the machine has what it needs."""
 
 import os
+import subprocess
 import unittest
 
 from harness import ROOT
@@ -10,6 +11,10 @@ IS_SOAK = os.environ.get("EDGENODE_SOAK") == "1"
 PREVIOUS, LEGACY = os.environ.get("EDGENODE_PREVIOUS"), os.environ.get("EDGENODE_LEGACY")
 
 needs_root = unittest.skipUnless(os.geteuid() == 0, "namespaces need root")
+needs_enrolling_release = unittest.skipUnless(
+    PREVIOUS and "0.4." in subprocess.run([PREVIOUS, "version"], capture_output=True, text=True, check=True).stdout,
+    "needs a build of commit 243caf47 (0.4.0) in EDGENODE_PREVIOUS",
+)
 needs_previous = unittest.skipUnless(PREVIOUS, "needs a build of commit 862ec42a in EDGENODE_PREVIOUS; make soak")
 needs_legacy = unittest.skipUnless(LEGACY, "needs a build of commit f94722c8 in EDGENODE_LEGACY")
 

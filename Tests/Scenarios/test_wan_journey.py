@@ -1,6 +1,5 @@
 """A site joins and gets releases over bad lines, through real proxies, and with release 0.4.0 at either end."""
 
-import subprocess
 import threading
 import time
 import unittest
@@ -8,7 +7,7 @@ from contextlib import contextmanager
 
 from harness import wait_until
 from layer_updates import program
-from requirements import PREVIOUS, needs_tools
+from requirements import PREVIOUS, needs_enrolling_release, needs_tools
 from wan import LTE, SATELLITE, Shape, WanScenario
 from wan_images import image_of, patched
 from wan_proxies import HAProxy, Nginx, Tinyproxy
@@ -20,10 +19,6 @@ OFFLINE_SECONDS = 120
 SLACK_SECONDS = 15
 
 needs_proxies = needs_tools("proxies/.stamp")
-needs_enrolling_release = unittest.skipUnless(
-    PREVIOUS and "0.4." in subprocess.run([PREVIOUS, "version"], capture_output=True, text=True, check=True).stdout,
-    "needs a build of commit 243caf47 (0.4.0) in EDGENODE_PREVIOUS",
-)
 
 
 class Journey(WanScenario):

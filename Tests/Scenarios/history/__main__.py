@@ -10,11 +10,12 @@ from pathlib import Path
 
 from .audit import Auditor
 from .faults import Injector, random_bucket_round, random_round, wait_until_serving
+from .fleet import FleetRun
 from .model import Model
 from .nodes import Node, cluster
 from .operators import Operator
 from .records import OK, History, Violation
-from .report import Plan, count_changes, summarize
+from .report import Plan, count_changes, count_cpu_time, summarize
 from .workload import Workload
 
 
@@ -78,12 +79,8 @@ def replace_cluster(nodes, auditor, workload, operator):
     successor.kill()
 
 
-def main():
-    assert os.getpid() == 1, "run test_hosted_history instead: this module needs namespaces of its own"
-    # Scanning a long history for cycles pauses all clients, which would count as a stall.
-    gc.disable()
-    plan, folder = Plan(**json.loads(sys.argv[1])), Path(sys.argv[2])
-    history, failures = History(plan.replicas, has_bucket=bool(plan.server), queues=plan.queues), []
+def check_hosted_content(plan, folder, history):
+    failures = []
     with cluster(plan.nodes, plan.replicas, folder, plan.server, plan.queues) as nodes:
         workload = Workload(nodes, history, plan.seed, plan.clients, plan.delay)
         try:
@@ -91,7 +88,26 @@ def main():
         except Exception:  # noqa: BLE001 (the history must be checked and saved in any case)
             failures.append(Violation("recovery", "", traceback.format_exc()))
     model = Model(history)
-    summary = summarize(model, failures + model.violations(), workload)
+    return summarize(model, failures + model.violations(), workload)
+
+
+def check_fleet(plan, folder, history):
+    with cluster(plan.nodes, plan.replicas, folder, roles=["private", "rollout"]) as nodes:
+        run = FleetRun(plan, nodes, history)
+        try:
+            run.run()
+        except Exception:  # noqa: BLE001 (the history must be saved in any case)
+            run.violations.append(Violation("recovery", "", traceback.format_exc()))
+    return {"counts": count_changes(history) + count_cpu_time(), "violations": run.violations}
+
+
+def main():
+    assert os.getpid() == 1, "run test_hosted_history instead: this module needs namespaces of its own"
+    # Scanning a long history for cycles pauses all clients, which would count as a stall.
+    gc.disable()
+    plan, folder = Plan(**json.loads(sys.argv[1])), Path(sys.argv[2])
+    history = History(plan.replicas, has_bucket=bool(plan.server), queues=plan.queues)
+    summary = (check_fleet if plan.is_fleet else check_hosted_content)(plan, folder, history)
     if summary["violations"] or os.environ.get("EDGENODE_KEEP"):
         history.save(folder / "history.jsonl")
     print(json.dumps(summary))

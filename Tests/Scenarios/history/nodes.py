@@ -62,7 +62,7 @@ class Node:
     def __init__(self, number, replicas, folder, bucket=None, queues=False):
         self.name, self.address = f"n{number}", f"10.77.0.{number}"
         self.folder, self.process, self.bucket = folder, None, bucket
-        self.replicas, self.queues = replicas, queues
+        self.replicas, self.queues, self.program = replicas, queues, PROGRAM
         self.disk = folder / self.name
         self.data = self.disk / "data"
         # Held while a command runs. Without a running node, a command opens the store and would block a start.
@@ -78,7 +78,7 @@ class Node:
         run("ip", "-netns", self.name, "-batch", "-", stdin=setup)
         self.file("clock").write_bytes(bytes(8))
         more = 'collect_after = "0s"\n' + 'when_unreachable = "queue"' * queues
-        self.bucket_settings = bucket.settings(self, BUCKET_PREFIX, more) if bucket else ""
+        self.more_settings = bucket.settings(self, BUCKET_PREFIX, more) if bucket else ""
         self.configure()
         self.inside = ["nsenter", f"--net=/run/netns/{self.name}"]
         self.environment = {
@@ -94,7 +94,7 @@ class Node:
         names = {"name": self.name, "data": self.data, "address": self.address, "port": PORT, "modules": MODULES}
         names |= {"registry": REGISTRY, "builds": BUILDS.partition("/")[2], "replicas": self.replicas}
         rules = {"immutable": [], "keep_last": 1} if is_lenient else {"immutable": ["v*"], "keep_last": KEEP_LAST}
-        self.write("new", CONFIGURATION.format(**names, **rules) + self.bucket_settings).replace(self.file("toml"))
+        self.write("new", CONFIGURATION.format(**names, **rules) + self.more_settings).replace(self.file("toml"))
 
     def file(self, suffix):
         return self.folder / f"{self.name}.{suffix}"
@@ -106,7 +106,7 @@ class Node:
         return self.file(suffix)
 
     def arguments(self, *words):
-        return [*self.inside, PROGRAM, *words, "--config", self.file("toml")]
+        return [*self.inside, self.program, *words, "--config", self.file("toml")]
 
     def command(self, *words, stdin=""):
         return subprocess.run(
@@ -188,7 +188,7 @@ class Node:
 
 
 @contextlib.contextmanager
-def cluster(count, replicas, folder, server=None, queues=False):
+def cluster(count, replicas, folder, server=None, queues=False, roles=("private",)):
     """Yields the nodes of a new cluster, which have not been started. `server` is the kind of their S3 server."""
     run("mount", "-t", "tmpfs", "tmpfs", "/run")
     run("gcc", "-shared", "-fPIC", "-O1", "-o", "/run/clock.so", ROOT / "scripts/cluster/clock.c")
@@ -205,8 +205,9 @@ def cluster(count, replicas, folder, server=None, queues=False):
         assert result.returncode == 0, result.stderr
         return result.stdout
 
-    command(nodes[0], "cluster", "init", "--role", "private")
-    token = command(nodes[0], "cluster", "invite", "--reusable", "--role", "private")
+    options = [f"--role={role}" for role in roles]
+    command(nodes[0], "cluster", "init", *options)
+    token = command(nodes[0], "cluster", "invite", "--reusable", *options)
     for node in nodes[1:]:
         command(node, "join", "-", stdin=token)
     try:

@@ -39,6 +39,10 @@ class Plan:
     command_delay: float = 0.25
     # The faults of a round wait for this many attempted writes. Otherwise a slow machine would do little but audits.
     quiet_writes: int = 0
+    # Whether the nodes form a head office, and the clients change its sites and rollouts instead of hosted content.
+    is_fleet: bool = False
+    # The program of the head office's last node, if it runs an earlier release.
+    previous: str | None = None
 
 
 def count_changes(history):
@@ -61,10 +65,12 @@ def summarize(model, violations, workload):
     for read in history.reads:
         counts["pulls" if read.checkpoint is None else "audited"] += 1
         counts["undisturbed pulls"] += read.checkpoint is None and model.is_undisturbed(read)
+    return {"counts": counts + count_cpu_time(), "violations": violations}
+
+
+def count_cpu_time():
     own = os.times()
-    counts["checker seconds"] = round(own.user + own.system)
-    counts["program seconds"] = round(own.children_user + own.children_system)
-    return {"counts": counts, "violations": violations}
+    return Counter({"checker seconds": round(own.user + own.system), "program seconds": round(own.children_user + own.children_system)})
 
 
 def count_faults(counts):
@@ -75,12 +81,14 @@ def describe(counts):
     writes = ", ".join(f"{count} {name[6:]}" for name, count in sorted(counts.items()) if name.startswith("write "))
     faults = ", ".join(f"{counts[kind]} {kind}" for kind in BUCKET_KINDS if kind in KINDS or counts[kind])
     collected = f" that deleted {counts['collected']} manifests from the bucket" if counts["collected"] else ""
+    pulls = (
+        f"  {counts['pulls']} pulls ({counts['undisturbed pulls']} without a fault), {counts['audited']} audit reads, "
+        f"replicas of {counts['blobs']} blobs counted\n"
+    )
     return (
         f"  {counts[OK]} acknowledged writes ({writes}), of which {counts['under-replicated']} under-replicated"
         f" and {counts['queued']} queued\n"
-        f"  {counts[UNKNOWN]} writes with an unknown outcome, {counts['gc']} garbage collections{collected}\n"
-        f"  {counts['pulls']} pulls ({counts['undisturbed pulls']} without a fault), {counts['audited']} audit reads, "
-        f"replicas of {counts['blobs']} blobs counted\n"
+        f"  {counts[UNKNOWN]} writes with an unknown outcome, {counts['gc']} garbage collections{collected}\n{pulls if counts['audited'] else ''}"
         f"  {count_faults(counts)} faults ({faults}), {counts['stall']} stalls\n"
         f"  CPU time: {counts['program seconds']} s in servers and commands, {counts['checker seconds']} s in the checker"
     )
