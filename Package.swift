@@ -262,6 +262,7 @@ let fleet: [Target] = [
             "GoModule", "PullThrough", "Access", "RegistryCore", "DeltaTransfer", "Prefetch", "Workloads",
             "HostedLog", "Replication", "Hosting", "StatusReport", "NodeConfig", "FleetModel", "FleetPlan",
             "FleetPack", "FleetSite", "Logging", "NIOCore",
+            "AutoTLS",
         ], compact),
     library(
         "FleetSiteJoin",
@@ -273,7 +274,7 @@ let fleet: [Target] = [
     library(
         "HeadOfficeSetup",
         [
-            "Support", "HTTPFront", "Gossip", "Access", "AutoTLS", "Certificates", "FleetModel", "NodeConfig",
+            "Support", "HTTPFront", "Gossip", "PullThrough", "AutoTLS", "Certificates", "FleetModel", "NodeConfig",
             "NodeEnvironment", "NodeCluster", "NIOCore",
         ], compact),
 ]

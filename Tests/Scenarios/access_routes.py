@@ -78,6 +78,7 @@ NODE_ROWS = [
     Row("rolloutsPath", "/api/v1/rollouts/absent", {**reading("revisions"), "POST": "administrator", "DELETE": "administrator"}, {400}),
     Row("SiteChange.path", "/api/v1/sites?site=absent", {**reading("operator"), "POST": "administrator"}, {400}),
     Row("JoinRequest.path", "/api/v1/sites/join", {"POST": "nothing"}, {400}),
+    Row("NodeAdmission.path", "/api/v1/head-office/join", {"POST": "nothing"}, {400}),
     # Only an enrolled node may read this.
     Row("SiteProfile.path", "/api/v1/sites/self", {}, set()),
     Row("rolloutsPath", "/api/v1/rollouts/absent/plan", {"POST": "administrator"}, {400}),

@@ -89,6 +89,15 @@ class Machine:
         for machine in self, other:
             machine.run(f"ip address add {machine.address}/24 dev eth0 && ip link set eth0 up")
 
+    def install_program(self):
+        """Installs the program and its service as the package does. The program's directory must be shared."""
+        self.put("edgenode.service", (ROOT / "packaging/edgenode.service").read_bytes())
+        self.run(f"""
+            touch /usr/bin/edgenode && mount --bind {Path(PROGRAM).resolve()} /usr/bin/edgenode
+            useradd --system --home-dir /var/lib/edgenode edgenode && install -d -m 700 -o edgenode -g edgenode /var/lib/edgenode
+            mkdir -p /etc/edgenode/conf.d && touch /etc/edgenode/cluster.toml
+            cp edgenode.service /lib/systemd/system && systemctl daemon-reload""")
+
     def put(self, name, content):
         Path(f"/proc/{self.pid}/root/tmp/{name}").write_bytes(content)
 

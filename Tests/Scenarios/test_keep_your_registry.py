@@ -4,7 +4,7 @@ import re
 import unittest
 from pathlib import Path
 
-from harness import PROGRAM, ROOT, wait_until
+from harness import PROGRAM, wait_until
 from machines import Machine, recipe
 from networks import Network, ShopNetwork
 from registry_machine import PASSWORD, start_registry
@@ -24,16 +24,9 @@ def client_command(output):
 @needs_tools("systemd-root/.stamp", "clients/usr/bin/docker-registry")
 class Guide(unittest.TestCase):
     def machine(self, name, network):
-        """Installs the program and its service as the package does."""
-        program = Path(PROGRAM).resolve()
-        machine = Machine(self, name, shared=[program.parent])
+        machine = Machine(self, name, shared=[Path(PROGRAM).resolve().parent])
         network.attach(machine)
-        machine.put("edgenode.service", (ROOT / "packaging/edgenode.service").read_bytes())
-        machine.run(f"""
-            touch /usr/bin/edgenode && mount --bind {program} /usr/bin/edgenode
-            useradd --system --home-dir /var/lib/edgenode edgenode && install -d -m 700 -o edgenode -g edgenode /var/lib/edgenode
-            mkdir -p /etc/edgenode/conf.d && touch /etc/edgenode/cluster.toml
-            cp edgenode.service /lib/systemd/system && systemctl daemon-reload""")
+        machine.install_program()
         return machine
 
     def test_tills_pull_offline_and_only_the_head_office_has_the_password(self):

@@ -2,6 +2,7 @@ import Access
 import ClientConfig
 import FleetModel
 import HTTPFront
+import HeadOfficeSetup
 import Identity
 import RegistryCore
 
@@ -10,7 +11,7 @@ enum PublicRoutes {
     /// The routes for joining, polling and logins check their own tokens.
     private static let paths: Set<String> = [
         "/healthz", "/readyz", ClientSetupInfo.path, ClientSetupInfo.path + "/", JoinRequest.path,
-        SiteProfile.path, PollRequest.path, IdentityResponder.path, "/login",
+        SiteProfile.path, PollRequest.path, IdentityResponder.path, "/login", NodeAdmission.path,
     ]
     private static let registryLoginPaths: Set<String> = ["/v2", "/v2/", "/v2/token"]
 

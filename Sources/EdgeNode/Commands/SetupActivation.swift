@@ -23,4 +23,15 @@ struct SetupActivation {
         changed = true
         isCurrent = true
     }
+
+    /// The same for a node that may just have joined a cluster. If it is running, it restarts within its process.
+    static func ofMember(_ configuration: NodeConfiguration, file: String?) async throws -> SetupActivation {
+        var restarts = false
+        if DataDirectory(configuration.node.dataDirectory).isInUse {
+            restarts = try await !PeriodicTask.poll(every: .milliseconds(200), within: .seconds(45)) {
+                (try? await configuration.nodeIfRunning()?.cluster()) != nil
+            }
+        }
+        return try await SetupActivation(configuration, file: file, restarts: restarts)
+    }
 }

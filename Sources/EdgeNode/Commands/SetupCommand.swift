@@ -20,9 +20,12 @@ struct SetupCommand: AsyncParsableCommand {
             With --converge, the command can be repeated. It applies the options that you give, and keeps the tokens, \
             the CA and your edits.
 
+            With --add-node, it prints the command that makes another machine a replica of this head office.
+
             EXAMPLES
               sudo edgenode setup --name edge.corp.example --site-scope rollouts
               sudo edgenode setup --name edge.corp.example --port 443 --converge --json
+              sudo edgenode setup --add-node hq2.corp.example
             """)
 
     private struct Output: Encodable {
@@ -40,11 +43,28 @@ struct SetupCommand: AsyncParsableCommand {
     @OptionGroup var wanted: SetupOptions
     @Flag(help: "If the head office is set up already, change it to match the options instead of failing.")
     var converge = false
+    @Option(
+        help: ArgumentHelp(
+            "Create the token for a further head office node with this DNS name.", valueName: "host"))
+    var addNode: String?
+    @Option(
+        help: ArgumentHelp(
+            "How long the token of --add-node is valid. The default is 1d.", valueName: "duration"))
+    var valid: String?
     @Flag(help: "Print JSON.") var json = false
     @OptionGroup var names: AuthorityOptions
     @OptionGroup var options: ConfigurationOptions
 
+    func validate() throws {
+        if addNode == nil, valid != nil { throw ValidationError("--valid needs --add-node") }
+        if addNode != nil, !wanted.isEmpty {
+            throw ValidationError(
+                "--add-node changes no other settings; set up this node with a separate command")
+        }
+    }
+
     func run() async throws {
+        if let addNode { return try await add(node: addNode) }
         let (before, file) = try options.load()
         try before.checkEnrollment()
         let setup = try SetupFile(beside: file)
@@ -86,6 +106,19 @@ struct SetupCommand: AsyncParsableCommand {
         try setup.setUnshownTokens([])
     }
 
+    private func add(node name: String) async throws {
+        guard let host = HostName(name) else {
+            throw CommandFailure(
+                .usage, "--add-node: \(name) is not a host name or IP address; omit the scheme and the port")
+        }
+        let lifetime = try DurationText.parse(valid ?? "1d", option: "--valid")
+        guard (Duration.seconds(1) ... .seconds(30 * 86_400)).contains(lifetime) else {
+            throw CommandFailure(.usage, "--valid must be between 1s and 30d")
+        }
+        try await SetupAddNode(host: host, lifetime: lifetime, names: names, options: options, json: json)
+            .run()
+    }
+
     private func show(_ line: String) { if !json { Terminal.show(line) } }
 
     /// Returns whether the file has changed.
@@ -112,15 +145,15 @@ struct SetupCommand: AsyncParsableCommand {
         guard directory.hasCertificate else { return true }
         guard directory.isIssuer else { return false }
         guard let issuer = try? Issuer(directory) else { return true }
-        return !configuration.uncertified(configuration.https.names).isEmpty
-            || !Set(names.permit.compactMap { NameConstraint($0) }).isSubset(of: issuer.constraints)
-            || !Set(names.shared.compactMap { HostName($0) }).isSubset(of: issuer.shared)
+        return !configuration.uncertified(configuration.https.names).isEmpty || names.adds(to: issuer)
     }
 
     private func describe(_ configuration: NodeConfiguration, isRunning: Bool, changed: Bool) throws {
         let modules = configuration.go.hosted.flatMap(\.modules.patterns).map(\.text)
         if !modules.isEmpty {
-            show("Go modules   \(modules.joined(separator: ", ")): hosted here, and never fetched from upstreams")
+            show(
+                "Go modules   \(modules.joined(separator: ", ")): hosted here, and never fetched from upstreams"
+            )
         }
         show(
             configuration.access.settings.limitsSites

@@ -51,7 +51,8 @@ struct SetupEdit {
                 throw CommandFailure(.usage, "--listen: \(error)")
             }
             // Enrolled sites can learn the new port only through the one that they know.
-            let hasSites = access(DataDirectory(current.node.dataDirectory).fleet + "/inventory.jsonl", F_OK) == 0
+            let hasSites =
+                access(DataDirectory(current.node.dataDirectory).fleet + "/inventory.jsonl", F_OK) == 0
             next.node.listen = [address] + current.node.listen.filter { hasSites && $0.port != address.port }
             try document.set("listen", to: .strings(next.node.listen.map(\.description)), in: .init("node"))
             if next.node.listen.count > 1 {
@@ -64,7 +65,8 @@ struct SetupEdit {
             current.registryHosts.first == formerName, !current.isClusterMember
         else { return }
         try document.set(
-            "hosts", to: .strings([name] + current.registryHosts.filter { $0 != name }), in: .init("registry"))
+            "hosts", to: .strings([name] + current.registryHosts.filter { $0 != name }), in: .init("registry")
+        )
     }
 
     private mutating func setTokens(replacing unshown: [String]) throws {
@@ -73,7 +75,9 @@ struct SetupEdit {
             let isRequested = isMissing && name == options.user
             guard isRequested || tokens.isSupplied(role) || unshown.contains(role.name) else { continue }
             let token = tokens.token(named: name, role: role)
-            let table = document.tables("access.token").first { document.value("name", in: $0) == .string(name) }
+            let table = document.tables("access.token").first {
+                document.value("name", in: $0) == .string(name)
+            }
             if let table {
                 try document.set("sha256", to: .string(SetupSettings.hash(of: token)), in: table)
                 continue
@@ -100,7 +104,9 @@ struct SetupEdit {
         let hosted = current.go.hosted.flatMap(\.modules.patterns).map(\.text)
         let missing = options.modules.filter { !hosted.contains($0) }
         guard !missing.isEmpty else { return }
-        guard let table else { return try document.append(SetupSettings.table(ofModules: missing, user: user)) }
+        guard let table else {
+            return try document.append(SetupSettings.table(ofModules: missing, user: user))
+        }
         try add(missing, to: "modules", in: table)
     }
 

@@ -10,9 +10,12 @@ struct SetupFile {
     /// The key in a snapshot's `files`.
     static let backupName = "conf.d/setup.toml"
 
-    private let main: String
+    let main: String
     private let directory: String
     var path: String { directory + "/setup.toml" }
+    var absolutePath: String {
+        path.hasPrefix("/") ? path : FileManager.default.currentDirectoryPath + "/" + path
+    }
     private var unshownPath: String { directory + "/.setup-unshown-tokens" }
     var exists: Bool { access(path, F_OK) == 0 }
 
@@ -77,7 +80,8 @@ struct SetupFile {
         guard roles.sorted() != unshownTokens else { return }
         try writing {
             guard !roles.isEmpty else { return try FileManager.default.removeItem(atPath: unshownPath) }
-            try AtomicFile.write(Array(roles.sorted().joined(separator: "\n").utf8), to: unshownPath, mode: 0o644)
+            try AtomicFile.write(
+                Array(roles.sorted().joined(separator: "\n").utf8), to: unshownPath, mode: 0o644)
         }
     }
 
@@ -101,7 +105,8 @@ struct SetupFile {
             }
         } catch {
             throw CommandFailure(
-                .noPermission, "cannot write \(path); run this with sudo, and check that the disk is writable")
+                .noPermission, "cannot write \(path); run this with sudo, and check that the disk is writable"
+            )
         }
     }
 

@@ -27,7 +27,8 @@ struct SetupTokens {
 
     private static func read(_ file: String) throws(CommandFailure) -> String {
         let secret: String
-        do throws(TextFileError) { secret = TextDecoding.word(try TextFile.firstLine(of: file) ?? "") } catch {
+        do throws(TextFileError) { secret = TextDecoding.word(try TextFile.firstLine(of: file) ?? "") } catch
+        {
             throw CommandFailure(error)
         }
         // Only an unsalted hash is stored, so the secret must be long. Further underscores mark other kinds of tokens.

@@ -122,6 +122,12 @@ struct AuthorityOptions: ParsableArguments {
         }
     }
 
+    /// Whether the options have a name that the CA lacks.
+    func adds(to issuer: Issuer) -> Bool {
+        !Set(permit.compactMap { NameConstraint($0) }).isSubset(of: issuer.constraints)
+            || !Set(shared.compactMap { HostName($0) }).isSubset(of: issuer.shared)
+    }
+
     /// Fails on a member that could not issue certificates for the others, so that a cluster has only one CA.
     static func checkIssuer(_ configuration: NodeConfiguration) throws {
         let data = DataDirectory(configuration.node.dataDirectory)

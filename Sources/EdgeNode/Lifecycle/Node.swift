@@ -6,6 +6,7 @@ import FleetSiteJoin
 import Glibc
 import Gossip
 import HTTPFront
+import HeadOfficeSetup
 import Logging
 import NIOCore
 import NIOPosix
@@ -117,7 +118,8 @@ package final class Node: Sendable {
             let reloader = ConfigurationReloader(parts, reading: reading)
             let restarts = RestartWatcher(
                 enrollment: EnrollmentWatcher(configuration, logger: logger), kubernetes: kubernetes,
-                cluster: cluster)
+                cluster: cluster,
+                headOffice: cluster == nil && trouble == nil ? HeadOfficeWatcher(folder) : nil)
             parts.status.follows(restarts)
             parts.persistent.diagnostics.connect(
                 NodeDiagnostics.Source(

@@ -1,4 +1,5 @@
 import FleetSiteJoin
+import HeadOfficeSetup
 import NodeCluster
 import NodeConfig
 
@@ -7,12 +8,15 @@ struct RestartWatcher: Sendable {
     enum Reason: Sendable {
         /// The node has joined a site, and has this configuration.
         case enrolled(NodeConfiguration)
-        case clusterChanged(KubernetesMembership.Change)
+        /// Without a change, a command has already saved the membership.
+        case clusterChanged(KubernetesMembership.Change?)
     }
 
     let enrollment: EnrollmentWatcher
     let kubernetes: KubernetesMembership?
     let cluster: ClusterRuntime?
+    /// Nil if the node has joined a cluster already.
+    let headOffice: HeadOfficeWatcher?
 
     /// The failures that keep the node out of its site or cluster.
     var problems: [String] { [enrollment.problem.value, kubernetes?.problem.value].compactMap(\.self) }
@@ -22,6 +26,9 @@ struct RestartWatcher: Sendable {
         await withTaskGroup(of: Reason?.self) { group in
             group.addTask { await enrollment.next(reading: reading).map { .enrolled($0) } }
             if let kubernetes { group.addTask { await kubernetes.run(cluster).map { .clusterChanged($0) } } }
+            if let headOffice {
+                group.addTask { await headOffice.waitForCluster() ? .clusterChanged(nil) : nil }
+            }
             defer { group.cancelAll() }
             return await group.next() ?? nil
         }

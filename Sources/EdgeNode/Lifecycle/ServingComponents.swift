@@ -14,6 +14,7 @@ import GoGit
 import GoProxyCore
 import Gossip
 import HTTPFront
+import HeadOfficeSetup
 import Hosting
 import Identity
 import Logging
@@ -255,6 +256,8 @@ struct ServingComponents: Sendable {
         ]
         others += sites.routes
         others += DiagnosticsResponder.routes(fleet.service, audit: persistent.audit)
+        others.append(
+            NodeAdmissionResponder.route(configuration, key: persistent.nodeKey, audit: persistent.audit))
         others.append(
             Router.Route(
                 .exact(PackResponder.path), about: "what a site lacks of a revision",

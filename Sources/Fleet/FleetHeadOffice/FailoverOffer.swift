@@ -9,6 +9,8 @@ struct FailoverOffer: Codable, Sendable {
     var isReplicated = true
     /// True if `access.site_scope` is `rollouts`, and otherwise nil.
     var limitsSites: Bool?
+    /// A difference is reported, but does not prevent failover. Nil from release 0.4.0.
+    var settings: SharedSettings?
 
     /// Returns why the sites of the node with the offer `own` cannot use this one, or nil.
     func obstacle(for own: FailoverOffer) -> String? {

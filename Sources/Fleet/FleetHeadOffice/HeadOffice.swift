@@ -1,3 +1,4 @@
+import AutoTLS
 import Certificates
 import FleetModel
 import HostedLog
@@ -5,6 +6,7 @@ import Hosting
 import NodeConfig
 import OCI
 import Replication
+import Support
 import Upstream
 
 /// The inventory and the hosted content of a head office, under one version of the configuration.
@@ -12,6 +14,7 @@ package struct HeadOffice: Sendable {
     let inventory: InventoryStore
     let enrollment: EnrollmentService
     private let hosting: HostingService
+    private let tls: TLSDirectory
     private var offer = FailoverOffer()
 
     package init(
@@ -21,6 +24,8 @@ package struct HeadOffice: Sendable {
         self.inventory = inventory
         self.enrollment = enrollment
         self.hosting = hosting
+        tls = TLSDirectory(dataDirectory: configuration.node.dataDirectory)
+        offer.settings = SharedSettings(configuration)
         let replicas = configuration.registry.hosted.map(\.replicas) + configuration.go.hosted.map(\.replicas)
         offer.isReplicated = configuration.bucket.location != nil || !replicas.contains(1)
         offer.hosted = enrollment.hostedNames
@@ -32,6 +37,8 @@ package struct HeadOffice: Sendable {
         offer.url = try await enrollment.ownURL()
         let host = try offer.url.map { try UpstreamURL(parsing: $0).origin.host }
         offer.isLoopback = HostName.loopback.contains { "\($0)" == host }
+        let permitted = try await StateFile.onThread { [tls] in tls.permittedNames }
+        if !permitted.isEmpty { offer.settings?.set("the names that the CA permits", permitted) }
         return offer
     }
 

@@ -68,7 +68,13 @@ package struct HeadOfficeClient: Sendable {
         for file in settings.certificateAuthorities {
             if let known = find(in: try await StateFile(file).load() ?? []) { return known }
         }
-        guard let found = find(in: try await downloadAuthority(from: base)) else {
+        let served = try await downloadAuthority(from: base)
+        if let found = find(in: served) { return found }
+        // The CA may have been reissued since the token was created. The signature by the same key authenticates it.
+        guard let earlier = find(in: try await downloadAuthority(from: base, file: "earlier-ca.crt")),
+            let found = Certificate.all(pem: String(decoding: served, as: UTF8.self)).first,
+            found.isSigned(by: earlier), try found.publicKey.der == earlier.publicKey.der
+        else {
             throw CommandFailure(
                 .badData,
                 "\(base.origin) does not have the CA that the token names, so the token was not sent; check that the "
@@ -92,8 +98,8 @@ package struct HeadOfficeClient: Sendable {
     }
 
     /// Does not verify the server.
-    private func downloadAuthority(from base: UpstreamURL) async throws -> [UInt8] {
-        let url = base.appending("client-config/ca.crt")
+    private func downloadAuthority(from base: UpstreamURL, file: String = "ca.crt") async throws -> [UInt8] {
+        let url = base.appending("client-config/" + file)
         var tls = TLSConfiguration.makeClientConfiguration()
         tls.certificateVerification = .none
         var configuration = HTTPClient.Configuration.base(

@@ -98,7 +98,8 @@ package struct ProfileUpdater: Sendable {
             do { next = try await client.refreshing(enrollment) } catch { failure = error }
         }
         // Reports can continue over their open connection while every new one fails verification.
-        if next == nil, !(failure is HeadOfficeClient.Refusal),
+        // A further head office node may need the reissued CA, which should not wait until the first one is down.
+        if next?.profile.parents != enrollment.profile.parents, !(failure is HeadOfficeClient.Refusal),
             let reissued = try await client.reissuedAuthority(for: enrollment)
         {
             enrollment.authority = reissued.pem

@@ -33,6 +33,8 @@ package struct ClientConfigResponder: Responder {
             return .now(
                 offer.authority.map { .text(.ok, $0) }
                     ?? .text(.notFound, "this node has no built-in CA; see edgenode tls init"))
+        case "/earlier-ca.crt":
+            return .later { .text(.ok, (try? await StateFile.onThread { offer.earlierAuthorities }) ?? "") }
         case "/uninstall":
             observer?.noteUninstall(by: request)
             return .now(.text(.ok, ClientScript(uninstalling: request.ownAddress.map { [$0] } ?? []).text))

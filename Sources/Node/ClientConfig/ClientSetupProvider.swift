@@ -26,6 +26,8 @@ package struct ClientSetupProvider: Sendable {
     private let registryAuthority: String?
     private let site: ClientSetupInfo.Site?
     private var configuration: NodeConfiguration
+    /// Blocks.
+    var earlierAuthorities: String { configuration.tlsDirectory.earlierAuthorities }
     /// The non-public registries for which the node has credentials, and the names of such checksum
     /// databases.
     private let closedRegistries: Set<RegistryHost>

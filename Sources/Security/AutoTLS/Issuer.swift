@@ -52,6 +52,9 @@ package struct Issuer: Sendable {
         } else {
             authority = try CertificateAuthority(key: key, permitting: constraints)
         }
+        if let previous = directory.authority, previous.der != authority.certificate.der {
+            try directory.write(directory.earlierAuthorities + previous.pem, to: directory.earlierFile)
+        }
         try directory.write(authority.certificate.pem, to: directory.authorityFile)
         try directory.write(
             (constraints.map { "permit \($0)\n" } + self.shared.map { "shared \($0)\n" }).joined(),
@@ -59,7 +62,7 @@ package struct Issuer: Sendable {
         try directory.changeGrants { $0.renewAll() }
     }
 
-    private static func names(in directory: TLSDirectory) -> (
+    static func names(in directory: TLSDirectory) -> (
         constraints: [NameConstraint], shared: [HostName]
     ) {
         let lines = ((try? TextFile(directory.namesFile).text) ?? "").split(separator: "\n")

@@ -27,6 +27,7 @@ package struct TLSDirectory: Sendable {
         TLSSettings(certificateFile: path + "/node.crt", keyFile: path + "/node.key")
     }
     var authorityKeyFile: String { path + "/ca.key" }
+    var earlierFile: String { path + "/ca.earlier.crt" }
     /// One `permit NAME` or `shared NAME` per line.
     var namesFile: String { path + "/ca.names" }
 
@@ -41,6 +42,9 @@ package struct TLSDirectory: Sendable {
     package var certificate: Certificate? { certificates(in: settings.certificateFile).first }
     /// The CA that the node's clients trust.
     package var authority: Certificate? { certificates(in: hasRoot ? rootFile : authorityFile).first }
+
+    /// The CA's certificates from before it was reissued, as PEM. Tokens from that time have their fingerprints.
+    package var earlierAuthorities: String { certificates(in: earlierFile).map(\.pem).joined() }
 
     func certificates(in file: String) -> [Certificate] {
         Certificate.all(pem: (try? TextFile(file).text) ?? "")

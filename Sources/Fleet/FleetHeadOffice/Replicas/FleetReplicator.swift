@@ -38,6 +38,7 @@ actor FleetReplicator: InventoryReplicator {
     private var reportPulls: [NodeID: ContinuousClock.Instant] = [:]
     private var failures: [NodeID: String] = [:]
     private var failoverObstacles: [NodeID: String] = [:]
+    private var differences: [NodeID: String] = [:]
     private var mergedInventories: [NodeID: String] = [:]
     /// A peer that has an inventory. A node without one learns from its request that it belongs to a head office.
     private var lastCaller: NodeID?
@@ -77,6 +78,9 @@ actor FleetReplicator: InventoryReplicator {
                 : "it is unreachable; start it, or revoke it with edgenode cluster revoke"
             return reason.map { "sites and rollouts are not replicated with \(name): \($0)" }
                 ?? failoverObstacles[peer.node].map { "sites cannot fail over to \(name): \($0)" }
+                ?? differences[peer.node].map {
+                    "the head office node \(name) differs in \($0); make the same change on both nodes"
+                }
         }
     }
 
@@ -206,7 +210,9 @@ actor FleetReplicator: InventoryReplicator {
             try await inventory.merge(try await get(Self.inventoryQuery, from: peer))
             mergedInventories[peer] = summary.inventory
         }
-        failoverObstacles[peer] = summary.failover.obstacle(for: try await office.value.failoverOffer())
+        let ownOffer = try await office.value.failoverOffer()
+        failoverObstacles[peer] = summary.failover.obstacle(for: ownOffer)
+        differences[peer] = ownOffer.settings?.differences(from: summary.failover.settings)
         let url = failoverObstacles[peer] == nil ? summary.failover.url : nil
         if urls.value["\(peer)"] != url {
             urls.update { $0["\(peer)"] = url }

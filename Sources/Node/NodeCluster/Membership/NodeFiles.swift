@@ -15,7 +15,8 @@ package struct NodeFiles {
         "cluster/root.key", "cluster/secret", membership, "cluster/state", "cluster/revocations",
         "cluster/rotations", "cluster/generated",
         "identity/revocations", "tls/ca.key", "tls/ca.crt", "tls/ca.names", "tls/trusted.crt", "tls/node.key",
-        "tls/node.crt", "tls/grants.json", "site/login.token", "site/head-office.crt", "site/cluster.secret",
+        "tls/node.crt", "tls/ca.earlier.crt", "tls/grants.json", "site/login.token", "site/head-office.crt",
+        "site/cluster.secret",
         enrollment, key,
     ]
 

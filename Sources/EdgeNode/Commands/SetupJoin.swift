@@ -1,0 +1,110 @@
+import AutoTLS
+import FleetModel
+import FleetSiteJoin
+import Gossip
+import HeadOfficeSetup
+import NodeCluster
+import NodeConfig
+import NodeEnvironment
+import Support
+
+/// `edgenode join` with a token of `edgenode setup --add-node`: makes this machine a further head office node.
+struct SetupJoin {
+    private struct Output: Encodable {
+        let changed: Bool
+        let running: Bool
+        let key: String
+        let url: String?
+        let pin: String?
+        let clientCommand: String?
+    }
+
+    private let token: SiteToken
+    private let options: ConfigurationOptions
+    private let json: Bool
+
+    init(_ text: String, options: ConfigurationOptions, json: Bool) throws {
+        token = try NodeToken(parsing: text).fields
+        self.options = options
+        self.json = json
+    }
+
+    func run() async throws {
+        let (parsed, file) = try ConfigurationFile.load(options.config)
+        let setup = try SetupFile(beside: file)
+        let cluster = try ClusterCommandContext(options)
+        let data = DataDirectory(parsed.configuration.node.dataDirectory)
+        let joinedWith = try NodeInvitations.read(in: data).joinedWith
+        if joinedWith == nil { try checkIsUnused(cluster, setup) }
+        var changed =
+            joinedWith != SiteToken.hash(of: token.secret) || !cluster.folder.isJoined || !setup.exists
+        if changed { try await join(cluster, parsed: parsed, setup: setup) }
+
+        let after = try ConfigurationFile.load(setup.main).parsed.configuration
+        if after.tls == nil, !after.tlsDirectory.hasCertificate {
+            try Issuer(after.tlsDirectory).renew(for: after.ownHosts)
+            changed = true
+        }
+        let activation = try await SetupActivation.ofMember(after, file: file)
+        if activation.isCurrent { try await waitForPeer(after) }
+        let clients = after.clientAccess
+        let output = Output(
+            changed: changed || activation.changed, running: activation.isCurrent,
+            key: "\(cluster.admission.key.id)", url: clients?.url, pin: clients?.pin,
+            clientCommand: clients?.clientCommand)
+        guard !json else { return try FleetText.show(json: output) }
+        Terminal.show(
+            (output.changed
+                ? "joined the head office" : "nothing has changed; this node is in the head office")
+                + " as \(output.url ?? output.key)")
+        Terminal.show(
+            activation.isCurrent
+                ? "the node is running; `sudo edgenode status` shows the state of the replicas"
+                : "next: start the node with: edgenode run")
+    }
+
+    private func checkIsUnused(_ cluster: ClusterCommandContext, _ setup: SetupFile) throws {
+        let tls = cluster.configuration.tlsDirectory
+        guard !setup.exists, !tls.isIssuer else {
+            throw CommandFailure(
+                .cannotCreate,
+                "this node is a head office already; run the command on the new machine, or first remove \(setup.path) and \(tls.path)"
+            )
+        }
+        guard case .invitation = cluster.configuration.mode.cluster, !cluster.folder.isJoined else {
+            throw CommandFailure(
+                .cannotCreate,
+                "this node is a member of a cluster. " + cluster.folder.leaving("join the head office"))
+        }
+    }
+
+    private func join(_ cluster: ClusterCommandContext, parsed: NodeConfiguration.Parsed, setup: SetupFile)
+        async throws
+    {
+        let key = cluster.admission.key
+        let admission: NodeAdmission
+        do {
+            admission = try await HeadOfficeClient(cluster.configuration).post(
+                NodeAdmission.Request(secret: token.secret, key: key), to: NodeAdmission.path, of: token)
+        } catch let refusal as HeadOfficeClient.Refusal {
+            throw CommandFailure(.noPermission, "the head office refused this node: \(refusal)")
+        }
+        try admission.install(on: cluster.configuration, key: key) {
+            try NodeInvitations.change(in: DataDirectory(cluster.configuration.node.dataDirectory)) {
+                $0.joinedWith = SiteToken.hash(of: token.secret)
+            }
+            if !setup.exists { try setup.create(Array(try admission.settings(over: parsed).utf8)) }
+        }
+    }
+
+    private func waitForPeer(_ configuration: NodeConfiguration) async throws {
+        let hasPeer = try await PeriodicTask.poll(every: .milliseconds(250), within: .seconds(30)) {
+            (try? await configuration.nodeIfRunning()?.cluster())?.peers.isEmpty == false
+        }
+        guard !hasPeer else { return }
+        throw CommandFailure(
+            .incomplete,
+            "this node has joined, but cannot reach the other one; allow TCP and UDP port "
+                + "\(configuration.cluster.listen.port) between them, and see: sudo edgenode doctor")
+    }
+}
