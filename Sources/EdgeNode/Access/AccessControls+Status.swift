@@ -26,7 +26,7 @@ extension AccessControls {
 extension ContentPolicy {
     func checks(_ configuration: NodeConfiguration) -> [NodeStatus.Check] {
         (configuration.vulndb.enabled ? [mirror.check(configuration.vulndb)] : [])
-            + (configuration.effectivePolicy.contains { $0.requirements?.isReportOnly == true }
+            + (configuration.policy.contains { $0.requirements?.isReportOnly == true }
                 ? [reportCheck] : [])
     }
 }

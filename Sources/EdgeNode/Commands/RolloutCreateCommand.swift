@@ -86,7 +86,7 @@ struct RolloutCreateCommand: AsyncParsableCommand {
             do { draft.settings = try TextFile(settings, limit: RolloutDraft.settingsByteLimit).text } catch {
                 throw CommandFailure(error)
             }
-            do { _ = try DistributedSettings([draft.settings ?? ""]) } catch {
+            do { _ = try RolloutSettings(draft.settings ?? "") } catch {
                 throw ConfigurationError(file: settings, issues: error.issues)
             }
         }

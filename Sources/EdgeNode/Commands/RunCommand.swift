@@ -1,4 +1,5 @@
 import ArgumentParser
+import FleetSiteJoin
 import FoundationEssentials
 import Glibc
 import NodeCluster
@@ -44,6 +45,7 @@ struct RunCommand: AsyncParsableCommand {
             }
             return parsed.configuration
         }
+        let settings = SettingsUpdater(logger: logger)
         func launch(
             _ configuration: NodeConfiguration, replacing previous: Node? = nil,
             change: KubernetesMembership.Change? = nil
@@ -54,12 +56,13 @@ struct RunCommand: AsyncParsableCommand {
                 do {
                     let node = try await Node.start(
                         configuration, output: output, file: file, reading: reading, change: change,
+                        settings: settings,
                         progress: { manager.starting($0) })
                     happened.yield(.started(node))
                     if let reason = await node.restarts.next(reading: reading) {
                         happened.yield(.restart(reason))
                     }
-                } catch { happened.yield(.failed(error)) }
+                } catch { happened.yield(.failed(error, configuration)) }
             }
         }
         var start = launch(configuration)
@@ -89,7 +92,14 @@ struct RunCommand: AsyncParsableCommand {
             case .restart(.enrolled(let next)):
                 logger.notice("restarting as a node of the site \(next.fleet.site)")
                 start = launch(next, replacing: running.take())
-            case .failed(let error):
+            case .restart(.settingsChanged):
+                let next = running?.configuration ?? configuration
+                start = launch(next, replacing: running.take())
+            case .failed(let error, let tried):
+                if !start.isCancelled, settings.revert(afterFailedStart: error) {
+                    start = launch(tried)
+                    continue
+                }
                 if !start.isCancelled { output.keep(.error, "failed to start: \(error)") }
                 output.flush()
                 if start.isCancelled { return }
@@ -126,7 +136,7 @@ struct RunCommand: AsyncParsableCommand {
     private enum Event: Sendable {
         case started(Node)
         case restart(RestartWatcher.Reason)
-        case failed(any Error)
+        case failed(any Error, NodeConfiguration)
         case signal(Signals.Event)
     }
 

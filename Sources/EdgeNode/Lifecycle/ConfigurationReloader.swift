@@ -91,9 +91,12 @@ final class ConfigurationReloader: Sendable {
         guard let reading else { return ReloadReport() }
         do {
             return try await exclusively {
-                var read = try await NodeSecrets.threads.get().run { try reading() }
-                _ = read.limits.fitOpenFiles()
                 let last = self.parts.configuration
+                var read = try await NodeSecrets.threads.get().run {
+                    let (read, layers) = (try reading(), last.distributed.layers)
+                    return read.distributed.layers == layers ? read : read.applying(layers)
+                }
+                _ = read.limits.fitOpenFiles()
                 if last.enrollmentFailure == nil { try read.checkEnrollment() }
                 let (next, known) = read.reloaded(from: last)
                 var report = known
@@ -137,16 +140,23 @@ final class ConfigurationReloader: Sendable {
         }
         try replace(fronts)
         fronts.server.limitConnections(by: configuration.frontConfiguration.limits)
+        parts.persistent.settings.wake()
     }
 
-    /// Applies the settings of the active rollouts, if they have changed.
-    func apply(distributed texts: [String]) async throws {
+    /// Applies a change of the distributed settings. The node's own files are not read again.
+    func changeLayers(_ change: @escaping @Sendable (inout DistributedLayers) -> Void) async throws {
         try await exclusively {
-            var next = self.parts.configuration
-            next.distributed = try DistributedSettings(texts)
-            guard next != self.parts.configuration else { return }
+            let last = self.parts.configuration
+            var layers = last.distributed.layers
+            change(&layers)
+            guard layers != last.distributed.layers else { return }
+            var read = try await NodeSecrets.threads.get().run { [layers] in last.applying(layers) }
+            _ = read.limits.fitOpenFiles()
+            let (next, report) = read.reloaded(from: last)
             try await self.apply(next)
-            self.logger.notice("the settings that rollouts distribute have changed")
+            self.parts.persistent.output.level = next.log.level.loggerLevel
+            self.logger.notice(
+                "the distributed settings have changed: \(report.lines.joined(separator: "; "))")
         }
     }
 

@@ -149,7 +149,7 @@ struct FleetComponents: Sendable {
             await service.site.progress,
             await service.problems + joinProblems
                 + [enrollmentProblem, parts.persistent.profiles.problem.value].compactMap(\.self)
-                + clients.problems
+                + [parts.persistent.settings.problem.value].compactMap(\.self) + clients.problems
         )
         let failedPulls = clients.failedPulls
         if !rollouts.isEmpty || !problems.isEmpty || failedPulls?.isEmpty == false {

@@ -3,6 +3,7 @@ import ClientConfig
 import DeltaTransfer
 import FleetModel
 import FleetSite
+import FleetSiteJoin
 import Gossip
 import NodeCluster
 import Prefetch
@@ -25,6 +26,9 @@ struct FleetParts: FleetNode {
     var inventory: any InventorySource { persistent.sites }
     var deltas: DeltaService { persistent.deltas }
     var link: LinkBytes { persistent.bandwidth.link }
+    var settingsReport: Watched<SettingsReport?> { persistent.settings.report }
+
+    func reported(withSettings digest: UInt64) { persistent.settings.noteContact(with: digest) }
 
     func profileOffered(_ hash: [UInt8]) { persistent.profiles.offer(hash) }
 

@@ -1,6 +1,7 @@
 import Access
 import Bandwidth
 import ChunkStore
+import FleetModel
 import FleetSite
 import FleetSiteJoin
 import Glibc
@@ -50,13 +51,14 @@ package final class Node: Sendable {
     ///   - file: the main configuration file, for `doctor`.
     ///   - reading: rereads the configuration for `reload`.
     ///   - change: the cluster membership that the previous node's `restarts` returned.
+    ///   - settings: the state of the profile's settings, if an earlier node of this process had it too.
     ///   - progress: called every second with the current step if the store is slow to open. Cancelling the
     ///     task aborts the opening.
     /// - Throws: `CommandFailure` with the remedy. Nothing is left running.
     package static func start(
         _ configuration: NodeConfiguration, output: LogOutput, file: String? = nil,
         reading: (@Sendable () throws -> NodeConfiguration)? = nil,
-        change: KubernetesMembership.Change? = nil,
+        change: KubernetesMembership.Change? = nil, settings: SettingsUpdater? = nil,
         progress: @escaping @Sendable (String) -> Void = { _ in }
     ) async throws -> Node {
         let logger = output.logger("node")
@@ -87,14 +89,13 @@ package final class Node: Sendable {
             )
         }
         let records = SiteRecords(directory: folder.fleet, logger: output.logger("fleet"))
-        do { configuration.distributed = try DistributedSettings(records.settings) } catch {
-            logger.critical("the settings of a rollout are invalid and are ignored: \(error)")
-        }
+        let settings = settings ?? SettingsUpdater(logger: logger)
+        configuration = addingSettings(of: settings, records, to: configuration, output: output)
         repair.installSiteFiles(for: &configuration)
         if case .corrupt(let failure) = configuration.mode.site { logger.error("\(failure)") }
         for conflict in configuration.siteConflicts { logger.warning("\(conflict)") }
         let secrets = try NodeSecrets.read(for: configuration)
-        let bandwidth = BandwidthLimiter(configuration.effectiveRates)
+        let bandwidth = BandwidthLimiter(configuration.bandwidth.rates)
         let kubernetes = KubernetesMembership(configuration, key: key, logger: output.logger("cluster"))
         await kubernetes?.prepare(applying: change)
         let (cluster, trouble) = try await join(
@@ -103,6 +104,7 @@ package final class Node: Sendable {
         do {
             parts = try await NodeComponents.open(
                 configuration, folder: folder, secrets: secrets, key: key, records: records,
+                settings: settings,
                 commandSecret: RunFile.newToken(),
                 logins: cluster.map { SessionTokenIssuer($0.gossip.credentials.keyring) }
                     ?? SessionTokenIssuer(key: key.derivedKey("edgenode logins v1")),
@@ -119,7 +121,8 @@ package final class Node: Sendable {
             let restarts = RestartWatcher(
                 enrollment: EnrollmentWatcher(configuration, logger: logger), kubernetes: kubernetes,
                 cluster: cluster,
-                headOffice: cluster == nil && trouble == nil ? HeadOfficeWatcher(folder) : nil)
+                headOffice: cluster == nil && trouble == nil ? HeadOfficeWatcher(folder) : nil,
+                settings: settings)
             parts.status.follows(restarts)
             parts.persistent.diagnostics.connect(
                 NodeDiagnostics.Source(
@@ -130,6 +133,21 @@ package final class Node: Sendable {
             await parts.close()
             throw error
         }
+    }
+
+    /// Blocks.
+    private static func addingSettings(
+        of settings: SettingsUpdater, _ records: SiteRecords, to configuration: NodeConfiguration,
+        output: LogOutput
+    ) -> NodeConfiguration {
+        var rollouts: SettingsLayer?
+        do { rollouts = try records.settingsLayer() } catch {
+            output.logger("node").critical("the settings of a rollout are invalid and are ignored: \(error)")
+        }
+        var next = settings.starting(configuration, rollouts: rollouts)
+        _ = next.limits.fitOpenFiles()
+        if next.mode.isEnrolled { output.configure(next.log) }
+        return next
     }
 
     /// Returns the cluster runtime, or the error that keeps this member out of its cluster. The node still
@@ -218,7 +236,14 @@ package final class Node: Sendable {
                         configuration: { parts.configuration }, reload: { _ = try await reloader.reload() })
                 }
                 group.addTask { await warming.run() }
-                group.addTask { await parts.runFleet { try await reloader.apply(distributed: $0) } }
+                group.addTask {
+                    await parts.runFleet { layer in try await reloader.changeLayers { $0.rollouts = layer } }
+                }
+                group.addTask {
+                    await parts.followSettings { layers in
+                        try await reloader.changeLayers { $0.profile = layers }
+                    }
+                }
                 group.addTask { await HeapTuning.trimPeriodically() }
                 guard !isTold else { return }
                 group.addTask {

@@ -7,6 +7,7 @@ import ChunkStore
 import ContentPolicy
 import DeltaTransfer
 import FleetHeadOffice
+import FleetModel
 import FleetSite
 import FleetSiteJoin
 import Glibc
@@ -56,7 +57,7 @@ final class NodeComponents: Sendable {
     /// - Throws: `CommandFailure` with the remedy. Nothing is left open.
     static func open(
         _ configuration: NodeConfiguration, folder: DataDirectory, secrets: NodeSecrets, key: NodeKey,
-        records: SiteRecords,
+        records: SiteRecords, settings: SettingsUpdater,
         commandSecret: String, logins: SessionTokenIssuer, bandwidth: BandwidthLimiter,
         cluster: ClusterRuntime? = nil, output: LogOutput,
         progress: @escaping @Sendable (String) -> Void
@@ -140,7 +141,7 @@ final class NodeComponents: Sendable {
                 mirror: DatabaseMirror(store, logger: output.logger("vulndb")),
                 firstSeen: FirstSeenLog(path: folder.firstSeen, logger: output.logger("policy")),
                 audit: audit, logger: output.logger("policy")), bucket: bucket, bucketCache: bucketCache,
-            sites: sites)
+            sites: sites, settings: settings)
         do {
             var configuration = configuration
             configuration.inherited = names.table(for: configuration)
@@ -309,7 +310,7 @@ final class NodeComponents: Sendable {
             persistent.cluster?.setStaticMembers(of: configuration)
         }
         serve(by: next)
-        persistent.bandwidth.setSchedule(configuration.effectiveRates)
+        persistent.bandwidth.setSchedule(configuration.bandwidth.rates)
         persistent.deltas.configure(configuration.deltaSettings)
         previous.retire(last.clients)
         await health.configure(configuration)
@@ -372,13 +373,21 @@ final class NodeComponents: Sendable {
 
     /// Reports to the head office and installs rollouts until the task is cancelled.
     /// - Parameter apply: applies the settings of the active rollouts.
-    func runFleet(apply: @escaping @Sendable ([String]) async throws -> Void) async {
+    func runFleet(apply: @escaping @Sendable (SettingsLayer?) async throws -> Void) async {
         await fleet.service.run(
             health: { [status, metrics, store = persistent.store] in
                 FleetComponents.health(
                     NodeStatusReport(node: await status.summary(), metrics: metrics),
                     storeLimit: try? await store.sizeLimit())
             }, apply: apply)
+    }
+
+    /// Follows the settings of the site's profile until the task is cancelled.
+    func followSettings(apply: @escaping @Sendable ([SettingsLayer]) async throws -> Void) async {
+        await persistent.settings.run(
+            SettingsUpdater.Host(
+                link: persistent.bandwidth.link, configuration: { self.configuration }, apply: apply,
+                reportNow: { self.fleet.service.site.reportNow() }))
     }
 
     /// Records the traffic history until the task is cancelled.

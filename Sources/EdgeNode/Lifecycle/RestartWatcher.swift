@@ -2,6 +2,7 @@ import FleetSiteJoin
 import HeadOfficeSetup
 import NodeCluster
 import NodeConfig
+import Support
 
 /// Waits for the changes that need a restart of the node within its process.
 struct RestartWatcher: Sendable {
@@ -10,6 +11,8 @@ struct RestartWatcher: Sendable {
         case enrolled(NodeConfiguration)
         /// Without a change, a command has already saved the membership.
         case clusterChanged(KubernetesMembership.Change?)
+        /// The head office has changed a key that is read only at startup.
+        case settingsChanged
     }
 
     let enrollment: EnrollmentWatcher
@@ -17,6 +20,7 @@ struct RestartWatcher: Sendable {
     let cluster: ClusterRuntime?
     /// Nil if the node has joined a cluster already.
     let headOffice: HeadOfficeWatcher?
+    let settings: SettingsUpdater
 
     /// The failures that keep the node out of its site or cluster.
     var problems: [String] { [enrollment.problem.value, kubernetes?.problem.value].compactMap(\.self) }
@@ -25,6 +29,7 @@ struct RestartWatcher: Sendable {
     func next(reading: @escaping @Sendable () throws -> NodeConfiguration) async -> Reason? {
         await withTaskGroup(of: Reason?.self) { group in
             group.addTask { await enrollment.next(reading: reading).map { .enrolled($0) } }
+            group.addTask { (try? await settings.needsRestart.wait { $0 }) == true ? .settingsChanged : nil }
             if let kubernetes { group.addTask { await kubernetes.run(cluster).map { .clusterChanged($0) } } }
             if let headOffice {
                 group.addTask { await headOffice.waitForCluster() ? .clusterChanged(nil) : nil }

@@ -63,6 +63,7 @@ struct PersistentComponents: Sendable {
     let bucket: BucketConnection?
     let bucketCache: BucketCache?
     let sites: InventoryStore
+    let settings: SettingsUpdater
 
     var store: ChunkStore { coordinator.store }
     /// The prefix of the node's key, by which other nodes identify it.
@@ -166,7 +167,7 @@ struct ServingComponents: Sendable {
             audit: audit,
             logger: output.logger("sumdb"))
         var checks: [Int: any ContentCheck] = [:]
-        for case (let position, let requirements?) in configuration.effectivePolicy.map(\.requirements)
+        for case (let position, let requirements?) in configuration.policy.map(\.requirements)
             .enumerated()
         {
             checks[position] = await persistent.contentPolicy.check(
@@ -285,7 +286,7 @@ struct ServingComponents: Sendable {
 
     /// Nil unless a policy rule has requirements.
     var policyGeneration: (any PolicyGeneration.Source)? {
-        configuration.effectivePolicy.contains { $0.requirements != nil } ? persistent.contentPolicy : nil
+        configuration.policy.contains { $0.requirements != nil } ? persistent.contentPolicy : nil
     }
 
     private var identity: IdentityResponder? {

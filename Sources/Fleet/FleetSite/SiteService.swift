@@ -15,7 +15,6 @@ package final class SiteService: Sendable {
     private let agent: SiteAgent
     private let reporter: Reporter
     private let logger: Logger
-    private let appliedSettings = Watched([String]?.none)
 
     /// Blocks.
     /// - Parameter table: the reports of the nodes that report to this one, which it passes on.
@@ -57,15 +56,15 @@ package final class SiteService: Sendable {
     /// Runs until the task is cancelled.
     package func run(
         health: @escaping @Sendable () async -> NodeReport.Health,
-        apply: @escaping @Sendable ([String]) async throws -> Void
+        apply: @escaping @Sendable (SettingsLayer?) async throws -> Void
     ) async {
         async let installing: Void = agent.run()
         async let reporting: Void = reporter.run(health: health)
         await PeriodicTask.run(clock: clock) {
             let settings = records.settings
             do {
-                try await apply(settings)
-                appliedSettings.update { $0 = settings }
+                try await apply(try settings.layer())
+                records.appliedSettings.update { $0 = settings }
                 try await records.records.wait { _ in records.settings != settings }
                 return .zero
             } catch {
@@ -192,7 +191,7 @@ package final class SiteService: Sendable {
             throw failure("it takes more than five minutes")
         }
         guard progress.state != .failed else { throw failure(progress.detail ?? progress.label) }
-        let applied = try await appliedSettings.wait(within: .seconds(30), clock: clock) {
+        let applied = try await records.appliedSettings.wait(within: .seconds(30), clock: clock) {
             $0 == records.settings
         }
         guard applied == records.settings else { throw failure("its settings have not been applied") }

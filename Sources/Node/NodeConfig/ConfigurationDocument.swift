@@ -1,13 +1,16 @@
 import Support
 
-/// The configuration file merged with its drop-in files, and with the layer of an enrolled node's site.
+/// The configuration file merged with its drop-in files, the distributed settings, and the layer of an enrolled
+/// node's site.
 struct ConfigurationDocument {
     /// The lines of each drop-in file are numbered from a multiple of this, so that a line also identifies its file.
     private static let linesPerFile = 1 << 32
 
-    private(set) var root: TOMLNode
+    var root: TOMLNode
     private let dropIns: [String]
     private var site: SiteLayer?
+    /// The distributed layers, which are numbered like files after the site's layer.
+    private var origins: [String] = []
 
     /// A later file replaces the values of an earlier one, and adds to its tables and arrays of tables.
     init(_ text: String, file: String?, dropIns: [(file: String, text: String)]) throws(ConfigurationError) {
@@ -31,8 +34,19 @@ struct ConfigurationDocument {
             root, Self.shift(TOMLNode(value: table), by: (dropIns.count + 1) * Self.linesPerFile))
     }
 
-    /// Returns the site's layer if the line belongs to it.
-    private func layer(at line: Int) -> SiteLayer? { line / Self.linesPerFile > dropIns.count ? site : nil }
+    /// Returns the line that all values of a distributed layer have.
+    mutating func addOrigin(_ origin: String) -> Int {
+        origins.append(origin)
+        return firstDistributedLine + (origins.count - 1) * Self.linesPerFile
+    }
+
+    var firstDistributedLine: Int { (dropIns.count + 2) * Self.linesPerFile }
+
+    /// Returns the name of the layer if the line does not belong to a file.
+    private func layer(at line: Int) -> String? {
+        if line >= firstDistributedLine { return origins[(line - firstDistributedLine) / Self.linesPerFile] }
+        return line / Self.linesPerFile > dropIns.count ? site?.source : nil
+    }
 
     private static func shift(_ node: TOMLNode, by offset: Int) -> TOMLNode {
         var shifted = TOMLNode(value: node.value, line: (node.line ?? 1) + offset)
@@ -56,7 +70,7 @@ struct ConfigurationDocument {
         guard case .line(let line) = issue.source, line >= Self.linesPerFile else { return issue }
         var issue = issue
         issue.source = layer(at: line) == nil ? .line(line % Self.linesPerFile) : .document
-        issue.dropIn = layer(at: line)?.source ?? dropIns[line / Self.linesPerFile - 1]
+        issue.dropIn = layer(at: line) ?? dropIns[line / Self.linesPerFile - 1]
         return issue
     }
 
@@ -67,7 +81,9 @@ struct ConfigurationDocument {
     func lines(file: String, overrides: [String: String]) -> [String] {
         func origin(_ node: TOMLNode) -> String {
             let line = node.line ?? 1
-            if let layer = layer(at: line) { return layer.source }
+            if let layer = layer(at: line) {
+                return line < firstDistributedLine ? layer : "the head office (\(layer))"
+            }
             return
                 "\(line < Self.linesPerFile ? file : dropIns[line / Self.linesPerFile - 1]):\(line % Self.linesPerFile)"
         }
@@ -105,7 +121,7 @@ struct ConfigurationDocument {
             ? key : StringLiteral.quoted(key)
     }
 
-    private static func text(of value: TOMLNode.Value) -> String {
+    static func text(of value: TOMLNode.Value) -> String {
         switch value {
         case .string(let text): StringLiteral.quoted(text)
         case .integer(let number): "\(number)"
@@ -128,7 +144,7 @@ extension TOMLNode {
     }
 
     /// The items of an array of tables that is not empty.
-    fileprivate var tables: [TOMLNode]? {
+    var tables: [TOMLNode]? {
         guard case .list(let items) = value, case .table? = items.first?.value else { return nil }
         return items
     }

@@ -10,7 +10,8 @@ package enum ConfigurationFile {
     private static let systemWideData = "/var/lib/edgenode"
 
     /// Loads the file at `path`, else the file in `EDGENODE_CONFIG`, else the user's file, else the system-wide file,
-    /// and then its drop-in files. Without any file, the defaults apply. The environment overrides the files.
+    /// and then its drop-in files. Without any file, the defaults apply. The environment overrides the files,
+    /// which override the distributed settings.
     /// - Throws: `ConfigurationError`, also if an explicitly named file does not exist.
     package static func load(
         _ path: String?, environment: [String: String] = ProcessInfo.processInfo.environment
@@ -18,7 +19,8 @@ package enum ConfigurationFile {
         guard let file = find(path, environment) else {
             return (
                 try NodeConfiguration.parse(
-                    "", environment: environment, enrollment: SiteEnrollment.readValid),
+                    "", environment: environment, enrollment: SiteEnrollment.readValid
+                ).withSavedSettings(),
                 nil
             )
         }
@@ -28,7 +30,8 @@ package enum ConfigurationFile {
         return (
             try NodeConfiguration.parse(
                 main, environment: completing(environment, for: file), file: file, dropIns: dropIns,
-                enrollment: SiteEnrollment.readValid), file
+                enrollment: SiteEnrollment.readValid
+            ).withSavedSettings(), file
         )
     }
 

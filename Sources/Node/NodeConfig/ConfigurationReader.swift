@@ -7,6 +7,7 @@ import Support
 final class ConfigurationReader {
     private let root: [String: TOMLNode]
     private let environment: [String: String]
+    private let firstDistributedLine: Int
     private var sections = KnownKeys()
     private var leftovers: [(section: String, unread: [String: TOMLNode], known: KnownKeys)] = []
     private(set) var issues: [ConfigurationIssue] = []
@@ -21,9 +22,14 @@ final class ConfigurationReader {
     static let reserved = ["EDGENODE_CONFIG"]
     static let prefix = "EDGENODE_"
 
-    init(_ root: TOMLNode, environment: [String: String]) {
-        if case .table(let table) = root.value { self.root = table } else { self.root = [:] }
+    init(_ document: ConfigurationDocument, environment: [String: String]) {
+        if case .table(let table) = document.root.value { root = table } else { root = [:] }
         self.environment = environment
+        firstDistributedLine = document.firstDistributedLine
+    }
+
+    func isDistributed(_ source: ConfigurationIssue.Source) -> Bool {
+        if case .line(let line) = source { line >= firstDistributedLine } else { false }
     }
 
     /// The table of a section; empty if the document does not have it.

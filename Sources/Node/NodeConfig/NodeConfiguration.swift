@@ -39,7 +39,8 @@ package struct NodeConfiguration: Sendable, Equatable {
     package var metrics = MetricsSettings()
     /// The registry and module names learned from parents and peers at run time.
     package var inherited = NameTable()
-    package var distributed = DistributedSettings()
+    package var distributed = AppliedLayers()
+    var source: ConfigurationSource?
     package private(set) var mode = NodeMode()
     /// Describes the explicit settings that replace those of the site, or that have no effect there.
     package var siteConflicts: [String] = []
@@ -90,47 +91,27 @@ extension NodeConfiguration {
         dropIns: [(file: String, text: String)] = [],
         enrollment: (String) throws(ConfigurationError) -> SiteEnrollment? = { _ in nil }
     ) throws(ConfigurationError) -> Parsed {
-        var document = try ConfigurationDocument(text, file: file, dropIns: dropIns)
-        var reader = ConfigurationReader(document.root, environment: environment)
-        var configuration = NodeConfiguration(reader, environment: environment)
-        let data = configuration.node.dataDirectory
-        let hasListen = document.root.node(at: ["node", "listen"]) != nil
-        var site = NodeMode.Site.absent
-        do throws(ConfigurationError) {
-            if let found = try enrollment(data) { site = .enrolled(found) }
-        } catch {
-            guard error == SiteEnrollment.corruption(in: data) else { throw error }
-            site = .corrupt(error)
-        }
-        if let layer = SiteLayer(site, over: configuration, hasListen: hasListen) {
-            let kept = reader.issues.filter(layer.keeps)
-            let overrides = environment.filter { !layer.replacedVariables.contains($0.key) }
-            document.add(layer)
-            reader = ConfigurationReader(document.root, environment: overrides)
-            configuration = NodeConfiguration(reader, environment: environment)
-            for issue in kept where !reader.issues.contains(issue) {
-                reader.report(issue.source, issue.key, issue.message)
+        let source = ConfigurationSource(
+            document: try ConfigurationDocument(text, file: file, dropIns: dropIns), file: file,
+            environment: environment)
+        return try source.parse(DistributedLayers()) {
+            (data: String) throws(ConfigurationError) -> NodeMode.Site in
+            do throws(ConfigurationError) {
+                return try enrollment(data).map { .enrolled($0) } ?? .absent
+            } catch {
+                guard error == SiteEnrollment.corruption(in: data) else { throw error }
+                return .corrupt(error)
             }
-            configuration.siteConflicts = layer.conflicts
         }
-        configuration.resolveMode(site: site)
-        reader.reportUnknown()
-        guard reader.issues.isEmpty else {
-            throw ConfigurationError(
-                file: file, issues: reader.issues.map(document.locate), access: configuration.access)
-        }
-        let variables = reader.variables
-        return Parsed(
-            configuration: configuration, names: reader.names, variables: reader.variables,
-            warnings: reader.warnings.map(document.locate),
-            text: { [document] in
-                document.lines(file: file ?? "", overrides: environment.filter { variables.contains($0.key) })
-                    .joined(separator: "\n")
-            }, isSet: { [document] in document.root.node(at: $0) != nil })
     }
 
+    /// The sections that are arrays of tables.
+    static let topLevelLists = [
+        WarmSettings.tableName, SumDBSettings.tableName, PolicyEntry.tableName, WebhookEndpoint.tableName,
+    ]
+
     /// Reads the sections in dependency order: a section is validated against earlier ones.
-    private init(_ reader: ConfigurationReader, environment: [String: String]) {
+    init(_ reader: ConfigurationReader, environment: [String: String]) {
         node = NodeSettings(reader.section(NodeSettings.self), environment: environment)
         https = TLSSection(reader.section(TLSSection.self))
         limits = LimitSettings(reader.section(LimitSettings.self))
@@ -201,6 +182,8 @@ extension NodeConfiguration {
         report.needRestart += tlsReport.needRestart
         next.inherited = inherited
         next.siteConflicts = siteConflicts
+        next.distributed = distributed
+        next.source = source
         // Only a restart or a valid enrollment ends the precautions for a corrupt one.
         next.resolveMode(
             site: running.enrollmentFailure != nil && enrollment == nil ? running.mode.site : mode.site)

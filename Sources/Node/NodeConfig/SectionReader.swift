@@ -44,11 +44,17 @@ final class SectionReader {
         known.add(key, alias: alias)
         let spellings = [key] + (alias.map { [$0] } ?? [])
         let variables = variableSections.flatMap { section in spellings.map { Self.variable(section, $0) } }
-        reader.note(SettingNames(name: "\(standardName).\(key)", alias: alias, variables: variables))
+        let fullName = "\(standardName).\(key)"
+        let refusal = kind.scope.refusal(ofKey: fullName)
+        reader.note(SettingNames(name: fullName, alias: alias, variables: variables, isLocal: refusal != nil))
         let written = takeFromDocument(spellings)
         let override = findInEnvironment(spellings).map { (origin: $0.origin, value: kind.node($0.text)) }
         guard let (origin, value) = override ?? written else { return fallback }
         origins[key] = origin
+        if reader.isDistributed(origin.source), let refusal = refusal ?? kind.scope.refusal(of: value) {
+            refuse(key, refusal)
+            return fallback
+        }
         do {
             return try kind.read(value)
         } catch {

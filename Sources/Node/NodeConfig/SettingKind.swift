@@ -11,20 +11,26 @@ struct SettingKind<Value> {
     var read: (TOMLNode.Value) throws(InvalidSetting) -> Value
     /// Converts the text of an environment variable to a TOML value.
     var node: (String) -> TOMLNode.Value = { .string($0) }
+    var scope = SettingScope.distributable
 
-    /// Adds a conversion or validation step.
+    func scoped(_ scope: SettingScope) -> SettingKind { SettingKind(read: read, node: node, scope: scope) }
+
+    /// Adds a conversion or validation step, which makes free text distributable.
     func map<Other>(_ step: @escaping (Value) throws(InvalidSetting) -> Other) -> SettingKind<Other> {
-        SettingKind<Other>(
+        var scope = scope
+        if case .unclassified = scope { scope = .distributable }
+        return SettingKind<Other>(
             read: { [read] (value: TOMLNode.Value) throws(InvalidSetting) -> Other in
                 try step(try read(value))
             },
-            node: node)
+            node: node, scope: scope)
     }
 
     /// A list of strings of this kind. A single string is a list of one.
     /// - Parameter refusal: The error message for an empty list; nil allows an empty list.
     func list(orNone refusal: String? = nil) -> SettingKind<[Value]> {
-        SettingKind<[String]>.strings.map { [read] (texts: [String]) throws(InvalidSetting) -> [Value] in
+        SettingKind<[String]>.strings.scoped(scope).map {
+            [read] (texts: [String]) throws(InvalidSetting) -> [Value] in
             if let refusal, texts.isEmpty { throw InvalidSetting(refusal) }
             var values: [Value] = []
             for text in texts { values.append(try read(.string(text))) }
@@ -40,19 +46,22 @@ extension SettingKind where Value == String {
                 throw InvalidSetting("must be a string in quotes, not \(value.kind)")
             }
             return text
-        }
+        }.scoped(.unclassified)
     }
+
+    /// A string that names no file, command or secret.
+    static var text: SettingKind { string.scoped(.distributable) }
 }
 
 extension SettingKind where Value == String? {
     /// A string; the empty string is nil.
     static var optionalString: SettingKind {
-        SettingKind<String>.string.map { (text: String) -> String? in text.nilIfEmpty }
+        SettingKind<String>.string.map { (text: String) -> String? in text.nilIfEmpty }.scoped(.unclassified)
     }
 
     /// An absolute path; the empty string is nil.
     static var path: SettingKind {
-        SettingKind<String>.string.map { (text: String) throws(InvalidSetting) -> String? in
+        SettingKind<String>.string.scoped(.local).map { (text: String) throws(InvalidSetting) -> String? in
             if text.isEmpty { return nil }
             guard text.hasPrefix("/") else {
                 throw InvalidSetting("\"\(text)\" must be an absolute path that starts with \"/\"")
@@ -65,7 +74,7 @@ extension SettingKind where Value == String? {
 extension SettingKind where Value == [String] {
     /// A list of absolute paths.
     static var paths: SettingKind {
-        strings.map { (texts: [String]) throws(InvalidSetting) -> [String] in
+        strings.scoped(.local).map { (texts: [String]) throws(InvalidSetting) -> [String] in
             for text in texts where !text.hasPrefix("/") {
                 throw InvalidSetting("\"\(text)\" must be an absolute path that starts with \"/\"")
             }
@@ -97,8 +106,11 @@ extension SettingKind where Value == [String] {
                     text.split(separator: ",").map { part in
                         TOMLNode(value: .string(part.trimmingSpaces()), line: nil)
                     })
-            })
+            }, scope: .unclassified)
     }
+
+    /// Strings that name no file, command or secret.
+    static var texts: SettingKind { strings.scoped(.distributable) }
 }
 
 extension SettingKind where Value == Bool {

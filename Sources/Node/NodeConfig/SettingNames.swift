@@ -7,4 +7,6 @@ package struct SettingNames: Encodable, Sendable {
     /// The environment variables that override the key, the standard one first.
     var variables: [String] = []
     var isTable = false
+    /// Whether only the node's own files and environment can set the key.
+    var isLocal = false
 }

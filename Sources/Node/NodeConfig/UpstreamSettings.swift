@@ -33,13 +33,13 @@ extension UpstreamSettings: RebuiltSection {
     init(_ section: SectionReader, node: NodeSettings, environment: [String: String]) {
         self.init()
         let timeout = Duration.milliseconds(100)...Duration.seconds(3600)
-        proxy = section.read("proxy", .string, or: "").nilIfEmpty
+        proxy = section.read("proxy", SettingKind<String>.string.scoped(.proxy), or: "").nilIfEmpty
         if let proxy {
             do throws(OutboundProxyError) { _ = try OutboundProxy(url: proxy) } catch {
                 section.refuse("proxy", error.description)
             }
         }
-        noProxy = section.read("no_proxy", .strings, or: noProxy)
+        noProxy = section.read("no_proxy", .texts, or: noProxy)
         for text in ProxyExceptions(noProxy).unusable {
             section.warn(
                 "no_proxy",
@@ -56,7 +56,7 @@ extension UpstreamSettings: RebuiltSection {
         netrcFile = section.read("netrc_file", .path, or: netrcFile)
         readParents(section, node: node)
         caFiles = section.read("ca_files", .paths, or: caFiles)
-        redirectHosts = section.read("redirect_hosts", .strings, or: redirectHosts)
+        redirectHosts = section.read("redirect_hosts", .texts, or: redirectHosts)
         onlyRedirectHosts = section.read(
             "only_redirect_hosts", .flag, or: onlyRedirectHosts)
         connectTimeout = section.read(

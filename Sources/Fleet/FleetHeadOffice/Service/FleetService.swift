@@ -66,7 +66,7 @@ package final class FleetService: Sendable {
     /// - Parameter apply: applies the settings of the active rollouts.
     package func run(
         health: @escaping @Sendable () async -> NodeReport.Health,
-        apply: @escaping @Sendable ([String]) async throws -> Void
+        apply: @escaping @Sendable (SettingsLayer?) async throws -> Void
     ) async {
         await withDiscardingTaskGroup { group in
             group.addTask { await self.site.run(health: health, apply: apply) }

@@ -47,9 +47,13 @@ package protocol FleetNode: Sendable {
     var pins: ManagedPins { get }
     var link: LinkBytes { get }
     var clients: ClientMonitor { get }
+    /// What the node has done with the settings of its profile.
+    var settingsReport: Watched<SettingsReport?> { get }
 
     /// Receives the hash of this node's current profile from each reply that has one.
     func profileOffered(_ hash: [UInt8])
+    /// Called when the head office has accepted a report that was sent under the settings with this digest.
+    func reported(withSettings digest: UInt64)
     /// Fetches a parent's names if their version is new. Without a version, the names are polled.
     func namesAnnounced(by parent: Upstream, version: String?) async
     /// Performs a verified request of the head office. The answer contains no secrets.
@@ -77,6 +81,12 @@ package struct FleetEnvironment: Sendable {
     let usesClusterParents: Bool
     /// The hash of the profile that this configuration includes, if the node is enrolled.
     let profileHash: [UInt8]?
+    /// Its hash at a head office node of release 0.4.0.
+    let baseProfileHash: [UInt8]?
+    /// The digest of the profile's settings, if they are known.
+    let offeredSettings: UInt64?
+    /// The digest of the head office's settings that this configuration includes.
+    let appliedSettings: UInt64
     /// The IANA time zone that the inventory assigns to this node's site.
     let timeZone: String?
     /// The registries that the parents may host; nil until they have said so.
@@ -108,6 +118,9 @@ package struct FleetEnvironment: Sendable {
         isClusterParent = node.cluster != nil && configuration.cluster.isParent
         let profile = configuration.siteProfile
         profileHash = profile?.hash
+        baseProfileHash = profile?.baseHash
+        offeredSettings = configuration.offeredSettings.map(SettingsLayer.digest(of:))
+        appliedSettings = SettingsLayer.digest(of: configuration.distributed.layers.profile)
         timeZone = profile?.site.timeZone
         siteKeys = configuration.mode.isEnrolled ? Set(profile?.site.nodes.map(\.key) ?? []) : nil
         usesSiteLogin = configuration.mode.parents.contains {
@@ -140,9 +153,9 @@ package struct FleetEnvironment: Sendable {
 
     package func isHeadOfficePeer(_ node: NodeID) -> Bool { headOfficePeers.contains { $0.node == node } }
 
-    /// Returns why distributed settings are invalid, or nil.
+    /// Returns why the settings of a rollout are invalid, or nil.
     package static func defect(ofSettings text: String) -> String? {
-        do { _ = try DistributedSettings([text]) } catch { return "\(error)" }
+        do { _ = try RolloutSettings(text) } catch { return "\(error)" }
         return nil
     }
 

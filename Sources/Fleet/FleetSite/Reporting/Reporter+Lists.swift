@@ -48,12 +48,12 @@ extension Reporter {
         }
     }
 
-    /// The profile's labels and time zone decide whether and when to install the offered lists. The wait is limited,
+    /// The profile's labels, time zone and settings decide how to install the offered lists. The wait is limited,
     /// because the hashes never match if the head office's release has added fields.
     private func waitForProfile(in reply: SyncReply) async throws {
         guard let hash = reply.profileHash, !reply.offers.isEmpty else { return }
         _ = try await environment.wait(within: max(.seconds(10), interval), clock: clock.monotonic) {
-            $0.profileHash == nil || $0.profileHash == hash
+            $0.profileHash == nil || $0.profileHash == hash || $0.baseProfileHash == hash
         }
     }
 

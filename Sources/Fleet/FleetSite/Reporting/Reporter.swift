@@ -150,6 +150,7 @@ actor Reporter {
         let (figures, current) = (await health(), environment.value)
         var report = NodeReport(name: current.name, site: current.site, interval: current.settings.interval)
         report.sections = ReportSections()
+        report.settings = current.node.settingsReport.value
         // Only the head office's replies have the hash of a profile.
         report.isIndirect =
             current.siteKeys != nil && (!current.usesSiteLogin || hasReply && profileOffer == nil)

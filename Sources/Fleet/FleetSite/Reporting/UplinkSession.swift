@@ -126,7 +126,11 @@ struct UplinkSession: Sendable {
             || namesSent.map { clock.now - $0 > interval * 1200 } ?? true
         let signed = await reporter.nextReport(namesInUse: hasNames ? names : nil)
         let neighbors = uplink.parentURL.map(reporter.neighborhood.nameListeners) ?? []
-        let reply = try await uplink.send(signed, pollingFor: neighbors, environment)
+        let sender = environment
+        let reply = try await uplink.send(signed, pollingFor: neighbors, sender)
+        if case .parent = uplink, reply.profileHash != nil {
+            sender.node.reported(withSettings: sender.appliedSettings)
+        }
         await reporter.take(reply)
         if case .parent(let parent) = uplink { reporter.diagnostics.take(reply.diagnostics, from: parent) }
         guard reply.sequence <= signed.report.sequence else { return false }

@@ -5,6 +5,7 @@ import DeltaTransfer
 import FleetModel
 import FleetPlan
 import Gossip
+import NodeConfig
 import OCI
 import Prefetch
 import PullThrough
@@ -23,6 +24,8 @@ struct RolloutInstaller {
     var fetcher: RevisionFetcher?
     /// The WAN traffic during the last `survey` step, which fetches the manifests and attachments.
     var surveyBytes: Int64 = 0
+    /// Whether the attempt has ended early, so that the next one downloads under the revision's bandwidth limit.
+    var hasNewLimits = false
 
     var prefetcher: Prefetcher { environment.prefetcher }
     var store: ChunkStore { prefetcher.store }
@@ -51,12 +54,24 @@ struct RolloutInstaller {
         while true {
             let step = plan.next(after: outcome, view)
             if case .finish(let result) = step { return result }
+            if case .check(.settings, let content) = step, adoptLimits(of: content) {
+                hasNewLimits = true
+                return SitePlan.waitingForSettings
+            }
             do { outcome = try await perform(step, of: plan) } catch {
                 if Task.isCancelled { throw CancellationError() }
                 outcome =
                     (error as? ContentFailure)?.kind == .denied ? .denied("\(error)") : .failed("\(error)")
             }
         }
+    }
+
+    /// Returns whether the content brings a bandwidth limit that does not apply yet.
+    private func adoptLimits(of content: Rollout.Content) -> Bool {
+        guard content != records.records.value[rollout.name]?.active.content, let text = content.settings,
+            (try? RolloutSettings(text))?.hasLimits == true
+        else { return false }
+        return records.setIncomingLimits(text, for: rollout.name)
     }
 
     private mutating func perform(_ step: SitePlan.Step, of plan: SitePlan) async throws -> SitePlan.Outcome {
@@ -84,7 +99,9 @@ struct RolloutInstaller {
         case .switchTags(let content): try await switchTags(to: content)
         case .save(let installed):
             await environment.watchPulls(of: rollout.name, installed, isNew: true)
+            let isSwitch = installed?.active != records.records.value[rollout.name]?.active
             try await records.set(installed, for: rollout.name)
+            if isSwitch { records.setIncomingLimits(nil, for: rollout.name) }
         case .endFirstInstall: try await records.removeInitialRollout(rollout.name)
         case .report(let progress), .finish(let progress): report(progress)
         }

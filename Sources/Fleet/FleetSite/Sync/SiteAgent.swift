@@ -162,6 +162,7 @@ actor SiteAgent {
         let task = workers.removeValue(forKey: name)?.task
         task?.cancel()
         await task?.value
+        records.setIncomingLimits(nil, for: name)
         defer { start(name) }
         return try await change()
     }
@@ -191,9 +192,11 @@ actor SiteAgent {
         progress.update { $0.resetBackoff(of: rollout.name) }
         var last: RolloutProgress?
         while !Task.isCancelled {
+            guard (try? await waitForSettings()) != nil else { return }
             let (current, seen) = (environment.value, wakeUps.value)
             var installer = installer(for: rollout)
             guard let result = try? await installer.run() else { return }
+            if installer.hasNewLimits { continue }
             let detailed = addingFigures(to: result, of: rollout)
             let pause = progress.update {
                 $0.finish(detailed, of: rollout, interval: current.settings.interval)
@@ -208,6 +211,20 @@ actor SiteAgent {
             }
             last = result
             _ = try? await wakeUps.wait(within: pause, clock: current.clock.monotonic) { $0 != seen }
+        }
+    }
+
+    /// New settings may limit the bandwidth, choose the platforms or restart the node, so an attempt waits until they
+    /// apply or have failed.
+    private nonisolated func waitForSettings() async throws {
+        let clock = environment.value.clock.monotonic
+        _ = try await environment.value.node.settingsReport.wait(within: .seconds(300), clock: clock) {
+            report in
+            guard let report, let offered = environment.value.offeredSettings else { return true }
+            return report.digest == offered && report.state != .onTrial
+        }
+        _ = try await records.appliedSettings.wait(within: .seconds(10), clock: clock) {
+            $0 == records.settings
         }
     }
 

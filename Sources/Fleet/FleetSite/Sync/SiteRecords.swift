@@ -1,11 +1,23 @@
+import FleetModel
 import FleetPack
 import FleetPlan
 import Logging
+import NodeConfig
 import Support
 
 /// The revisions of each rollout that this node has activated.
 package final class SiteRecords: Sendable {
+    /// The texts of `rollout create --settings`, in the order of the rollouts' names.
+    struct Settings: Sendable, Equatable {
+        let rules: [String]
+        let limits: [String]
+
+        func layer() throws -> SettingsLayer? { try RolloutSettings.layer(rules: rules, limits: limits) }
+    }
+
     let records: Watched<[String: InstalledRollout]>
+    let appliedSettings = Watched<Settings?>(nil)
+    private let incomingLimits = Watched<[String: String]>([:])
     let transfers: TransferLedger
     let claims = PackClaims()
     /// The revisions whose attachments were fetched recently, by name and ID.
@@ -34,9 +46,26 @@ package final class SiteRecords: Sendable {
         }
     }
 
-    /// The settings that the active revisions distribute, in the order of their names.
-    package var settings: [String] {
-        records.value.sorted { $0.key < $1.key }.compactMap { $1.settings }
+    /// The rules follow the active revisions. A bandwidth limit also applies to the download of its own revision.
+    var settings: Settings {
+        let active = records.value.compactMapValues(\.settings)
+        func ordered(_ texts: [String: String]) -> [String] { texts.sorted { $0.key < $1.key }.map(\.value) }
+        return Settings(rules: ordered(active), limits: ordered(active.merging(incomingLimits.value) { $1 }))
+    }
+
+    /// The settings of all rollouts as one layer.
+    package func settingsLayer() throws -> SettingsLayer? { try settings.layer() }
+
+    /// - Parameter text: the settings of a revision that is about to be downloaded.
+    /// - Returns: whether that has changed `settings`.
+    @discardableResult
+    func setIncomingLimits(_ text: String?, for name: String) -> Bool {
+        let before = settings
+        incomingLimits.update { $0[name] = text }
+        guard settings != before else { return false }
+        // Wakes the tasks that wait for other settings.
+        records.update { _ in }
+        return true
     }
 
     /// Has an effect only at the node's first report.

@@ -43,7 +43,7 @@ extension NodeSecrets {
     /// - Throws: `CommandFailure` naming the file and the remedy.
     package static func policy(for configuration: NodeConfiguration) throws(CommandFailure) -> [PolicyRule] {
         var rules: [PolicyRule] = []
-        for entry in configuration.effectivePolicy {
+        for entry in configuration.policy {
             var rule = entry.rule
             if case .ask(var webhook) = rule.action, let file = entry.tokenFile {
                 webhook.token = try token(in: file, key: "policy.token_file")

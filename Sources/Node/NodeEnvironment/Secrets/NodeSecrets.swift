@@ -39,7 +39,7 @@ package struct NodeSecrets: Sendable {
             }
         }
         secrets.policy = try policy(for: configuration)
-        for entry in configuration.effectivePolicy {
+        for entry in configuration.policy {
             secrets.signers.append(try entry.requirements?.readSigners())
         }
         for webhook in configuration.webhooks { secrets.webhooks[webhook.name] = try secret(of: webhook) }

@@ -98,7 +98,7 @@ extension NodeConfiguration {
         client.stallTimeout = upstream.stallTimeout
         client.proxies = secrets.proxies
         client.certificateAuthorities = upstreamAuthorities
-        client.rate = { [rates = effectiveRates] in rates.rate(at: .now) }
+        client.rate = { [rates = bandwidth.rates] in rates.rate(at: .now) }
         client.userAgent = "edgenode/\(version)"
         return client
     }
@@ -148,7 +148,7 @@ extension NodeConfiguration {
         guard !go.git.isEmpty else { return nil }
         return GitModules.Configuration(
             sources: go.git, folder: folder.repositories, capacity: go.gitCapacity,
-            timeout: moduleResponseTimeout, isThrifty: effectiveRates != BandwidthSchedule())
+            timeout: moduleResponseTimeout, isThrifty: bandwidth.rates != BandwidthSchedule())
     }
 
     /// Returns `takesPrivate` of the most specific table whose URL covers the upstream. Without one, returns

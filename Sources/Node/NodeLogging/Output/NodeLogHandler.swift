@@ -10,14 +10,14 @@ package final class LogOutput: Sendable {
 
     package let recent = RecentLog()
     private let writer: LineWriter
-    private let format: LogFormat
+    private let format: Mutex<LogFormat>
     private let least: Mutex<Logger.Level>
     private let remembered = Mutex<[String]>([])
     /// The number of most recent alarms to keep.
     private static let alarmLimit = 20
 
     package init(format: LogFormat, level: Logger.Level, sink: any LineSink) {
-        self.format = format
+        self.format = Mutex(format)
         least = Mutex(level)
         writer = LineWriter(name: "log", sink: sink)
     }
@@ -25,12 +25,7 @@ package final class LogOutput: Sendable {
     /// Creates the configured output to standard error. It uses the journal format if standard error goes to
     /// the journal.
     package convenience init(_ settings: LogSettings, environment: [String: String]) {
-        let style: LogFormat.Style =
-            switch settings.format {
-            case .json: .json
-            case .human: environment["JOURNAL_STREAM"] == nil ? .human : .journal
-            }
-        let format = LogFormat(style)
+        let format = Self.format(of: settings, environment: environment)
         self.init(
             format: format, level: settings.level.loggerLevel,
             sink: StandardErrorSink { lost in
@@ -38,6 +33,20 @@ package final class LogOutput: Sendable {
                     time: Date(), level: .warning, label: "log", message: "log lines were dropped",
                     metadata: [("count", "\(lost)")])
             })
+    }
+
+    private static func format(of settings: LogSettings, environment: [String: String]) -> LogFormat {
+        switch settings.format {
+        case .json: LogFormat(.json)
+        case .human: LogFormat(environment["JOURNAL_STREAM"] == nil ? .human : .journal)
+        }
+    }
+
+    /// Applies the settings with which the node starts, which may differ from those at the start of the process.
+    package func configure(_ settings: LogSettings) {
+        let next = Self.format(of: settings, environment: ProcessInfo.processInfo.environment)
+        format.withLock { $0 = next }
+        level = settings.level.loggerLevel
     }
 
     /// The minimum level that is written. It may change while the node runs.
@@ -57,7 +66,7 @@ package final class LogOutput: Sendable {
         }
         let fields = metadata.sorted { $0.key < $1.key }.map { ($0.key, "\($0.value)") }
         writer.append(
-            format.line(
+            format.withLock { $0 }.line(
                 time: Date(), level: event.level, label: label, message: "\(event.message)", metadata: fields)
         )
         if label != Self.accessLabel { keep(event.level, "\(event.message)", fields) }

@@ -1,0 +1,114 @@
+import Bandwidth
+
+/// A node's own settings as they were read. Distributed settings are applied to them without reading the files again,
+/// which someone may be editing.
+struct ConfigurationSource: Sendable {
+    let document: ConfigurationDocument
+    let file: String?
+    let environment: [String: String]
+    var site = NodeMode.Site.absent
+
+    /// Stands for a site whose own settings are not known. With a parent, rules may name any registry.
+    static func ofAnySite(_ text: String, file: String? = nil) throws(ConfigurationError) -> Self {
+        Self(
+            document: try ConfigurationDocument(text, file: file, dropIns: []), file: file,
+            environment: ["HOME": "/", "EDGENODE_UPSTREAM_PARENT": "cluster"])
+    }
+
+    /// - Throws: `ConfigurationError` with every error and its line.
+    func parse(_ layers: DistributedLayers = DistributedLayers()) throws(ConfigurationError)
+        -> NodeConfiguration.Parsed
+    {
+        try parse(layers) { _ in site }
+    }
+
+    /// - Parameter findSite: returns the site of a data directory.
+    func parse(
+        _ layers: DistributedLayers, findSite: (String) throws(ConfigurationError) -> NodeMode.Site
+    ) throws(ConfigurationError) -> NodeConfiguration.Parsed {
+        var document = document
+        var overrides = environment
+        var reader = ConfigurationReader(document, environment: overrides)
+        var configuration = NodeConfiguration(reader, environment: environment)
+        var source = self
+        source.site = try findSite(configuration.node.dataDirectory)
+        var applied = AppliedLayers(layers: layers)
+        var kept: [ConfigurationIssue] = []
+        if configuration.fleet.acceptsSettings, !layers.all.isEmpty {
+            var accepted = layers
+            if configuration.bandwidth.rates != BandwidthSchedule() {
+                for key in RolloutSettings.limitKeys { accepted.rollouts?.values[key] = nil }
+            }
+            (applied.overriddenKeys, kept) = document.add(
+                accepted, names: reader.names, environment: environment)
+            for names in reader.names where accepted.rollouts?.values[names.name] != nil {
+                for variable in names.variables { overrides[variable] = nil }
+            }
+            reader = ConfigurationReader(document, environment: overrides)
+            configuration = NodeConfiguration(reader, environment: environment)
+        }
+        let hasListen = document.root.node(at: ["node", "listen"]) != nil
+        if let layer = SiteLayer(source.site, over: configuration, hasListen: hasListen) {
+            kept += reader.issues.filter(layer.keeps)
+            for variable in layer.replacedVariables { overrides[variable] = nil }
+            document.add(layer)
+            reader = ConfigurationReader(document, environment: overrides)
+            configuration = NodeConfiguration(reader, environment: environment)
+            configuration.siteConflicts = layer.conflicts
+        }
+        for issue in kept where !reader.issues.contains(issue) {
+            reader.report(issue.source, issue.key, issue.message)
+        }
+        configuration.resolveMode(site: source.site)
+        configuration.source = source
+        configuration.distributed = applied
+        reader.reportUnknown()
+        guard reader.issues.isEmpty else {
+            throw ConfigurationError(
+                file: file, issues: reader.issues.map(document.locate), access: configuration.access)
+        }
+        let variables = environment.filter { reader.variables.contains($0.key) }
+        return NodeConfiguration.Parsed(
+            configuration: configuration, names: reader.names, variables: reader.variables,
+            warnings: reader.warnings.map(document.locate),
+            text: { [document, file] in
+                document.lines(file: file ?? "", overrides: variables).joined(separator: "\n")
+            }, isSet: { [document] in document.root.node(at: $0) != nil })
+    }
+
+    /// Like `parse`, but leaves out the distributed values that are invalid on this node. Returns nil if the node's own
+    /// settings are invalid.
+    func parse(asFarAsValid layers: DistributedLayers) -> NodeConfiguration.Parsed? {
+        var valid = layers
+        var ignored = Set<String>()
+        var problem: String?
+        while true {
+            do throws(ConfigurationError) {
+                var parsed = try parse(valid)
+                parsed.configuration.distributed.layers = layers
+                parsed.configuration.distributed.ignoredKeys = ignored
+                parsed.configuration.distributed.problem = problem
+                return parsed
+            } catch {
+                let keys = valid.remove(causesOf: error.issues)
+                guard !keys.isEmpty else { return nil }
+                ignored.formUnion(keys)
+                problem = problem ?? error.lines.first
+            }
+        }
+    }
+}
+
+/// Configurations are equal if their settings are, however those were written.
+extension ConfigurationSource: Equatable {
+    static func == (_: Self, _: Self) -> Bool { true }
+}
+
+extension NodeConfiguration {
+    /// Returns the configuration with these distributed settings in place of its present ones.
+    package func applying(_ layers: DistributedLayers) -> NodeConfiguration {
+        guard var next = source?.parse(asFarAsValid: layers)?.configuration else { return self }
+        next.inherited = inherited
+        return next
+    }
+}

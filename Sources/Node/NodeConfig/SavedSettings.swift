@@ -1,0 +1,60 @@
+import FleetModel
+import Support
+
+/// What a node remembers about its distributed settings (docs/internals/store-format.md).
+package struct SavedSettings: Codable, Sendable, Equatable {
+    /// Settings that were tried and not confirmed. This is saved before the trial, which a crash may end.
+    package struct Failure: Codable, Sendable, Equatable {
+        package var digest: UInt64
+        package var count: Int
+        package var reason: String
+
+        package init(digest: UInt64, count: Int, reason: String) {
+            self.digest = digest
+            self.count = count
+            self.reason = reason
+        }
+    }
+
+    /// The last settings of the profile with which the node has reached the head office.
+    package var confirmed: [SettingsLayer] = []
+    package var failure: Failure?
+    /// A copy for commands. The node itself derives this layer from its active revisions.
+    package var rollouts: SettingsLayer?
+
+    package init() {}
+
+    package static func file(in dataDirectory: String) -> StateFile {
+        StateFile(dataDirectory + "/fleet/settings.json")
+    }
+
+    /// Without a readable file, the profile's settings count as new. Blocks.
+    package static func read(in dataDirectory: String) -> SavedSettings {
+        (try? file(in: dataDirectory).read(SavedSettings.self)) ?? SavedSettings()
+    }
+
+    /// The layers with which a node starts. A site's first settings apply at once, and later ones after their trial.
+    package func layers(for configuration: NodeConfiguration) -> DistributedLayers {
+        if case .absent = configuration.mode.site { return DistributedLayers(rollouts: rollouts) }
+        let isFirst = confirmed.isEmpty && failure == nil
+        return DistributedLayers(
+            rollouts: rollouts, profile: isFirst ? configuration.offeredSettings ?? [] : confirmed)
+    }
+}
+
+extension NodeConfiguration {
+    /// The settings in the site's profile; nil if they are unknown.
+    package var offeredSettings: [SettingsLayer]? { siteProfile?.additions.map { $0.settings ?? [] } }
+}
+
+extension NodeConfiguration.Parsed {
+    /// Adds the distributed settings in the data directory, which never cause an error or a warning. Blocks.
+    func withSavedSettings() -> Self {
+        let layers = SavedSettings.read(in: configuration.node.dataDirectory).layers(for: configuration)
+        guard !layers.all.isEmpty, var parsed = configuration.source?.parse(asFarAsValid: layers) else {
+            return self
+        }
+        parsed.warnings = warnings
+        return parsed
+    }
+}
