@@ -233,6 +233,7 @@ let security: [Target] = [
 let fleet: [Target] = [
     library("FleetModel", ["Support", "Gossip", "Bandwidth", "OCI"], optimized),
     library("FleetPlan", ["Support", "Gossip", "Bandwidth", "FleetModel"], optimized),
+    library("FleetUpgrade", ["Support", "Certificates", "OCI"], compact),
     library(
         "FleetPack",
         [
@@ -364,6 +365,7 @@ let topLevel: [Target] = [
     program(
         "EdgeNode",
         [
+            "FleetUpgrade",
             "HeadOfficeSetup",
             "SiteClients",
             "ContainerdConfig", "ContentAdmin", "FleetModel", "FleetHeadOffice", "Workloads", "Support",

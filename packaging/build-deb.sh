@@ -40,6 +40,7 @@ tree=$work/tree
 umask 022
 
 version=$("$binary" version | cut -d ' ' -f 2)
+store_format=$("$binary" package store-format)
 architecture=$(dpkg --print-architecture)
 
 "$here/install-files.sh" "$binary" /usr "$tree"
@@ -59,7 +60,7 @@ depends=$(cd "$work" && dpkg-shlibdeps --ignore-missing-info -O "$tree/usr/bin/e
 mkdir "$tree/DEBIAN"
 size=$(du -k -s "$tree" | cut -f 1)
 sed -e "s|@VERSION@|$version|" -e "s|@ARCHITECTURE@|$architecture|" -e "s|@SIZE@|$size|" \
-    -e "s|@DEPENDS@|$depends|" "$here/debian/control.in" >"$tree/DEBIAN/control"
+    -e "s|@DEPENDS@|$depends|" -e "s|@STORE_FORMAT@|$store_format|" "$here/debian/control.in" >"$tree/DEBIAN/control"
 for script in postinst prerm postrm; do install -m 755 "$here/debian/$script" "$tree/DEBIAN/$script"; done
 (cd "$tree" && find usr -type f -exec md5sum {} + | sort -k 2 >DEBIAN/md5sums)
 

@@ -34,6 +34,10 @@ for unit in edgenode.service edgenode-run@.service; do
     sed "s|/usr/bin/edgenode|$prefix/bin/edgenode|" "$here/$unit" >"$target/lib/systemd/system/$unit"
 done
 install -m 644 "$here/edgenode.sysusers" "$target/lib/sysusers.d/edgenode.conf"
+if [ "$prefix" = /usr ]; then
+    install -D -m 755 "$here/upgrade.sh" "$target/lib/edgenode/upgrade"
+    install -D -m 644 "$here/upgrade.conf" "$target/lib/systemd/system/edgenode-run@edgenode.service.d/upgrade.conf"
+fi
 
 # debian/postinst copies the first configuration to /etc, so that no upgrade touches the operator's file.
 install -D -m 644 "$here/cluster.toml" "$target/share/edgenode/cluster.toml"

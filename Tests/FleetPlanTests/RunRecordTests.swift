@@ -25,4 +25,13 @@ import Testing
             #expect(record.status(of: nil).state == .pending)
         }
     }
+
+    @Test func postponementsDoNotCountAsInterruptions() {
+        var record = RunRecord()
+        for _ in 0..<10 {
+            record.record(RunStatus(.running), of: 1)
+            record.record(RunStatus(.pending, exitStatus: RunStatus.postponement), of: 1)
+        }
+        #expect(record.isDue(1) && record.status(of: 1).isPostponed)
+    }
 }

@@ -130,7 +130,7 @@ class FleetUpgrade(unittest.TestCase):
         facts = "sudo -u edgenode edgenode key; find /etc/edgenode -type f | sort | xargs sha256sum"
         before = machine.run(facts)
         machine.put(self.new.name, self.new.read_bytes())
-        machine.run(recipe(PAGE, "Upgrade a node"))
+        machine.run(recipe(PAGE, "Upgrade a node by hand"))
         self.assertEqual(status(machine)["node"]["version"], version_of(self.new))
         self.assertEqual(machine.run(facts), before)
         self.assertEqual(machine.run("find /var/lib/edgenode ! -user edgenode"), "")

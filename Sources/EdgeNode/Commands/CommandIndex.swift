@@ -30,7 +30,7 @@ enum CommandIndex {
                 (RolloutCommand.self, "Send a release to sites, and wait until it has arrived"),
                 (FleetCommand.self, "Show the state of every site"),
             ],
-            others: [ClusterCommand.self, PeersCommand.self]),
+            others: [ClusterCommand.self, PeersCommand.self, PackageCommand.self]),
         Group(
             title: "Content",
             common: [

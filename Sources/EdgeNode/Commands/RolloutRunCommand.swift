@@ -13,12 +13,16 @@ struct RolloutRunCommand: AsyncParsableCommand {
         discussion: """
             Runs until it is stopped, and reports each result to the head office. Canaries wait for the result, \
             also while this command is stopped, until you use --retire. The program runs as the caller, with \
-            ROLLOUT_NAME, ROLLOUT_REVISION and ROLLOUT_IMAGES (one per line, with digests) in its environment.
+            ROLLOUT_NAME, ROLLOUT_REVISION and ROLLOUT_IMAGES (one per line, with digests) in its environment. \
+            If it exits with 75, it is started again later.
 
             EXAMPLES
               edgenode rollout run till -- docker compose -f /srv/till/compose.yaml up -d --wait
               edgenode rollout run till --retry
             """)
+
+    /// The pause after a postponement doubles within this range.
+    private static let pauses = Duration.seconds(2)...Duration.seconds(60)
 
     @Argument(help: "The rollout's name.") var name: String
     @Option(help: ArgumentHelp("How long the program may take before it is killed.", valueName: "time"))
@@ -50,31 +54,43 @@ struct RolloutRunCommand: AsyncParsableCommand {
             return Terminal.show(
                 reply.changed ? "retired the runner of \(name)" : "\(name) has no runner on this node")
         }
+        let file = ProgramFile()
         _ = try await deliver(.init(.poll, name), to: node)
         try lock(node)
         Terminal.printError("edgenode: waiting for revisions of \(name)")
         let release = ReleaseProgram(words: program, timeout: limit)
+        var pause = Self.pauses.lowerBound
         while true {
             guard let revision = try await deliver(.init(.poll, name), to: node).due else {
                 try await Task.sleep(for: .seconds(1))
                 continue
             }
-            guard try await run(release, for: revision, at: node) else { return }
+            guard let status = try await run(release, for: revision, at: node) else { return }
+            if status.isPostponed {
+                try await Task.sleep(for: pause)
+                pause = min(pause * 2, Self.pauses.upperBound)
+                continue
+            }
+            pause = Self.pauses.lowerBound
+            if let file, file.isReplaced {
+                Terminal.printError("edgenode: restarting the runner, because edgenode was replaced")
+                file.execute()
+            }
         }
     }
 
-    /// - Returns: false if a signal has told the command to stop.
+    /// - Returns: nil if a signal has told the command to stop.
     private func run(
         _ release: ReleaseProgram, for revision: RunnerService.Revision, at node: NodeConfiguration
     )
-        async throws -> Bool
+        async throws -> RunStatus?
     {
         func report(_ status: RunStatus) -> RunnerService.Request {
             .init(.report, name, id: revision.id, status: status)
         }
         // The node may have another revision by now, or give up on one that keeps being interrupted.
         guard try await deliver(report(RunStatus(.running)), to: node).due?.id == revision.id else {
-            return true
+            return RunStatus(.pending)
         }
         Terminal.printError("edgenode: running revision \(revision.number) of \(name)")
         let status = await release.run(name, revision: revision.number, images: revision.images)
@@ -82,11 +98,11 @@ struct RolloutRunCommand: AsyncParsableCommand {
             Terminal.printError(
                 "edgenode: interrupted; the next runner starts revision \(revision.number) again")
             _ = try await send(report(RunStatus(.pending)), to: node)
-            return false
+            return nil
         }
         Terminal.printError("edgenode: revision \(revision.number) of \(name): \(status.summary)")
         _ = try await deliver(report(status), to: node)
-        return !ReleaseProgram.isStopping
+        return ReleaseProgram.isStopping ? nil : status
     }
 
     /// Takes the runner's lock for the rest of the process.

@@ -86,6 +86,7 @@ enum FleetText {
         if let release = status.rollout.tags?.last(where: { $0.revision == status.rollout.revision }) {
             head.append("release tag: \(release.tag)")
         }
+        if status.rollout.name == "edgenode" { head += upgrades(status) }
         let failures = ProblemGroup.failures(of: status.rollout.name, at: status.targets)
         let problems =
             layout.lines(of: failures, noun: "failure", details: output)
@@ -108,6 +109,21 @@ enum FleetText {
             ]
         }
         return head + (problems.isEmpty ? [] : problems + [""]) + table
+    }
+
+    /// Tells apart the complete sites of the rollout that upgrades edgenode.
+    private static func upgrades(_ status: RolloutStatus) -> [String] {
+        let complete = status.sites.filter { $0.progress.state == .complete }
+        let upgraded = complete.count { $0.progress.run?.state == .succeeded }
+        let holding = complete.filter { $0.progress.run == nil }.map(\.name)
+        let count = "installed at \(pluralize(upgraded, "site"))"
+        guard !holding.isEmpty else { return [count] }
+        let rest = holding.count > 10 ? " and \(holding.count - 10) more" : ""
+        return [
+            count,
+            "not opted in to upgrades, so the package is only stored: "
+                + holding.prefix(10).joined(separator: ", ") + rest,
+        ]
     }
 
     private static func output(of group: ProblemGroup) -> [String] {

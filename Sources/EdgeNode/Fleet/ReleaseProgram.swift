@@ -63,8 +63,9 @@ struct ReleaseProgram: Sendable {
                 return ContinuousClock.now < deadline && !Self.isStopping
             }
             if ending.status == 0 { return RunStatus(.succeeded) }
+            let state: RunStatus.State = ending.status == RunStatus.postponement ? .pending : .failed
             return Self.isStopping
-                ? nil : RunStatus(.failed, exitStatus: ending.status, output: Self.text(tail))
+                ? nil : RunStatus(state, exitStatus: ending.status, output: Self.text(tail))
         } catch {
             reason =
                 error == .slow || error == .stopped

@@ -15,6 +15,8 @@ package struct RunnerService: Sendable {
             /// Discards the active revision's result.
             case retry
             case retire
+            /// Reports to the uplinks now, and waits until one has accepted a report.
+            case confirm
         }
 
         package var name: String
@@ -41,6 +43,8 @@ package struct RunnerService: Sendable {
         package var changed: Bool
         /// The active revision, if the program has to run for it.
         package var due: Revision?
+        /// After a successful `confirm`: the number of the site's enrolled nodes whose keys sort before this node's.
+        package var position: Int?
     }
 
     let ledger: RunLedger
@@ -59,12 +63,24 @@ package struct RunnerService: Sendable {
         case .report: changed = try await record(request)
         case .retry: changed = try await discardResult(of: name)
         case .retire: changed = try await ledger.update(name) { $0 = nil }
+        case .confirm: return try await confirm()
         }
         if changed {
             // Without an entry, no change of progress would cause a report.
             if await reporter.entries[name] == nil { await reporter.restart() } else { reporter.wake() }
         }
         return Reply(changed: changed, due: dueRevision(of: name))
+    }
+
+    private func confirm() async throws -> Reply {
+        let before = reporter.accepted.value
+        await reporter.restart()
+        let after = try await reporter.accepted.wait(within: .seconds(25), clock: reporter.clock.monotonic) {
+            $0 != before
+        }
+        guard after != before else { return Reply(changed: false) }
+        let own = "\(reporter.key.id)"
+        return Reply(changed: false, position: reporter.environment.value.siteKeys?.count { $0 < own } ?? 0)
     }
 
     private func register(_ name: String) async throws -> Bool {

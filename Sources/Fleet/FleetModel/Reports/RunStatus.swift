@@ -16,8 +16,11 @@ package struct RunStatus: Codable, Sendable, Equatable {
     /// In bytes.
     package static let outputLimit = RolloutProgress.detailLimit
 
+    /// The exit status with which a program asks to be started again later: `EX_TEMPFAIL`.
+    package static let postponement = 75
+
     package var state: State
-    /// Nil unless the program has exited with a failure.
+    /// Nil unless the program has exited with a failure, or has postponed the revision.
     package var exitStatus: Int?
     /// The end of a failed program's output, followed by the reason if it has no exit status.
     package var output: String?
@@ -28,17 +31,25 @@ package struct RunStatus: Codable, Sendable, Equatable {
         self.output = output
     }
 
+    package var isPostponed: Bool { state == .pending && exitStatus == Self.postponement }
+
     /// The state as a clause, with the last line of the output.
     package var summary: String {
         switch state {
+        case .pending where isPostponed: return "the program has postponed the revision" + lastLine
         case .pending: return "the runner has not started the program"
         case .running: return "the program is running"
         case .succeeded: return "the program succeeded"
         case .failed:
             let cause = exitStatus.map { "exited with status \($0)" } ?? "did not finish"
-            let line = output?.split(whereSeparator: \.isNewline).last { !$0.allSatisfy(\.isWhitespace) }
-            return "the program \(cause)" + (line.map { ": \($0.trimmed(of: \.isWhitespace))" } ?? "")
+            return "the program \(cause)" + lastLine
         }
+    }
+
+    /// The last line of the output after a colon, or nothing.
+    fileprivate var lastLine: String {
+        let line = output?.split(whereSeparator: \.isNewline).last { !$0.allSatisfy(\.isWhitespace) }
+        return line.map { ": \($0.trimmed(of: \.isWhitespace))" } ?? ""
     }
 
     /// - Parameter runs: by the rollout's name.
@@ -78,6 +89,9 @@ extension RolloutProgress {
         if run.state == .failed {
             progress.state = .failed
             progress.detail = run.summary
+        } else if run.isPostponed {
+            progress.state = .waiting
+            progress.detail = "for the program to try again" + run.lastLine
         } else if isCandidate, run.state != .succeeded {
             progress.state = .waiting
             progress.detail = run.state == .running ? "for the program to finish" : "for the runner to start"

@@ -25,6 +25,8 @@ package struct RunRecord: Codable, Sendable, Equatable {
     package mutating func record(_ next: RunStatus, of revision: UInt64) {
         if revision != self.revision { starts = 0 }
         self.revision = revision
+        // A postponement is not an interruption. The runner may repeat its report.
+        if next.isPostponed, status.state == .running { starts = max(0, starts - 1) }
         status = next
         guard next.state == .running else { return }
         starts += 1

@@ -21,6 +21,8 @@ actor Reporter {
     nonisolated let contacts = Watched<[Uplink: Contact]>([:])
     /// Counts the requests for an immediate report.
     nonisolated let requests = Watched(0)
+    /// Counts the reports that an uplink has accepted.
+    nonisolated let accepted = Watched(0)
     /// Counts the events after which a session checks whether it has to report.
     nonisolated let events = Watched(0)
     /// The parents, by URL, that keep this node online at their replicas, with the version of their configurations.
@@ -179,6 +181,7 @@ actor Reporter {
     func take(_ reply: SyncReply) {
         hasReply = true
         sequence = max(sequence, reply.sequence)
+        accepted.update { $0 += 1 }
         synchronizeClock(with: reply.time)
         guard let hash = reply.profileHash, environment.value.profileHash != nil else { return }
         profileOffer = (hash, clock.now)

@@ -1,0 +1,83 @@
+"""Small packages of edgenode for machines.py, and the commands of docs/how-to/upgrade.md."""
+
+import re
+import shutil
+import subprocess
+import tempfile
+from pathlib import Path
+
+from harness import PROGRAM, ROOT
+from machines import recipe
+
+PAGE = "docs/how-to/upgrade.md"
+REAL = Path(PROGRAM).resolve()
+# Machines that install these packages need this as `shared`.
+SHARED = [REAL.parent]
+LAUNCHER = f'int execv(const char *, char **); int main(int count, char **words) {{ return execv("{REAL}", words); }}'
+# Programs for `Packages.variant`.
+CRASHING = "#!/bin/sh\necho 'illegal instruction' >&2\nexit 1\n"
+SILENT = f'#!/bin/sh\nEDGENODE_FLEET_REPORT=false exec {REAL} "$@"\n'
+
+
+class Packages:
+    """Builds the package once, around a launcher of the program under test, and derives versions from it."""
+
+    def __init__(self, case):
+        self.folder = Path(case.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-")))
+        launcher, self.tree = self.folder / "launcher", self.folder / "tree"
+        subprocess.run([shutil.which("clang") or "cc", "-x", "c", "-o", launcher, "-"], input=LAUNCHER, text=True, check=True)
+        words = [ROOT / "packaging/build-deb.sh", "--binary", launcher, "--output", self.folder, "--fast"]
+        built = subprocess.run(words, check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
+        subprocess.run(["dpkg-deb", "--raw-extract", built, self.tree], check=True)
+        shutil.rmtree(self.tree / "usr/share/doc")
+
+    def variant(self, version, program=None, files=None, fields=None):
+        """Returns a package's bytes. `program` is a script for /usr/bin/edgenode, `files` has other scripts by path."""
+        tree, package = self.folder / "variant", self.folder / "variant.deb"
+        shutil.copytree(self.tree, tree, symlinks=True)
+        for path, text in {**({"usr/bin/edgenode": program} if program else {}), **(files or {})}.items():
+            (tree / path).write_text(text)
+        control = (tree / "DEBIAN/control").read_text()
+        for name, value in {"Version": version, **(fields or {})}.items():
+            control = re.sub(rf"(?m)^{name}: .*", f"{name}: {value}", control)
+        (tree / "DEBIAN/control").write_text(control)
+        subprocess.run(["dpkg-deb", "--root-owner-group", "-Zgzip", "-z1", "--build", tree, package], check=True, stdout=subprocess.DEVNULL)
+        shutil.rmtree(tree)
+        return package.read_bytes()
+
+
+def install(machine, package):
+    """Installs by hand, and deletes the file."""
+    machine.put("edgenode.deb", package)
+    machine.run("dpkg -i edgenode.deb && rm edgenode.deb")
+
+
+def create_key(office):
+    """Leaves upgrade.key in /tmp, and returns the public key."""
+    office.run(recipe(PAGE, "Create a signing key"))
+    return office.get("upgrade.pub")
+
+
+def opt_in(node, public_key, report_timeout=20):
+    node.put("upgrade.pub", public_key)
+    node.run(f"""
+        mkdir -p /etc/systemd/system/edgenode-run@edgenode.service.d && cd "$_"
+        printf '[Service]\\nEnvironment=REPORT_TIMEOUT={report_timeout}\\n' >zz-timeout.conf && systemctl daemon-reload""")
+    node.run(recipe(PAGE, "Opt in on each node"))
+
+
+def roll_out(office, package, tag, options="--to '*'", key="upgrade.key"):
+    """Publishes a package at the head office, and creates a revision. Returns the output."""
+    office.put("edgenode.deb", package)
+    return office.run(f"""
+        edgenode package publish --key {key} --as site/edgenode:{tag} edgenode.deb
+        edgenode rollout create edgenode --from site/edgenode:{tag} {options}""")
+
+
+def wait_for_upgrade(office, options=""):
+    """Returns the output of `rollout wait`, which ends with "exit" and its status."""
+    return office.run(f"edgenode rollout wait edgenode --run --timeout 280s {options} && echo exit 0 || echo exit $?").strip()
+
+
+def installed_version(node):
+    return node.run("dpkg-query --show --showformat '${Version} ${db:Status-Status}' edgenode").removesuffix(" installed")
