@@ -254,7 +254,7 @@ let fleet: [Target] = [
             "SiteClients",
             "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange", "OCI",
             "GoModule", "PullThrough", "Access", "Routing", "DeltaTransfer", "Prefetch", "Workloads",
-            "NodeConfig", "FleetModel", "FleetPlan", "FleetPack", "Logging", "NIOCore",
+            "NodeConfig", "NodeEnvironment", "FleetModel", "FleetPlan", "FleetPack", "Logging", "NIOCore",
         ], compact),
     library(
         "FleetHeadOffice",
@@ -312,6 +312,7 @@ let node: [Target] = [
             "ChunkStore", "AutoTLS", "OCI", "GoModule", "Access", "Identity", "Routing", "GoProxyCore",
             "GoGit", "OCIClient", "DeltaTransfer", "Sigstore", "BucketStore", "Webhooks", "Replication",
             "ProxyFront", "NodeConfig", "Selectors", "Logging", "NIOCore", "NIOPosix", "FeatureSettings",
+            "FleetModel",
         ], compact),
     library("ContainerdConfig", ["Support", "Upstream", "NodeConfig"], compact),
     library("NodeLogging", ["Support", "PullThrough", "NodeConfig", "Logging"]),

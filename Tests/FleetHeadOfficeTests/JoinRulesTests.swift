@@ -62,7 +62,7 @@ struct JoinRulesTests {
     }
 
     @Test(arguments: [
-        ("shop-added", "edgenode site token shop-added"), ("shop-1", "edgenode site token shop-1"),
+        ("shop-added", "edgenode site replace shop-added"), ("shop-1", "edgenode site replace shop-1"),
         ("shop-removed", "edgenode site add shop-removed"),
         ("shop-manual", "edgenode site adopt shop-manual"),
         ("depot", "named shop-*"),

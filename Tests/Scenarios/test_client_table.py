@@ -112,7 +112,7 @@ class Table(unittest.TestCase):
         node, till = self.machine(name, shop, installs=True), self.machine(f"{name}-till", shop)
         # The stand-in for sum.golang.org has a key of its own. Without a URL, the node asks its parent.
         node.run("cat >/etc/edgenode/conf.d/sumdb.toml", self.checksums.table.partition("url =")[0])
-        command = client_command(node.run(re.search(r"sudo edgenode join \S+", office.run(f"edgenode site add {name}"))[0]))
+        command = client_command(node.run(re.search(r"echo \S+ \| sudo edgenode join -", office.run(f"edgenode site add {name}"))[0]))
         shop.clients = [(node, "one machine", node_store), (till, "till", till_store)]
         for machine, _, store in shop.clients:
             if store == CONTAINERD_STORE:

@@ -40,7 +40,7 @@ class ComposeRelease(unittest.TestCase):
         output = self.office.run("edgenode setup --name edge.corp.example")
         self.office.run(re.search(r"curl .*\| sudo sh", output)[0])
         self.office.run(f"docker login -u ci {HOST} --password-stdin", stdin=re.search(r"token +(edgenode_\S+)", output)[1])
-        output = self.shop.run(re.search(r"sudo edgenode join \S+", self.office.run("edgenode site add shop-oslo"))[0])
+        output = self.shop.run(re.search(r"echo \S+ \| sudo edgenode join -", self.office.run("edgenode site add shop-oslo"))[0])
         self.shop.run(re.search(r"curl .*\| sudo sh", output)[0])
 
     def release(self, version, command):

@@ -44,7 +44,7 @@ class Guide(unittest.TestCase):
         output = office.run("edgenode setup --name hq.corp.example --site-scope rollouts")
         ci.run(client_command(output))
         ci.run("edgenode login https://hq.corp.example:4890 --token-stdin", re.search(r"token +(edgenode_\S+)", output)[1])
-        joined = node.run(re.search(r"sudo edgenode join \S+", office.run("edgenode site add shop-oslo"))[0])
+        joined = node.run(re.search(r"echo \S+ \| sudo edgenode join -", office.run("edgenode site add shop-oslo"))[0])
         self.assertIn("401", ci.run(f"curl -sS -o /dev/null -w '%{{http_code}}' https://{REGISTRY}/v2/"))
         ci.run(f"systemctl start docker && docker login -u edge --password-stdin {REGISTRY}", PASSWORD)
         image_id = ci.run(f"echo 1 >release && tar -c release | docker import - {IMAGE}").strip().removeprefix("sha256:")

@@ -48,7 +48,7 @@ class Journey(unittest.TestCase):
         shop = ShopNetwork(self, self.wan)
         shop.values = {"shop-oslo": name}
         output = self.tutorial.run(self.office.run, "Add a site", 0, shop.values)
-        shop.values["SITE_TOKEN"] = re.search(r"sudo edgenode join (\S+)", output)[1]
+        shop.values["SITE_TOKEN"] = re.search(r"echo (\S+) \| sudo edgenode join -", output)[1]
         shop.nodes = [self.machine(f"{name}-{number}", shop) for number in range(node_count)]
         for node in shop.nodes:
             output = self.tutorial.run(node.run, "Add a site", 1, shop.values)

@@ -135,7 +135,7 @@ class Enrolled(SiteScenario, RolloutScenario):
         self.hq.process.wait(60)
         self.hq.start()
         self.assertEqual(wait(self.hq).returncode, 1)
-        self.assertIn("run edgenode join with a new token on the copy", self.hq.command("fleet").stdout)
+        self.assertIn("run edgenode join --new-key with a new token on the copy", self.hq.command("fleet").stdout)
 
         copy.stop()
         copy.command("join", self.add_site("shop-bergen"))

@@ -1496,6 +1496,8 @@ components:
           items: {$ref: "#/components/schemas/SiteToken"}
           description: The tokens that can still enroll a node.
         token: {type: string, description: The text of a new token. It cannot be shown again.}
+        changed: {type: boolean, description: "After a change, whether it has altered the inventory."}
+        existed: {type: boolean, description: True if the site or imaging token to add was already there.}
         revoked_nodes:
           type: array
           items: {$ref: "#/components/schemas/SiteNode"}
@@ -1535,6 +1537,7 @@ components:
         allow: {type: array, items: {type: string}, description: The site's patterns and those of `access.site_allow`.}
         ca: {type: string, enum: [head-office, shared], description: Who has the key of the site's CA. Absent until a node has joined.}
         networks: {type: array, items: {type: string}, description: The networks that the head office's certificates for the site cover.}
+        pin: {type: string, description: "The key of the nodes' certificates, for curl's `--pinnedpubkey`. Absent in the list of all sites."}
         uncertified_nodes: {type: array, items: {type: string}, description: The nodes that have no certificate for their address.}
 
     SiteNode:
@@ -1590,6 +1593,9 @@ components:
         ca: {type: string, enum: [head-office, shared], description: Who has the key of the site's CA.}
         valid_seconds: {type: integer, description: "The lifetime of the new token. The default is 7 days, and the maximum 730."}
         single_use: {type: boolean, description: Whether the token enrolls only one node.}
+        token_secret: {type: string, description: "The secret of the token, in place of a random one: 32 to 128 printable ASCII characters."}
+        if_missing: {type: boolean, description: "For `add` and `imaging`, applies the settings to an existing site or token, and issues no random token."}
+        if_exists: {type: boolean, description: "For `remove` and `set`, accepts that something to remove is absent."}
       examples: [{action: add, name: shop-oslo, labels: [region=north]}]
 
     RolloutHistory:

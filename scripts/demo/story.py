@@ -69,7 +69,7 @@ class Story:
             "EDGENODE_CLUSTER_LISTEN": f"127.0.0.1:{free_port()}",
             "EDGENODE_FLEET_INTERVAL": "2s",
         }
-        self.shop.run(find(r"sudo (edgenode join \S+)", output), show="^joined")
+        self.shop.run("edgenode join -", show="^joined", stdin=find(r"echo (\S+) \| sudo edgenode join -", output))
         self.shop.start_node()
         shutil.copy(self.shop.home / "data/site/tls/root.crt", self.till.home / "ca.crt")
 

@@ -91,7 +91,7 @@ enum CommandIndex {
                                         eval "$(edgenode client-config go)"  # second shell
               A head office with sites  sudo edgenode setup --name office.corp.example
                                         sudo edgenode site add shop-oslo
-                                        sudo edgenode join TOKEN             # at the site
+                                        echo TOKEN | sudo edgenode join -    # at the site
               Kubernetes                helm install edgenode CHART --set image=IMAGE
               Each has a tutorial in docs/tutorials (packaged in /usr/share/doc/edgenode).
 

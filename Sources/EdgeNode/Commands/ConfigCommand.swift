@@ -112,6 +112,9 @@ struct ConfigCommand: ParsableCommand {
                 "# configuration: \(file ?? "no file")\n# data directory: \(parsed.configuration.node.dataDirectory)"
             )
             Terminal.show(parsed.text())
+            if let saved = parsed.configuration.enrollment?.proxy {
+                saved.lines(under: parsed.configuration.upstream).forEach(Terminal.show)
+            }
         }
     }
 

@@ -1,4 +1,5 @@
 import ArgumentParser
+import FleetModel
 import Glibc
 import NodeConfig
 import NodeEnvironment
@@ -40,7 +41,7 @@ struct EdgeNodeCommand: AsyncParsableCommand {
             let words = (isHelper ? ["credentials"] : []) + CommandLine.arguments.dropFirst()
             if let help = CommandIndex.help(for: words) { return Terminal.show(help) }
             if let failure = unknownCommand(words) { throw failure }
-            var command = try parseAsRoot(words)
+            var command = try parseAsRoot(TokenInput.combiningFragments(in: words))
             try preparePrivileges(for: command)
             if var waiting = command as? any AsyncParsableCommand {
                 try await waiting.run()
@@ -59,7 +60,11 @@ struct EdgeNodeCommand: AsyncParsableCommand {
         } catch let error as NodeClient.Interrupted {
             leave(CommandFailure(.unavailable, "\(error)"))
         } catch {
-            exit(withError: error.printable)
+            // The parser quotes unexpected arguments.
+            let message = fullMessage(for: error.printable)
+            guard PastedToken.redacting(message) != message else { exit(withError: error.printable) }
+            Terminal.printError(PastedToken.redacting(message))
+            Glibc.exit(exitCode(for: error.printable).rawValue)
         }
     }
 
@@ -102,7 +107,9 @@ struct EdgeNodeCommand: AsyncParsableCommand {
     }
 
     private static func leave(_ failure: CommandFailure) -> Never {
-        for line in failure.message.split(separator: "\n") { Terminal.printError("edgenode: \(line)") }
+        for line in PastedToken.redacting(failure.message).split(separator: "\n") {
+            Terminal.printError("edgenode: \(line)")
+        }
         Glibc.exit(failure.status.exitStatus)
     }
 }

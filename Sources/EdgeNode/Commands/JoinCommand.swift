@@ -1,13 +1,8 @@
 import ArgumentParser
-import Certificates
 import FleetModel
-import FleetSiteJoin
 import Gossip
+import HeadOfficeSetup
 import NodeCluster
-import NodeConfig
-import NodeEnvironment
-import NodeHealth
-import Routing
 import Support
 
 struct JoinCommand: AsyncParsableCommand {
@@ -16,106 +11,75 @@ struct JoinCommand: AsyncParsableCommand {
         abstract: "Join a site or a cluster with a token.",
         discussion: """
             With a token from `edgenode site add`, the node enrolls at the head office and gets its settings from \
-            there. The command starts the service and prints the command for the site's clients.
+            there. The command starts the service and prints the command for the site's clients. A node that is \
+            already in the token's site keeps its key and is not restarted.
+
+            With a token from `edgenode setup --add-node`, the machine becomes a further head office node.
 
             With a token from `edgenode cluster invite`, no member has to be online. Start or restart the node after \
             joining.
 
-            Use - to read the token from standard input, which keeps it out of the shell history.
+            Use - to read the token from standard input, which keeps it out of the process list and of sudo's log. \
+            The token may be quoted or wrapped over lines.
 
             EXAMPLES
-              sudo edgenode join edgenode-site-...
-              edgenode join - < token
+              echo edgenode-site-... | sudo edgenode join -
+              sudo edgenode join - --proxy http://proxy.corp.example:3128 --json < token
               edgenode join edgenode-join-v1:...
             """)
+
+    private struct ClusterResult: Encodable {
+        let changed: Bool
+        let cluster: String
+    }
 
     @Argument(help: ArgumentHelp("The token, or - for standard input.", valueName: "token"))
     var token: String
     @Option(
         help: ArgumentHelp(
-            "The site to create, with a token that enrolls many sites. The default is the node's name.",
-            valueName: "name"))
+            "The site to create, with a token that enrolls many sites. The default is the node's name, with a "
+                + "suffix if that is taken.", valueName: "name"))
     var site: String?
+    @Flag(help: "Join a site with a new key, because this machine is a clone of an enrolled one.")
+    var newKey = false
+    @Option(
+        help: ArgumentHelp(
+            "The HTTP proxy for the head office, which the node saves. The default is https_proxy, or else the "
+                + "saved proxy. An empty value removes it.", valueName: "url"))
+    var proxy: String?
+    @Flag(help: "Succeed if the node is already in the token's cluster. A site token implies this.")
+    var ifMissing = false
+    @Flag(help: "Print one JSON object.") var json = false
     @OptionGroup var options: ConfigurationOptions
 
     func run() async throws {
-        var text = token
-        if token == "-" {
-            do throws(TextFileError) { text = try TextFile.firstLine(of: token) ?? "" } catch {
-                throw CommandFailure(error)
-            }
+        let text = try TokenInput.text(of: token)
+        if PastedToken.contains(SiteToken.prefix, in: text) {
+            return try await SiteJoin(command: self).run(try SiteToken(parsing: text))
         }
-        if case let word = TextDecoding.word(text), word.hasPrefix(SiteToken.prefix) {
-            return try await joinSite(try SiteToken(parsing: word))
+        guard site == nil, !newKey, proxy == nil else {
+            throw CommandFailure(
+                .usage, "--site, --new-key and --proxy need a token from `edgenode site add`")
         }
-        guard site == nil else {
-            throw CommandFailure(.usage, "--site needs a token from `edgenode site add`")
+        if PastedToken.contains(NodeToken.prefix, in: text) {
+            return try await SetupJoin(text, options: options, json: json).run()
         }
+        try joinCluster(try ClusterToken(parsing: text))
+    }
+
+    private func joinCluster(_ token: ClusterToken) throws {
         let location = try ClusterCommandContext(options)
-        let parsed = try ClusterToken(parsing: text)
-        try location.admission.join(parsed)
-        Terminal.show("joined the cluster \(ClusterID(root: parsed.root)), zone \(parsed.invitation.zone)")
-        Terminal.show("next: start or restart the node")
-    }
-
-    private func joinSite(_ token: SiteToken) async throws {
-        let (before, file) = try options.load()
-        let data = DataDirectory(before.node.dataDirectory)
-        try data.enter()
-        let running = data.isInUse ? try RunFile.read(from: data.runFile) : nil
-        let previousAuthority = before.tlsDirectory.authority
-        let enrollment = try await SiteEnroller(token, site: site, configuration: before).enroll()
-        let isNew = enrollment.login != before.enrollment?.login
-        show(enrollment, isNew: isNew, previous: before.enrollment)
-
-        let after = try ConfigurationFile.load(file).parsed.configuration
-        try after.installSiteFiles(extendingAuthority: true)
-        for finding in SiteChecks(after).local {
-            Terminal.printError(
-                "warning: " + [finding.text, finding.remedy].compactMap(\.self).joined(separator: "; "))
-        }
-        after.warnIfAuthorityDiffers(from: previousAuthority)
-        if try SystemService.start(for: file) || running != nil {
-            try await waitUntilServing(data, replacing: isNew ? running : nil)
-            Terminal.show("the node is running")
+        let cluster = "\(ClusterID(root: token.root))"
+        let isMember =
+            ifMissing && (try? ClusterMembership.read(location.folder.membership))?.root == token.root
+        if !isMember { try location.admission.join(token) }
+        if json {
+            try FleetText.show(json: ClusterResult(changed: !isMember, cluster: cluster))
+        } else if isMember {
+            Terminal.show("this node is already in the cluster \(cluster); nothing changed")
         } else {
-            Terminal.show("next: start the node with: edgenode run")
+            Terminal.show("joined the cluster \(cluster), zone \(token.invitation.zone)")
+            Terminal.show("next: start or restart the node")
         }
-        try after.siteClientInstructions().forEach(Terminal.show)
-    }
-
-    private func show(_ enrollment: SiteEnrollment, isNew: Bool, previous: SiteEnrollment?) {
-        let record = enrollment.profile.site
-        Terminal.show(
-            isNew
-                ? "joined the site \(record.name) with the key \(enrollment.key)"
-                : "this node has already joined the site \(record.name) with this token; a cloned machine needs a new token"
-        )
-        if let site, site != record.name {
-            Terminal.printError("warning: --site has no effect, because the token is for one site")
-        }
-        guard let previous, previous.key != enrollment.key,
-            previous.profile.site.name != record.name
-                || record.nodes.contains(where: { $0.key == previous.key })
-        else { return }
-        Terminal.show(
-            "unless this machine is a clone, remove its previous key at the head office: "
-                + "sudo edgenode site remove \(previous.profile.site.name) --node \(previous.key)")
-    }
-
-    /// Waits until the node has the head office's names, without which the client script would be incomplete.
-    /// - Parameter previous: the run file from before the node's restart.
-    private func waitUntilServing(_ data: DataDirectory, replacing previous: RunFile?) async throws {
-        var state = "the node has not restarted; restart it"
-        let isServing = try await PeriodicTask.poll(every: .milliseconds(200), within: .seconds(60)) {
-            guard let running = try RunFile.read(from: data.runFile), running != previous,
-                let answer = try? await NodeClient(running).get(NameTable.path)
-            else { return false }
-            state = "the node has not reached its parent; run: sudo edgenode doctor"
-            return (try? NameTable(parsing: answer.body))?.isComplete == true
-        }
-        if isServing { return }
-        throw CommandFailure(
-            .incomplete, "\(state)\nafter that, `sudo edgenode tls show` prints the command for the clients")
     }
 }

@@ -78,7 +78,7 @@ struct RunCommand: AsyncParsableCommand {
                 for proxy in configuration.upstream.systemProxies {
                     let variable = proxy.schemes.contains(.https) ? "HTTPS_PROXY" : "HTTP_PROXY"
                     logger.notice(
-                        "using the proxy from the environment for upstream requests",
+                        "using the proxy from the environment or from edgenode join for upstream requests",
                         metadata: [variable: "\(proxy.origin)"])
                 }
                 for problem in SystemCertificateAuthorities.problems { logger.warning("\(problem)") }

@@ -12,6 +12,7 @@ struct SiteCommand: AsyncParsableCommand {
             EXAMPLES
               sudo edgenode site add shop-oslo --label region=north --time-zone Europe/Oslo
               sudo edgenode site add 'shop-*' --imaging --valid 90d
+              sudo edgenode site add shop-oslo --if-missing --token-file - --json < secret
               sudo edgenode site set shop-oslo --scope rollouts --allow oci/site/tools
               sudo edgenode site replace shop-oslo --node oslo-2
             """,
@@ -59,11 +60,23 @@ struct SiteCommand: AsyncParsableCommand {
     struct TokenOptions: ParsableArguments {
         @Option(help: ArgumentHelp("How long the token is valid.", valueName: "duration")) var valid = "7d"
         @Flag(help: "Let the token enroll only one node.") var singleUse = false
+        @Option(
+            help: ArgumentHelp(
+                "Derive the token from the secret in this file, or - for standard input. The secret has at least 32 "
+                    + "characters, and yields the same token each time.", valueName: "file"))
+        var tokenFile: String?
 
         func applied(to change: SiteChange) throws -> SiteChange {
             var change = change
             change.validSeconds = try DurationText.parse(valid, option: "--valid").components.seconds
             change.singleUse = singleUse
+            guard let tokenFile else { return change }
+            let text: String
+            do throws(TextFileError) { text = try TextFile(tokenFile, limit: 1 << 20).text } catch {
+                // The value may be the secret itself, by mistake.
+                throw CommandFailure(.noInput, "the file of --token-file: \(error.reason)")
+            }
+            change.tokenSecret = try SiteToken.secret(supplied: text)
             return change
         }
     }
@@ -75,12 +88,18 @@ struct SiteCommand: AsyncParsableCommand {
         @Argument(help: "The site's name, or a pattern with --imaging.") var name: String
         @Flag(help: "Create a token for a machine image: each machine that joins creates a new site.")
         var imaging = false
+        @Flag(
+            help: "If the site or imaging token exists, apply the settings to it, and create no random token."
+        )
+        var ifMissing = false
         @OptionGroup var settings: SettingOptions
         @OptionGroup var token: TokenOptions
         @OptionGroup var options: FleetOptions
 
         func run() async throws {
-            try await options.send(token.applied(to: settings.change(imaging ? .imaging : .add, name)))
+            var change = try token.applied(to: settings.change(imaging ? .imaging : .add, name))
+            change.ifMissing = ifMissing
+            try await options.send(change)
         }
     }
 
@@ -132,12 +151,16 @@ struct SiteCommand: AsyncParsableCommand {
                 return kind
             })
         var ca: SiteAuthority.Kind?
+        @Flag(help: "Succeed if a label, certificate name or pattern to remove is already absent.")
+        var ifExists = false
         @OptionGroup var options: FleetOptions
 
         func run() async throws {
             var change = settings.change(.set, name)
             change.ca = ca
-            (change.removeLabels, change.removeCertificateNames) = (removeLabel, removeCertificateName)
+            change.ifExists = ifExists
+            change.removeLabels = removeLabel
+            change.removeCertificateNames = removeCertificateName
             change.removeAllow = removeAllow
             try await options.send(change)
         }
@@ -163,7 +186,7 @@ struct SiteCommand: AsyncParsableCommand {
 
         func run() async throws {
             let id =
-                token.hasPrefix(SiteToken.prefix)
+                PastedToken.contains(SiteToken.prefix, in: token)
                 ? SiteListing.Token.id(hash: SiteToken.hash(of: try SiteToken(parsing: token).secret)) : token
             try await options.send(SiteChange(.revoke, id))
         }
@@ -191,9 +214,14 @@ struct SiteCommand: AsyncParsableCommand {
 
         @Argument(help: "The site's name.") var name: String
         @Option(help: "The name or key of a node to remove. The site stays.") var node: String?
+        @Flag(help: "Succeed if the site or node is already absent.") var ifExists = false
         @OptionGroup var options: FleetOptions
 
-        func run() async throws { try await options.send(SiteChange(.remove, name), node: node) }
+        func run() async throws {
+            var change = SiteChange(.remove, name)
+            change.ifExists = ifExists
+            try await options.send(change, node: node)
+        }
     }
 
     struct Adopt: AsyncParsableCommand {
@@ -227,8 +255,15 @@ extension FleetOptions {
         let body = try FleetResponder.encoder().encode(change)
         do {
             let response = try await location.client().api(SiteChange.path, method: .post, body: body)
+            let reply = try FleetResponder.decoder().decode(SiteListing.self, from: response)
+            guard change.tokenSecret == nil || reply.changed != nil else {
+                throw CommandFailure(
+                    .incomplete,
+                    "the head office's release has ignored --token-file and issued a random token; upgrade and "
+                        + "restart it, and repeat the command with --if-missing")
+            }
             try show(response) { SiteText.outcome(of: change, $0) }
-            try change.checkScope(in: try FleetResponder.decoder().decode(SiteListing.self, from: response))
+            try change.checkScope(in: reply)
         } catch var error as NodeClient.Unreachable {
             if location.url == nil, let (configuration, file) = try? location.options.load(),
                 configuration.secureOrigin == nil, (try? SetupFile(beside: file))?.exists != true

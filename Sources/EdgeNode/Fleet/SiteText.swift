@@ -27,21 +27,33 @@ enum SiteText {
                 ["time zone", site.timeZone ?? "that of each machine"],
                 ["certificate names", site.certificateNames.joined(separator: ", ")],
                 ["CA", site.ca?.rawValue ?? ""], ["networks", (site.networks ?? []).joined(separator: ", ")],
-                ["parent", site.parent ?? ""],
+                ["parent", site.parent ?? ""], ["clients' pin", site.pin ?? ""],
             ]
             return TextTable.lines(rows.filter { !$0[1].isEmpty }) + table(site.nodes)
         } + table(listing.tokens) + authorityNotes(listing)
     }
 
     static func outcome(of change: SiteChange, _ reply: SiteListing) -> [String] {
+        effects(of: change, reply) + (reply.changed == false ? ["nothing changed"] : [])
+    }
+
+    private static func effects(of change: SiteChange, _ reply: SiteListing) -> [String] {
+        let changed = reply.changed != false
         switch change.action {
         case .add:
-            return ["added site \(change.name)"] + reply.sites.map { "scope: \(scope(of: $0))" }
-                + joining(reply)
-        case .imaging, .token: return joining(reply)
-        case .set: return details(reply) + authorityChange(change, reply)
+            let verb = reply.existed != true ? "added" : changed ? "changed" : "found"
+            let hint = reply.token == nil ? ["for a token, run: sudo edgenode site token \(change.name)"] : []
+            return ["\(verb) site \(change.name)"] + reply.sites.map { "scope: \(scope(of: $0))" }
+                + joining(reply, change) + hint
+        case .imaging where reply.existed == true:
+            return ["\(changed ? "changed" : "found") the imaging token for \(change.name)"]
+                + table(reply.tokens)
+        case .imaging, .token: return joining(reply, change)
+        case .set where !changed: return details(reply)
+        case .set: return ["changed site \(change.name)"] + details(reply) + authorityChange(change, reply)
+        case .remove where !changed: return ["\(change.node ?? change.name) is not in the inventory"]
         case .replace:
-            return revocations(reply) + joining(reply) + [
+            return revocations(reply) + joining(reply, change) + [
                 "Clients need no change if the new machine has the old one's address. Otherwise, run the command",
                 "that join prints on every client of the site; until then, they cannot reach the new machine.",
             ]
@@ -65,8 +77,16 @@ enum SiteText {
         return site.state == .adopted && text != "all" ? "\(text) (not for adopted nodes)" : text
     }
 
-    private static func joining(_ reply: SiteListing) -> [String] {
-        guard let text = reply.token, let token = reply.tokens.first else { return [] }
+    private static func joining(_ reply: SiteListing, _ change: SiteChange) -> [String] {
+        guard let text = reply.token else { return [] }
+        // Shells have `echo` built in, so the token is in no process's arguments, and not in sudo's log.
+        let command = "  echo \(text) | sudo edgenode join -"
+        guard let token = reply.tokens.first else {
+            return [
+                "The single-use token has been used. Only the node that joined with it can repeat:", command,
+            ]
+        }
+        let shown = change.tokenSecret == nil ? ", is shown only once" : ""
         let place =
             token.imaging
             ? "On a machine whose host name matches \(token.site)"
@@ -74,8 +94,8 @@ enum SiteText {
         let hint =
             "Name the site with --site instead, or put the token in an image with cluster.join_token_file."
         return [
-            "\(place), run:", "  sudo edgenode join \(text)",
-            "The token (ID \(token.id)) is secret, is shown only once and expires at \(isoTime(token.expires)).",
+            "\(place), run:", command,
+            "The token (ID \(token.id)) is secret\(shown) and expires at \(isoTime(token.expires)).",
         ] + (token.imaging ? [hint] : [])
     }
 

@@ -60,15 +60,15 @@ package struct EnrollmentWatcher: Sendable {
         await PeriodicTask.run(clock: clock) {
             // `ClusterRuntime` reports a missing or unreadable file, and handles cluster tokens.
             let text = try? await StateFile.onThread {
-                try NodeSecrets.token(in: file, key: "cluster.join_token_file")
+                try NodeSecrets.joinToken(in: file)
             }
-            guard let text, text.hasPrefix(SiteToken.prefix) else {
+            guard let text, PastedToken.contains(SiteToken.prefix, in: text) else {
                 problem.update { $0 = nil }
                 return .seconds(2)
             }
             do {
                 let enroller = try await StateFile.onThread {
-                    try SiteEnroller(try SiteToken(parsing: text), site: nil, configuration: try reading())
+                    try SiteEnroller(try SiteToken(parsing: text), configuration: try reading())
                 }
                 _ = try await enroller.enroll()
                 hasJoined.update { $0 = true }

@@ -10,8 +10,10 @@ package struct NodeToken: Sendable {
     package init(_ fields: SiteToken) { self.fields = fields }
 
     package init(parsing text: String) throws(CommandFailure) {
-        guard text.hasPrefix(Self.prefix),
-            let fields = try? SiteToken(parsing: SiteToken.prefix + text.dropFirst(Self.prefix.count))
+        guard
+            let fields = PastedToken.parse(
+                text, prefix: Self.prefix,
+                with: { try? SiteToken(parsing: SiteToken.prefix + $0.dropFirst(Self.prefix.count)) })
         else {
             throw CommandFailure(
                 .usage, "the token is incomplete, mistyped or from a later release; copy it again")

@@ -60,6 +60,7 @@ struct ConfigurationSource: Sendable {
             reader.report(issue.source, issue.key, issue.message)
         }
         configuration.resolveMode(site: source.site)
+        if let saved = configuration.enrollment?.proxy { configuration.upstream.addDefault(saved) }
         configuration.source = source
         configuration.distributed = applied
         reader.reportUnknown()

@@ -40,6 +40,10 @@ package struct SiteEnrollment: Codable, Sendable, Equatable {
     package var certificate: SiteCertificate?
     /// A certificate with the head office's names that the CA of `certificate` does not permit, and the reissued CA.
     package var additionalCertificate: SiteCertificate?
+    /// The machine that has joined, which tells a clone from the original. Nil if it has no permanent ID, or if it
+    /// joined with release 0.4.0.
+    package var machine: ReportOrigin.Machine?
+    package var proxy: SavedProxy?
 
     package init(id: String, key: String, login: String, profile: SiteProfile) {
         (self.id, self.key, self.login, self.profile) = (id, key, login, profile)

@@ -10,15 +10,10 @@ package struct SystemProxies {
 
     /// - Parameter exceptions: Hosts that are reached directly, in addition to those in NO_PROXY.
     package init(_ environment: [String: String], exceptions: [String]) {
-        func value(_ name: String) -> (name: String, text: String)? {
-            for name in [name, name.lowercased()] {
-                if let text = environment[name]?.trimmingSpaces(), !text.isEmpty { return (name, text) }
-            }
-            return nil
-        }
-        let exceptions = ProxyExceptions(exceptions + [value("NO_PROXY")?.text ?? ""])
+        let exceptions = ProxyExceptions(
+            exceptions + [Self.value(of: "NO_PROXY", in: environment)?.text ?? ""])
         for (variable, scheme) in [("HTTPS_PROXY", UpstreamOrigin.Scheme.https), ("HTTP_PROXY", .http)] {
-            guard let (name, text) = value(variable) else { continue }
+            guard let (name, text) = Self.value(of: variable, in: environment) else { continue }
             let (url, credential) = Self.split(text)
             do throws(OutboundProxyError) {
                 proxies.append(
@@ -29,6 +24,14 @@ package struct SystemProxies {
                     (name, "is ignored: \(error); fix it, or set upstream.proxy, which takes precedence"))
             }
         }
+    }
+
+    static func value(of variable: String, in environment: [String: String]) -> (name: String, text: String)?
+    {
+        for name in [variable, variable.lowercased()] {
+            if let text = environment[name]?.trimmingSpaces(), !text.isEmpty { return (name, text) }
+        }
+        return nil
     }
 
     /// Separates `user:password@` from a URL.

@@ -138,6 +138,7 @@ package final class EnrollmentService: Sendable {
                 sites: id.map { [$0] } ?? Array(index.inventory.sites.keys),
                 tokens: Array((id.map(index.tokens) ?? index.inventory.tokens).keys), in: index, now: Self.now
             )
+            if name != nil { listing.addPins(from: index) }
             return listing.applying(office.defaultScope)
         }
     }
@@ -158,7 +159,9 @@ package final class EnrollmentService: Sendable {
         }
         store.read {
             reply.list(sites: Array(records.sites.keys), tokens: Array(records.tokens.keys), in: $0, now: now)
+            reply.addPins(from: $0)
         }
+        reply.changed = commit.changed
         reply.notReplicatedTo = commit.notReplicatedTo
         reply.notes =
             [.remove, .replace, .revoke].contains(change.action) ? commit.removalNotes : commit.notes

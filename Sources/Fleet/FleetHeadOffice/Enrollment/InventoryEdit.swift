@@ -32,8 +32,7 @@ struct InventoryEdit {
                 throw CommandFailure(
                     .usage, "invalid pattern \(QuotedText(change.name)); use one such as 'shop-*'")
             }
-            let settings = try change.applied(to: Inventory.Settings())
-            try issueToken(.imaging(pattern: change.name, settings: settings), settings)
+            try addImagingToken()
         case .set:
             let (id, site) = try index.existingSite(change.name)
             let settings = try change.applied(to: site.value.settings)
@@ -45,6 +44,10 @@ struct InventoryEdit {
             records.sites[id] = site
             try issueToken(.site(id: id), site.value.settings)
         case .remove:
+            if let problem = absenceOfRemoved {
+                try change.acceptAbsence(problem)
+                return
+            }
             let (id, site) = try index.existingSite(change.name)
             try revokeNodes(of: id)
             records.sites =
@@ -71,9 +74,18 @@ struct InventoryEdit {
                 "invalid site name \(QuotedText(name)); use up to 63 letters, digits, dots and dashes, "
                     + "or --imaging for a pattern")
         }
-        guard index.site(named: name) == nil else {
-            throw CommandFailure(
-                .usage, "the site \(name) exists; for another token, run: edgenode site token \(name)")
+        if let (id, site) = index.site(named: name) {
+            guard change.ifMissing == true || suppliedToken?.value.scope == .site(id: id) else {
+                throw CommandFailure(
+                    .usage,
+                    "the site \(name) exists; to accept that, add --if-missing, or for another token, run: "
+                        + "edgenode site token \(name)")
+            }
+            let settings = try change.applied(to: site.value.settings)
+            records.sites[id] = site.updated(now: now) { $0.settings = settings }
+            reply.existed = true
+            if change.tokenSecret != nil { try issueToken(.site(id: id), settings) }
+            return
         }
         guard !isReported else {
             throw CommandFailure(
@@ -84,6 +96,50 @@ struct InventoryEdit {
         let settings = try change.applied(to: Inventory.Settings())
         let id = createSite(name, .added, settings)
         try issueToken(.site(id: id), settings)
+    }
+
+    private mutating func addImagingToken() throws(CommandFailure) {
+        func settings(of token: Inventory.Token?) -> Inventory.Settings? {
+            guard case .imaging(let pattern, let settings)? = token?.scope, pattern == change.name else {
+                return nil
+            }
+            return settings
+        }
+        var updated: [String: Inventory.Entry<Inventory.Token>] = [:]
+        if change.ifMissing == true, change.tokenSecret == nil {
+            for (hash, token) in index.inventory.tokens {
+                guard let current = settings(of: token.value), index.defect(ofToken: hash, now: now) == nil
+                else {
+                    continue
+                }
+                let scope = Inventory.Token.Scope.imaging(
+                    pattern: change.name, settings: try change.applied(to: current))
+                updated[hash] = token.updated(now: now) { $0.scope = scope }
+            }
+        }
+        guard updated.isEmpty else {
+            records.tokens = updated
+            reply.existed = true
+            return
+        }
+        let next = try change.applied(to: settings(of: suppliedToken?.value) ?? Inventory.Settings())
+        try issueToken(.imaging(pattern: change.name, settings: next), next)
+    }
+
+    /// Non-nil if the site or the node to remove is not in the inventory.
+    private var absenceOfRemoved: String? {
+        guard let id = index.site(named: change.name)?.key else {
+            return "the inventory has no site \(QuotedText(change.name)) (see edgenode site list)"
+        }
+        guard let node = change.node,
+            !index.members(.site(id)).contains(where: { [$0.node.name, $0.node.key].contains(node) })
+        else { return nil }
+        return "\(change.name) has 0 nodes named \(QuotedText(node)) (see edgenode site show \(change.name))"
+    }
+
+    /// The token that the inventory already has for the change's secret.
+    private var suppliedToken: Inventory.Entry<Inventory.Token>? {
+        change.tokenSecret.flatMap { index.inventory.tokens[SiteToken.hash(of: $0)] }
     }
 
     private mutating func createSite(
@@ -199,10 +255,45 @@ struct InventoryEdit {
                 "sites join over HTTPS, but this node has no certificate; run edgenode setup or edgenode tls init, "
                     + "or name a TLS proxy with --parent")
         }
-        let token = SiteToken(url: url, fingerprint: address.fingerprint)
-        records.tokens[SiteToken.hash(of: token.secret)] = Inventory.Entry(
-            Inventory.Token(scope: scope, expires: now + seconds, singleUse: change.singleUse == true),
-            now: now)
+        let token = SiteToken(url: url, fingerprint: address.fingerprint, secret: try secret(for: scope))
+        let wanted = Inventory.Token(
+            scope: scope, expires: now + seconds, singleUse: change.singleUse == true)
+        // A repetition keeps the expiry of a valid token, or it would never converge.
+        let repeated = suppliedToken?.updated(now: now) { [now] in
+            let expires = $0.expires > now ? $0.expires : wanted.expires
+            $0 = wanted
+            $0.expires = expires
+        }
+        records.tokens[SiteToken.hash(of: token.secret)] = repeated ?? Inventory.Entry(wanted, now: now)
         reply.token = token.text
+    }
+
+    /// Returns the supplied secret if it may have this scope, or else a random one.
+    private func secret(for scope: Inventory.Token.Scope) throws(CommandFailure) -> String {
+        guard let secret = change.tokenSecret else {
+            guard case .site(let id) = scope else { return SiteToken.randomSecret(siteID: nil) }
+            return SiteToken.randomSecret(siteID: id)
+        }
+        guard (SiteToken.secretLength...128).contains(secret.utf8.count),
+            secret.utf8.allSatisfy({ (0x21...0x7e).contains($0) })
+        else {
+            throw CommandFailure(
+                .usage, "a token's secret has \(SiteToken.secretLength) to 128 printable ASCII characters")
+        }
+        guard let earlier = suppliedToken else { return secret }
+        // `replace` revokes the site's tokens in the same change.
+        guard !earlier.removed, change.action != .replace else {
+            throw CommandFailure(
+                .usage,
+                "this secret cannot be used again, because site revoke, remove or replace revokes it for good; "
+                    + "supply a new one")
+        }
+        switch (earlier.value.scope, scope) {
+        case (.site(let old), .site(let new)) where old == new: return secret
+        case (.imaging(let old, _), .imaging(let new, _)) where old == new: return secret
+        default:
+            throw CommandFailure(
+                .usage, "this secret is already the token of another site or pattern; supply one for each")
+        }
     }
 }

@@ -52,9 +52,8 @@ extension SiteChange {
         }
         let removed = Set(removeAllow ?? [])
         if let absent = removed.subtracting(current.patterns).min() {
-            throw CommandFailure(
-                .usage,
-                "\(name) has no pattern \(QuotedText(absent)) of its own; see edgenode site show and access.site_allow"
+            try acceptAbsence(
+                "\(name) has no pattern \(QuotedText(absent)) of its own (see edgenode site show and access.site_allow)"
             )
         }
         next.patterns = Set(current.patterns).subtracting(removed).union(allow ?? []).sorted()

@@ -32,6 +32,12 @@ package struct SiteChange: Codable, Sendable {
     package var removeAllow: [String]?
     package var validSeconds: Int64?
     package var singleUse: Bool?
+    /// The secret of the token to issue, in place of a random one.
+    package var tokenSecret: String?
+    /// For `add` and `imaging`: applies the settings to an existing site or imaging token, and issues no random token.
+    package var ifMissing: Bool?
+    /// For `remove` and `set`: accepts that something to remove is already absent.
+    package var ifExists: Bool?
 
     package init(_ action: Action, _ name: String) { (self.action, self.name) = (action, name) }
 
@@ -40,8 +46,8 @@ package struct SiteChange: Codable, Sendable {
         func key(_ label: String) -> String { String(label.prefix { $0 != "=" }) }
         var next = settings
         for label in removeLabels ?? [] {
-            guard settings.labels.contains(where: { [$0, key($0)].contains(label) }) else {
-                throw CommandFailure(.usage, "\(name) has no label \(QuotedText(label))")
+            if !settings.labels.contains(where: { [$0, key($0)].contains(label) }) {
+                try acceptAbsence("\(name) has no label \(QuotedText(label))")
             }
             next.labels.removeAll { [$0, key($0)].contains(label) }
         }
@@ -55,7 +61,7 @@ package struct SiteChange: Codable, Sendable {
         }
         let removed = try Self.hosts(removeCertificateNames)
         if let absent = removed.subtracting(settings.certificateNames).min() {
-            throw CommandFailure(.usage, "\(name) has no certificate name \(absent)")
+            try acceptAbsence("\(name) has no certificate name \(absent)")
         }
         next.certificateNames = try Self.hosts(certificateNames).union(next.certificateNames).subtracting(
             removed
@@ -67,6 +73,12 @@ package struct SiteChange: Codable, Sendable {
         if let timeZone { next.timeZone = timeZone.isEmpty ? nil : timeZone }
         if let parent { next.parent = parent.isEmpty ? nil : try Self.origin(parent) }
         return next
+    }
+
+    /// Throws unless `ifExists` is set.
+    /// - Parameter problem: says that something to remove is absent.
+    func acceptAbsence(_ problem: String) throws(CommandFailure) {
+        if ifExists != true { throw CommandFailure(.usage, "\(problem); to accept that, add --if-exists") }
     }
 
     /// Blocks.

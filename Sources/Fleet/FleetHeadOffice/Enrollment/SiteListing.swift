@@ -40,6 +40,8 @@ package struct SiteListing: Codable, Sendable {
         package private(set) var networks: [String]?
         /// With the head office's CA: the nodes that have no certificate for their address.
         package private(set) var uncertifiedNodes: [String]?
+        /// The key of the nodes' certificates, as curl's `--pinnedpubkey` takes it. Nil in the list of all sites.
+        package var pin: String?
 
         init?(id: String, in index: InventoryIndex) {
             guard let site = index.site(id: id) else { return nil }
@@ -94,6 +96,10 @@ package struct SiteListing: Codable, Sendable {
     package var tokens: [Token] = []
     /// The text of a new token. It cannot be shown again.
     package var token: String?
+    /// After a change: whether it has altered the inventory. Nil in a response of release 0.4.0.
+    package var changed: Bool?
+    /// True if the site or imaging token to add was already there; otherwise nil.
+    package var existed: Bool?
     /// The nodes that the change has revoked.
     package var revokedNodes: [Node]?
     /// Whether the site of `revokedNodes` may also have a login or membership that was created by hand.

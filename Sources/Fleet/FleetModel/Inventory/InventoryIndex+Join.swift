@@ -24,6 +24,7 @@ package enum JoinRefusal: Error, Equatable, CustomStringConvertible {
 extension InventoryIndex {
     package static let siteLimit = 16_384
     package static let nodesPerSiteLimit = 64
+    private static let nameLength = 63
 
     /// Returns the change that enrolls a node. Repeating a request changes nothing.
     /// - Parameters:
@@ -42,14 +43,21 @@ extension InventoryIndex {
         guard members(.credential(request.credentialHash)).allSatisfy({ $0.node.key == request.key }) else {
             throw .invalid("another node has the same bearer token")
         }
+        if let current, current.value.value.credential == request.credentialHash, current.key != id,
+            covers(token: hash, siteID: current.value.value.site, request)
+        {
+            // The node asks whether another token is for its own site.
+            return change
+        }
         if let current, current.key == id, inventory.tokens[hash]?.removed == false {
-            if let name = site(id: current.value.value.site)?.name, request.site ?? name != name,
+            if let name = site(id: current.value.value.site)?.name, request.chosenSite ?? name != name,
                 case .imaging? = inventory.tokens[hash]?.value.scope
             {
                 throw .keyInUse(site: name)
             }
             change.members[id] = current.value.updated(now: now) {
-                ($0.credential, $0.node.name) = (request.credentialHash, request.name)
+                $0.credential = request.credentialHash
+                $0.node.name = request.name
                 $0.node.address = request.address ?? $0.node.address
             }
             return change
@@ -62,7 +70,7 @@ extension InventoryIndex {
         switch token.scope {
         case .site(let id): siteID = id
         case .imaging(let pattern, let settings):
-            let name = request.site ?? request.name
+            let name = newSiteName(for: request, pattern: TextPattern(pattern))
             try checkNewSite(name, pattern: pattern, isReported: isReported)
             let site = Inventory.Site(
                 name: name, created: now, origin: .imaged, secret: newSite.secret, settings: settings)
@@ -86,6 +94,33 @@ extension InventoryIndex {
         return change
     }
 
+    /// Whether a token that is not revoked is for this site, or could have created it. It may have expired.
+    private func covers(token hash: String, siteID: String, _ request: JoinRequest) -> Bool {
+        guard let token = inventory.tokens[hash], !token.removed, let name = site(id: siteID)?.name else {
+            return false
+        }
+        switch token.value.scope {
+        case .site(let id): return id == siteID
+        case .imaging(let pattern, _):
+            return request.chosenSite ?? name == name && TextPattern(pattern).matches(name)
+        }
+    }
+
+    /// Devices that are flashed from one image have the same host name. If it is taken, the site's name gets a part of
+    /// the key's hash, as close to the end as the pattern allows. A pattern without `*` leaves no room for it.
+    private func newSiteName(for request: JoinRequest, pattern: TextPattern) -> String {
+        if let chosen = request.chosenSite { return chosen }
+        let name = request.name
+        guard !allSites(named: name).isEmpty, pattern.matches(name) else { return name }
+        let suffix = "-" + SiteToken.hash(of: request.key).prefix(6)
+        let excess = max(0, name.count + suffix.count - Self.nameLength)
+        for end in (excess...name.count).reversed() {
+            let candidate = String(name.prefix(end - excess)) + suffix + String(name.dropFirst(end))
+            if pattern.text.contains("*"), pattern.matches(candidate) { return candidate }
+        }
+        return name
+    }
+
     /// An imaging token is on many machines. If it could enter a site, even one that it created, any of those
     /// machines could obtain that site's secret and report for it.
     private func checkNewSite(_ name: String, pattern: String, isReported: (String) -> Bool)
@@ -96,14 +131,20 @@ extension InventoryIndex {
                 "the token is for sites named \(pattern), not \(QuotedText(name)); use --site or change the host name"
             )
         }
-        let verb: String? =
-            if site(named: name) != nil { "token" } else if isReported(name) { "adopt" } else {
-                allSites(named: name).isEmpty ? nil : "add"
+        let remedy: String? =
+            if site(named: name) != nil {
+                "If this machine replaces that site's node, run at the head office: edgenode site replace \(name)"
+            } else if isReported(name) {
+                "If this machine already reports under it, run at the head office: edgenode site adopt \(name)"
+            } else if !allSites(named: name).isEmpty {
+                "To use it again, run at the head office: edgenode site add \(name)"
+            } else {
+                nil
             }
-        if let verb {
+        if let remedy {
             throw .site(
                 "the name \(name) is or was in use, and this token only creates new sites; "
-                    + "at the head office, run: edgenode site \(verb) \(name)")
+                    + "choose another name with --site. \(remedy)")
         }
         guard
             inventory.sites.count < Self.siteLimit
@@ -115,6 +156,9 @@ extension InventoryIndex {
 }
 
 extension JoinRequest {
+    /// The name from `--site`. Without that option, release 0.4.0 sends the node's name.
+    fileprivate var chosenSite: String? { site == name && acceptsCertificate == nil ? nil : site }
+
     fileprivate func validate() throws(JoinRefusal) {
         guard let node = try? NodeID(parsing: key), "\(node)" == key,
             node.isValid(Base64URL.decode(signature) ?? [], of: signedBytes)

@@ -6,7 +6,7 @@ package struct JoinRequest: Codable, Sendable, Equatable {
     package var token: String
     package var key: String
     package var name: String
-    /// The site to create, for a token that enrolls many sites.
+    /// The site to create, for a token that enrolls many sites. If nil, the head office derives it from `name`.
     package var site: String?
     /// Where the site's other nodes reach this one, as `host:port`.
     package var address: String?

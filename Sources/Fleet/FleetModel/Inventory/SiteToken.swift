@@ -4,6 +4,7 @@ import Support
 /// The text that `edgenode site add` prints and `edgenode join` takes (docs/internals/wire-formats.md).
 package struct SiteToken: Sendable, Equatable {
     package static let prefix = "edgenode-site-"
+    package static let secretLength = 32
     private static let version: UInt8 = 1
     private static let checksumSize = 4
 
@@ -13,17 +14,18 @@ package struct SiteToken: Sendable, Equatable {
     package var fingerprint: Digest?
     package var secret: String
 
-    package init(url: String, fingerprint: Digest?, secret: String = Base64URL.encode(Blake2b.random(24))) {
-        (self.url, self.fingerprint, self.secret) = (url, fingerprint, secret)
+    package init(url: String, fingerprint: Digest?, secret: String) {
+        self.url = url
+        self.fingerprint = fingerprint
+        self.secret = secret
     }
 
+    /// Accepts a token as it was pasted; see `PastedToken`.
     package init(parsing text: String) throws(CommandFailure) {
-        let text = text.trimmed(of: \.isWhitespace)
         let damaged = CommandFailure(.usage, "the site token is incomplete or mistyped; copy it again")
-        guard text.hasPrefix(Self.prefix),
-            let bytes = Base64URL.decode(String(text.dropFirst(Self.prefix.count))),
-            case let body = Array(bytes.dropLast(Self.checksumSize)), Self.withChecksum(body) == bytes
-        else { throw damaged }
+        guard let body = PastedToken.parse(text, prefix: Self.prefix, with: Self.verifiedBody) else {
+            throw damaged
+        }
         guard body.first == Self.version else {
             throw CommandFailure(.usage, "the site token is from a later release; upgrade this node")
         }
@@ -47,6 +49,42 @@ package struct SiteToken: Sendable, Equatable {
 
     /// Returns the form in which the head office stores a token's secret or a bearer token.
     package static func hash(of secret: String) -> String { Digest(of: secret.utf8).hex }
+
+    /// Returns a secret of 32 characters. That of a site's token begins with a tag of the site, followed by 144 random
+    /// bits, so that a node recognizes a new token of its own site without the head office.
+    /// - Parameter siteID: nil for an imaging token.
+    package static func randomSecret(siteID: String?) -> String {
+        let start = siteID.map(tag) ?? Base64URL.encode(Blake2b.random(6))
+        return start + Base64URL.encode(Blake2b.random(18))
+    }
+
+    /// Returns the secret of the token that an operator's own secret stands for. A token stands for itself.
+    package static func secret(supplied text: String) throws(CommandFailure) -> String {
+        if let token = try? SiteToken(parsing: text) { return token.secret }
+        let supplied = TextDecoding.word(text).filter { !$0.isWhitespace }
+        guard supplied.utf8.count >= secretLength else {
+            throw CommandFailure(
+                .usage,
+                "the secret must have at least \(secretLength) characters; create one with: openssl rand -hex 32"
+            )
+        }
+        return Base64URL.encode(
+            Array(SHA256.hash(Array("edgenode-site-secret-v1\n\(supplied)".utf8)).prefix(24)))
+    }
+
+    /// False also for the site's tokens from release 0.4.0 or from a supplied secret, which have no tag.
+    package func isTagged(siteID: String) -> Bool { secret.hasPrefix(Self.tag(siteID: siteID)) }
+
+    private static func tag(siteID: String) -> String {
+        Base64URL.encode(Array(SHA256.hash(Array("edgenode-site-tag-v1\n\(siteID)".utf8)).prefix(6)))
+    }
+
+    /// Returns the fields of a token on one line, or nil if its checksum is wrong.
+    private static func verifiedBody(of line: String) -> [UInt8]? {
+        guard let bytes = Base64URL.decode(String(line.dropFirst(prefix.count))) else { return nil }
+        let body = Array(bytes.dropLast(checksumSize))
+        return withChecksum(body) == bytes ? body : nil
+    }
 
     private static func withChecksum(_ body: [UInt8]) -> [UInt8] {
         body + SHA256.hash(body).prefix(checksumSize)

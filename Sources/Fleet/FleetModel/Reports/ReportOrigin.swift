@@ -3,7 +3,7 @@ import Support
 /// Where and when a report was written.
 package struct ReportOrigin: Sendable, Equatable {
     /// Hashes that tell the copies of a disk image apart.
-    package struct Machine: Sendable, Equatable {
+    package struct Machine: Codable, Sendable, Equatable {
         static let adapterLimit = 4
 
         let system: UInt32
@@ -22,7 +22,7 @@ package struct ReportOrigin: Sendable, Equatable {
         init(system: UInt32, adapters: [UInt32]) { (self.system, self.adapters) = (system, adapters) }
 
         /// Tolerates adapters that were added or removed.
-        func matches(_ other: Machine) -> Bool {
+        package func matches(_ other: Machine) -> Bool {
             system == other.system
                 && (adapters.isEmpty || other.adapters.isEmpty
                     || adapters.contains { other.adapters.contains($0) })

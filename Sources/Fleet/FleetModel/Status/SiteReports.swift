@@ -59,7 +59,7 @@ struct SiteReports {
         let remedy =
             record == nil
             ? "give the copy a key of its own (docs/reference/fleet.md)"
-            : "run edgenode join with a new token on the copy"
+            : "run edgenode join --new-key with a new token on the copy"
         if row.isCloned {
             return "node \(node.name) is cloned: several machines have used its key; \(remedy). "
                 + "If only one machine has the key now, run edgenode fleet forget \(node.key)"

@@ -3,6 +3,7 @@ import FleetModel
 import FleetPlan
 import Gossip
 import Logging
+import NodeEnvironment
 import SiteClients
 import Support
 import Upstream

@@ -134,8 +134,10 @@ package struct KubernetesMembership: Sendable {
         }
         if let file = mode.tokenFile, access(file, F_OK) == 0 {
             do throws(CommandFailure) {
-                let text = try NodeSecrets.token(in: file, key: "cluster.join_token_file")
-                if !text.hasPrefix(SiteToken.prefix) { local.token = try ClusterToken(parsing: text) }
+                let text = try NodeSecrets.joinToken(in: file)
+                if !PastedToken.contains(SiteToken.prefix, in: text) {
+                    local.token = try ClusterToken(parsing: text)
+                }
             } catch {
                 throw CommandFailure(.configuration, "cannot use the join token \(file): \(error)")
             }

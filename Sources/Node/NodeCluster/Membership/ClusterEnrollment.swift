@@ -21,7 +21,8 @@ package struct ClusterEnrollment {
         guard !folder.isJoined, access(folder.rootKey, F_OK) != 0 else {
             throw CommandFailure(
                 .cannotCreate,
-                "this node is already in a cluster; restart it if it was running when it joined. "
+                "this node is already in a cluster; restart it if it was running when it joined. To accept that "
+                    + "in a script, add --if-missing. "
                     + folder.leaving("create another cluster"))
         }
         try folder.create()

@@ -208,9 +208,9 @@ package final class ClusterRuntime: Sendable {
                 metadata: ["file": "\(file)"])
         }
         do throws(CommandFailure) {
-            let text = try NodeSecrets.token(in: file, key: "cluster.join_token_file")
+            let text = try NodeSecrets.joinToken(in: file)
             // A site token needs the head office, so the node uses it after it has started.
-            if text.hasPrefix(SiteToken.prefix) { return }
+            if PastedToken.contains(SiteToken.prefix, in: text) { return }
             let token = try ClusterToken(parsing: text)
             try ClusterEnrollment(folder: files, key: key).join(token)
             logger.notice(

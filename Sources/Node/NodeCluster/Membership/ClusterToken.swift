@@ -1,3 +1,4 @@
+import FleetModel
 import Gossip
 import Support
 
@@ -49,18 +50,25 @@ package struct ClusterToken: Sendable {
         }
     }
 
+    /// Accepts a token as it was pasted; see `PastedToken`.
     /// - Throws: `CommandFailure` describing the problem, without quoting the token.
     package init(parsing text: String) throws(CommandFailure) {
-        let text = TextDecoding.word(text)
-        guard text.hasPrefix(Self.prefix), text.utf8.count <= Self.textLimit else {
+        guard PastedToken.contains(Self.prefix, in: text) else {
             throw CommandFailure(
                 .usage,
-                "invalid token: expected one line that begins with \(Self.prefix), as printed by `edgenode cluster invite`"
-            )
+                "invalid token: expected one that begins with \(Self.prefix) from `edgenode cluster invite`, or "
+                    + "with \(SiteToken.prefix) from `edgenode site add`")
         }
-        guard let bytes = Base64URL.decode(String(text.dropFirst(Self.prefix.count))) else {
-            throw CommandFailure(.usage, "the token is truncated or altered; copy the whole line")
+        guard let token = PastedToken.parse(text, prefix: Self.prefix, with: ClusterToken.init(line:)) else {
+            throw CommandFailure(.usage, "the token is truncated or altered; copy all of it again")
         }
+        self = token
+    }
+
+    private init?(line: String) {
+        guard line.utf8.count <= Self.textLimit,
+            let bytes = Base64URL.decode(String(line.dropFirst(Self.prefix.count)))
+        else { return nil }
         do {
             var reader = WireReader(bytes)
             root = try NodeID(from: &reader)
@@ -80,8 +88,7 @@ package struct ClusterToken: Sendable {
             rotations = Array(reader.rest)
             _ = try keyring
         } catch {
-            throw CommandFailure(
-                .usage, "the token is truncated or altered (\(error)); copy the whole line")
+            return nil
         }
     }
 }

@@ -1,3 +1,4 @@
+import FleetModel
 import Gossip
 import Support
 
@@ -31,7 +32,7 @@ package enum RevocationSubject: Hashable, Sendable {
             self = .node(node)
         } else if let serial = InvitationSerial(parsing: text) {
             self = .invitation(serial)
-        } else if text.hasPrefix(ClusterToken.prefix) {
+        } else if PastedToken.contains(ClusterToken.prefix, in: text) {
             self = .invitation(try admission.serial(of: try ClusterToken(parsing: text)))
         } else {
             self = .node(try Self.node(text, among: try await known()))

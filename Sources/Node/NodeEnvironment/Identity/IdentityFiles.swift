@@ -127,7 +127,15 @@ package struct IdentityFiles: Sendable {
     /// - Returns: whether it was saved.
     package func save(_ enrollment: SiteEnrollment, isRefresh: Bool) throws -> Bool {
         try locked {
-            if isRefresh, try SiteEnrollment.read(in: folder.path)?.login != enrollment.login { return false }
+            var enrollment = enrollment
+            if isRefresh {
+                guard let saved = try SiteEnrollment.read(in: folder.path), saved.login == enrollment.login
+                else { return false }
+                // `edgenode join` may have changed these since the node loaded the enrollment.
+                enrollment.id = saved.id
+                enrollment.machine = saved.machine
+                enrollment.proxy = saved.proxy
+            }
             let bytes = try JSONCoding.encode(enrollment)
             try StateFile(site.enrollment).write(bytes)
             synchronize { $0.enrollment = bytes }

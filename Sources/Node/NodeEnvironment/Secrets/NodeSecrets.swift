@@ -239,6 +239,16 @@ package struct NodeSecrets: Sendable {
         return token
     }
 
+    /// Returns all of `cluster.join_token_file`, in which the token may be wrapped or quoted.
+    package static func joinToken(in path: String) throws(CommandFailure) -> String {
+        let key = "cluster.join_token_file"
+        let text = try text(of: path, key: key)
+        guard !TextDecoding.word(text).isEmpty else {
+            throw CommandFailure(.configuration, "\(key): \(path) is empty; write the token there")
+        }
+        return text
+    }
+
     package static func text(of path: String, key: String) throws(CommandFailure) -> String {
         let file = try file(path, key: key)
         do throws(TextFileError) { return try file.text } catch {

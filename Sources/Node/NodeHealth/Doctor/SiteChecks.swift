@@ -46,8 +46,7 @@ package struct SiteChecks {
 
     private var pendingToken: [Finding] {
         guard let file = configuration.cluster.joinTokenFile,
-            (try? NodeSecrets.token(in: file, key: "cluster.join_token_file"))?.hasPrefix(SiteToken.prefix)
-                == true
+            let text = try? NodeSecrets.joinToken(in: file), PastedToken.contains(SiteToken.prefix, in: text)
         else { return [] }
         return [.bad("site", "this node has not joined with the token in \(file) yet", "see the node's log")]
     }

@@ -3,10 +3,10 @@ import FoundationEssentials
 import Glibc
 import Support
 
-/// Reads what reports say about this machine.
-enum LocalMachine {
+/// Reads the identity and the time zone of this machine.
+package enum LocalMachine {
     /// Nil without a permanent machine ID. Blocks.
-    static func identity() -> ReportOrigin.Machine? {
+    package static func identity() -> ReportOrigin.Machine? {
         func read(_ path: String) -> [UInt8]? { try? TextFile(path, limit: 1 << 16).bytes }
         guard !isTransient, let id = read("/etc/machine-id"), id.count >= 32 else { return nil }
         let names = (try? FileManager.default.contentsOfDirectory(atPath: "/sys/class/net")) ?? []
@@ -26,7 +26,7 @@ enum LocalMachine {
             && (etc.st_dev, etc.st_ino) == (run.st_dev, run.st_ino)
     }
 
-    static var timeZone: String? {
+    package static var timeZone: String? {
         let setting =
             getenv("TZ").map { String(cString: $0) }
             ?? (try? FileManager.default.destinationOfSymbolicLink(atPath: "/etc/localtime"))
