@@ -77,6 +77,7 @@ NODE_ROWS = [
     Row("statusPath", "/api/v1/fleet?site=absent", {"DELETE": "administrator"}, {400}),
     Row("rolloutsPath", "/api/v1/rollouts/absent", {**reading("revisions"), "POST": "administrator", "DELETE": "administrator"}, {400}),
     Row("SiteChange.path", "/api/v1/sites?site=absent", {**reading("operator"), "POST": "administrator"}, {400}),
+    Row("SettingsChange.path", "/api/v1/sites/settings?site=absent", {**reading("operator"), "POST": "administrator"}, {400}),
     Row("JoinRequest.path", "/api/v1/sites/join", {"POST": "nothing"}, {400}),
     Row("NodeAdmission.path", "/api/v1/head-office/join", {"POST": "nothing"}, {400}),
     # Only an enrolled node may read this.

@@ -132,6 +132,8 @@ class OpenAPIResponses(SiteScenario):
         settings = {"time_zone": "Europe/Oslo", "certificate_names": ["cache.test"], "parent": f"https://{self.hq.host}"}
         [site] = self.api("changeSite", body={"action": "add", "name": "depot", "valid_seconds": 60, "single_use": True, **settings})["sites"]
         self.assertLessEqual(settings.items(), site.items())
+        self.api("changeSiteSettings", body={"label": "region=north", "set": ["log.level=info"], "dry_run": False})
+        self.assertEqual(self.api("getSiteSettings", {"label": "region=north"})["settings"], {"log.level": '"info"'})
         [used] = self.api("listSites", {"site": "shop-oslo"})["tokens"]
         self.assertEqual(len(self.api("changeSite", body={"action": "revoke", "name": used["id"]})["joined_nodes"]), 2)
         self.api("listSites", {"site": "absent"}, status=400)

@@ -79,6 +79,51 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         default: {$ref: "#/components/responses/Error"}
 
+  /api/v1/sites/settings:
+    get:
+      operationId: getSiteSettings
+      tags: [Fleet]
+      summary: Get the settings of a site, of a label or of all sites
+      description: Requires the role `operator`. Exactly one parameter selects the settings.
+      parameters:
+        - {name: site, in: query, description: A site's name., schema: {type: string}}
+        - {name: label, in: query, description: A label such as `region=north`., schema: {type: string}}
+        - {name: all, in: query, description: Selects the settings of all sites., schema: {type: boolean}}
+      responses:
+        "200":
+          description: The settings, as `edgenode site config --json` prints them.
+          content: {application/json: {schema: {$ref: "#/components/schemas/SettingsListing"}}}
+        "400":
+          description: The selection is invalid.
+          content: {text/plain: {schema: {type: string}}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "503":
+          description: The inventory is unavailable.
+          content: {text/plain: {schema: {type: string}}}
+        default: {$ref: "#/components/responses/Error"}
+    post:
+      operationId: changeSiteSettings
+      tags: [Fleet]
+      summary: Change the settings of a site, of a label or of all sites
+      description: Requires the role `admin`.
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/SettingsChange"}}}
+      responses:
+        "200":
+          description: The new settings, and the difference.
+          content: {application/json: {schema: {$ref: "#/components/schemas/SettingsListing"}}}
+        "400":
+          description: The change is invalid, by itself or for an affected site.
+          content: {text/plain: {schema: {type: string}}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "503":
+          description: The inventory is unavailable.
+          content: {text/plain: {schema: {type: string}}}
+        default: {$ref: "#/components/responses/Error"}
+
   /api/v1/sites:
     get:
       operationId: listSites
@@ -1539,6 +1584,75 @@ components:
         networks: {type: array, items: {type: string}, description: The networks that the head office's certificates for the site cover.}
         pin: {type: string, description: "The key of the nodes' certificates, for curl's `--pinnedpubkey`. Absent in the list of all sites."}
         uncertified_nodes: {type: array, items: {type: string}, description: The nodes that have no certificate for their address.}
+        settings: {$ref: "#/components/schemas/SiteSettings"}
+
+    SiteSettings:
+      type: object
+      description: The settings of a site, and their state on its nodes. Present if a single site is selected or changed with `set`.
+      required: [values, nodes]
+      properties:
+        values:
+          type: array
+          description: The values by key, with the highest precedence first.
+          items:
+            type: object
+            required: [key, value, origin, overridden_by]
+            properties:
+              key: {type: string, description: "The full key, such as `store.capacity`."}
+              value: {type: string, description: The value as inline TOML.}
+              origin: {type: string, description: "`all sites`, `label KEY=VALUE` or `site`."}
+              replaced_by: {type: string, description: The origin of the value that takes precedence.}
+              overridden_by: {type: array, items: {type: string}, description: The nodes whose own files or environment set the key.}
+        nodes:
+          type: array
+          description: The site's nodes.
+          items:
+            type: object
+            required: [name, key, state, has_more_overrides]
+            properties:
+              name: {type: string, description: The node's name.}
+              key: {type: string, description: The node's public key.}
+              state:
+                type: string
+                enum: [applied, pending, reverted, invalid, refused, unsupported, unknown]
+                description: What the node has done with the settings, as of its last report.
+              detail: {type: string, description: The reason for the state.}
+              has_more_overrides: {type: boolean, description: Whether the node overrides more keys than its report could name.}
+
+    SettingsChange:
+      type: object
+      description: A change to the settings that exactly one of `site`, `label` and `all` selects.
+      properties:
+        site: {type: string, description: A site's name.}
+        label: {type: string, description: A label such as `region=north`.}
+        all: {type: boolean, description: Selects the settings of all sites.}
+        file: {type: string, description: A TOML document that replaces the settings before `set` and `unset` apply.}
+        set: {type: array, items: {type: string}, description: Assignments such as `store.capacity=20GiB`.}
+        unset: {type: array, items: {type: string}, description: The keys to remove.}
+        dry_run: {type: boolean, description: Whether to check the change without saving it.}
+
+    SettingsListing:
+      type: object
+      description: The settings of a site, of a label or of all sites.
+      required: [scope, settings, changed, dry_run, changes, affected_sites, warnings, not_replicated_to]
+      properties:
+        scope: {type: string, description: "`all sites`, `label KEY=VALUE` or `site NAME`."}
+        settings: {type: object, additionalProperties: {type: string}, description: "The values after the change as inline TOML, by key."}
+        changed: {type: boolean, description: "Whether anything changed, or would without `dry_run`."}
+        dry_run: {type: boolean, description: Whether the change was only checked.}
+        changes:
+          type: array
+          description: The keys whose values differ.
+          items:
+            type: object
+            required: [key]
+            properties:
+              key: {type: string, description: The full key.}
+              old: {type: string, description: The previous value. Absent if there was none.}
+              new: {type: string, description: The new value. Absent if the key is removed.}
+        affected_sites: {type: integer, description: The number of selected sites.}
+        warnings: {type: array, items: {type: string}, description: Values that are probably mistakes or will have no effect.}
+        not_replicated_to: {type: array, items: {type: string}, description: The head office nodes that have not stored the change.}
 
     SiteNode:
       type: object

@@ -17,7 +17,8 @@ struct SiteCommand: AsyncParsableCommand {
               sudo edgenode site replace shop-oslo --node oslo-2
             """,
         subcommands: [
-            Add.self, List.self, Show.self, Update.self, Token.self, Revoke.self, Replace.self, Remove.self,
+            Add.self, List.self, Show.self, Update.self, SiteConfigCommand.self, Token.self, Revoke.self,
+            Replace.self, Remove.self,
             Adopt.self,
             SiteDoctorCommand.self, SiteLogsCommand.self,
         ], defaultSubcommand: List.self)

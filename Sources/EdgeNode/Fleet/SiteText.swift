@@ -30,6 +30,7 @@ enum SiteText {
                 ["parent", site.parent ?? ""], ["clients' pin", site.pin ?? ""],
             ]
             return TextTable.lines(rows.filter { !$0[1].isEmpty }) + table(site.nodes)
+                + SettingsText.details(site.settings)
         } + table(listing.tokens) + authorityNotes(listing)
     }
 
@@ -133,7 +134,7 @@ enum SiteText {
         return table(["PENDING TOKEN", "SITE", "KIND", "USES", "EXPIRES"], rows)
     }
 
-    private static func table(_ header: [String], _ rows: [[String]]) -> [String] {
+    static func table(_ header: [String], _ rows: [[String]]) -> [String] {
         rows.isEmpty ? [] : [""] + TextTable.lines([header] + rows)
     }
 }

@@ -46,7 +46,10 @@ final class SectionReader {
         let variables = variableSections.flatMap { section in spellings.map { Self.variable(section, $0) } }
         let fullName = "\(standardName).\(key)"
         let refusal = kind.scope.refusal(ofKey: fullName)
-        reader.note(SettingNames(name: fullName, alias: alias, variables: variables, isLocal: refusal != nil))
+        reader.note(
+            SettingNames(
+                name: fullName, alias: alias, variables: variables, isLocal: refusal != nil, form: .init(kind)
+            ))
         let written = takeFromDocument(spellings)
         let override = findInEnvironment(spellings).map { (origin: $0.origin, value: kind.node($0.text)) }
         guard let (origin, value) = override ?? written else { return fallback }

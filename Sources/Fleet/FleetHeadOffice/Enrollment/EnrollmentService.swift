@@ -111,6 +111,7 @@ package final class EnrollmentService: Sendable {
             profile.ca = authority?.kind
             profile.certificateVersion = SiteIssuer(authority, profile: profile)?.version
             profile.additions = SiteProfile.Additions()
+            profile.additions?.settings = index.settingsLayers(ofSite: id, labels: record.labels)
             return profile
         }
     }
@@ -155,6 +156,7 @@ package final class EnrollmentService: Sendable {
                 candidates: candidates(change.name), address: address, now: now)
             (records, reply) = (edit.records, edit.reply)
             try records.addScopes(of: change, to: index, now: now)
+            records.merge(try index.settingsChange(after: records, now: now))
             return records
         }
         store.read {

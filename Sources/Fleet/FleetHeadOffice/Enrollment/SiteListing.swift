@@ -42,6 +42,8 @@ package struct SiteListing: Codable, Sendable {
         package private(set) var uncertifiedNodes: [String]?
         /// The key of the nodes' certificates, as curl's `--pinnedpubkey` takes it. Nil in the list of all sites.
         package var pin: String?
+        /// Only in a listing of this site alone.
+        package var settings: SiteSettings?
 
         init?(id: String, in index: InventoryIndex) {
             guard let site = index.site(id: id) else { return nil }

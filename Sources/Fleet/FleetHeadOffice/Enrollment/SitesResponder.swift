@@ -28,6 +28,7 @@ package struct SitesResponder: Responder {
     package var routes: [Router.Route] {
         [
             Router.Route(.exact(SiteChange.path), about: "the site inventory as JSON; POST changes it", self),
+            Router.Route(.exact(SettingsChange.path), about: "the sites' settings; POST changes them", self),
             Router.Route(.exact(JoinRequest.path), about: "POST enrolls a node with a site token", self),
             Router.Route(
                 .exact(SiteProfile.path),
@@ -46,6 +47,11 @@ package struct SitesResponder: Responder {
                 case (_, .get), (_, .head), (_, .post):
                     let encoder = JSONEncoder(formatting: [.sortedKeys, .withoutEscapingSlashes])
                     encoder.keyEncodingStrategy = .convertToSnakeCase
+                    if request.target == SettingsChange.path {
+                        let endpoint = SettingsEndpoint(
+                            service: service, access: access, audit: audit, reports: reports)
+                        return .json(Array(try encoder.encode(try await endpoint.respond(to: request))))
+                    }
                     return .json(Array(try encoder.encode(try await administer(request))))
                 default: return Self.notAllowed("GET, HEAD, POST")
                 }
@@ -73,7 +79,9 @@ package struct SitesResponder: Responder {
         let admission = try await access.admit(request, to: .node).verdict().get()
         guard request.method == .post else {
             try admission.demand(.operator, "to list the inventory", request)
-            return try service.list(site: QueryFields(request.query).values("site").first)
+            let name = QueryFields(request.query).values("site").first
+            let listing = try service.list(site: name)
+            return name == nil ? listing : service.addingSettings(to: listing, reports: reports)
         }
         try admission.demand(.admin, "to change the inventory", request)
         // Browsers send stored credentials with forms of other sites.
@@ -91,7 +99,7 @@ package struct SitesResponder: Responder {
             + adopted.map { "\($0.site) has \($0.key)" }
         audit.record(
             AuditEvent(.site, change.name, client: request.client, reason: details.joined(separator: "; ")))
-        return reply
+        return change.action == .set ? service.addingSettings(to: reply, reports: reports) : reply
     }
 
     private func join(_ request: Request) async throws -> Response {
