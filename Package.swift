@@ -263,7 +263,7 @@ let fleet: [Target] = [
             "GoModule", "PullThrough", "Access", "RegistryCore", "DeltaTransfer", "Prefetch", "Workloads",
             "HostedLog", "Replication", "Hosting", "StatusReport", "NodeConfig", "FleetModel", "FleetPlan",
             "FleetPack", "FleetSite", "Logging", "NIOCore",
-            "AutoTLS",
+            "AutoTLS", "FeatureSettings", "Routing",
         ], compact),
     library(
         "FleetSiteJoin",
@@ -275,7 +275,8 @@ let fleet: [Target] = [
     library(
         "HeadOfficeSetup",
         [
-            "Support", "HTTPFront", "Gossip", "PullThrough", "AutoTLS", "Certificates", "FleetModel", "NodeConfig",
+            "Support", "HTTPFront", "Gossip", "PullThrough", "AutoTLS", "Certificates", "FleetModel",
+            "NodeConfig",
             "NodeEnvironment", "NodeCluster", "NIOCore",
         ], compact),
 ]
@@ -573,6 +574,7 @@ let testSuites: [Target] = [
             "EdgeNode", "NodeTestSupport", "ServerTesting", "ArgumentParser", "Workloads", "Logging",
             "NIOCore",
         ]),
+    tests("HeadOfficeSetupTests", ["HeadOfficeSetup"]),
     tests("ClientTests", ["Support", "NodeTestSupport", "ServerTesting"]),
     tests("ClusterTests", ["LyingNode"]),
 ]

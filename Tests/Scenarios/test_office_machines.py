@@ -5,7 +5,7 @@ import re
 import unittest
 from pathlib import Path
 
-from harness import PROGRAM, ROOT, wait_until
+from harness import PROGRAM, wait_until
 from machines import Machine, recipe
 from networks import Network, ShopNetwork
 from requirements import needs_root, needs_tools
