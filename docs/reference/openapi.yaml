@@ -1348,6 +1348,24 @@ components:
           type: array
           items: {$ref: "#/components/schemas/FleetCandidate"}
           description: Up to 100 nodes that report, but do not count until they are adopted. Absent without an inventory.
+        refused:
+          type: array
+          items: {$ref: "#/components/schemas/RefusedNode"}
+          description: Up to 1,024 nodes whose site login the inventory does not know. Absent if there are none.
+        restore_seconds_left: {type: integer, description: "After a restore: how long running sites may still need to report. Until then, no rollout counts as complete."}
+
+    RefusedNode:
+      type: object
+      description: A node with an unknown site login. It chooses its site, name and labels itself.
+      required: [site, name, key, labels, last_seen_seconds, awaited]
+      properties:
+        site: {type: string, description: The site that it claims.}
+        name: {type: string, description: The node's name.}
+        key: {type: string, description: The node's public key.}
+        labels: {type: array, items: {type: string}, description: The labels that it claims.}
+        address: {type: string, description: Where its first report came from. Absent for callers who may not read messages.}
+        last_seen_seconds: {type: integer, description: The time since the last report.}
+        awaited: {type: boolean, description: Whether the node is also listed among the sites and holds up their rollouts.}
 
     FleetCandidate:
       type: object
@@ -1665,6 +1683,7 @@ components:
         enrolled: {type: integer, description: "The time of enrollment, in seconds since 1970."}
         address: {type: string, description: The node's cluster address.}
         joined_with: {type: string, description: The ID of the token with which it joined. Absent for an adopted node.}
+        returned: {type: boolean, description: "True if a receipt has restored the node's record, and otherwise absent."}
 
     SiteToken:
       type: object

@@ -35,7 +35,8 @@ struct FleetCommand: AsyncParsableCommand {
             let none =
                 "no site has reported; sites report to their parent, and to members with the role rollout"
             var sites: [String] { fleet.sites.isEmpty ? [none] : FleetText.sites(fleet) }
-            try options.show(fleet, lines: sites + FleetText.candidates(fleet.candidates ?? []))
+            let others = FleetText.candidates(fleet.candidates ?? []) + FleetText.refused(fleet.refused ?? [])
+            try options.show(fleet, lines: sites + others)
         }
     }
 
@@ -45,7 +46,8 @@ struct FleetCommand: AsyncParsableCommand {
             discussion:
                 "A node that reports again is listed again, as a candidate if the inventory lacks it. "
                 + "Revoke a cluster member too. "
-                + "An enrolled site stays listed until edgenode site remove.")
+                + "An enrolled site stays listed until edgenode site remove. "
+                + "A refused node is dismissed for good, and the name '*' dismisses all of them.")
 
         @Argument(help: "A site's name, or a node's name or key.") var name: String
         @OptionGroup var options: FleetOptions

@@ -166,6 +166,9 @@ struct RestoreCommand: AsyncParsableCommand {
                     from: try await repository.files(of: snapshot), to: target.folder,
                     hasKey: installsIdentity || key == savedKey, isRunning: isRunning)
             }
+            if Self.isOfHeadOffice(snapshot), !isRunning, installsIdentity || key == savedKey {
+                notes += try InventoryBackup(dataDirectory: target.folder.path).markRestored()
+            }
             if installsIdentity {
                 let previous = try target.installIdentity(from: files)
                 notes.append(
@@ -188,6 +191,13 @@ struct RestoreCommand: AsyncParsableCommand {
             summary,
             "restored snapshot \(snapshot.number) of \(isoTime(snapshot.time)): "
                 + "\(pluralize(summary.added, "name")) added, \(summary.present) already present")
+    }
+
+    /// A head office that has no site or rollout yet is recognized by its setup file, or by the key of its CA.
+    private static func isOfHeadOffice(_ snapshot: Snapshot) -> Bool {
+        let files = snapshot.files
+        return RolloutBackup.isAmong(files.keys) || files[SetupFile.backupName] != nil
+            || files["tls/ca.key"] != nil && files["site/enrollment.json"] == nil
     }
 
     /// Restores conf.d/setup.toml with the identity, or on the same node if it has lost its hosted registries. Otherwise

@@ -98,9 +98,10 @@ enum RolloutView {
         case .own(_, let site, let progress):
             return goal.verdict(on: [site: progress], revision: nil, canaries: [])
         case .sites(let status):
-            return goal.verdict(
+            let verdict = goal.verdict(
                 on: Dictionary(status.sites.map { ($0.name, $0.progress) }) { $1 }, revision: revision,
                 canaries: status.rollout.promoted ? [] : status.canarySites)
+            return verdict == .reached && status.restoreSecondsLeft != nil ? .waiting : verdict
         }
     }
 

@@ -58,6 +58,21 @@ enum FleetText {
             + ["If one is yours, run: sudo edgenode site adopt CANDIDATE --node KEY"]
     }
 
+    static func refused(_ nodes: [FleetStatus.RefusedNode]) -> [String] {
+        guard !nodes.isEmpty else { return [] }
+        let rows = nodes.map {
+            [$0.site, $0.name, $0.address ?? "-", age($0.lastSeenSeconds), $0.awaited ? "yes" : "no", $0.key]
+        }
+        return [
+            "", "The inventory does not know the logins of these nodes. Rollouts wait for the awaited ones:",
+        ]
+            + TextTable.lines([["REFUSED", "NODE", "ADDRESS", "LAST SEEN", "AWAITED", "KEY"]] + rows)
+            + [
+                "If one is yours, check its address and run: sudo edgenode site adopt REFUSED --node KEY",
+                "To dismiss one, run: sudo edgenode fleet forget KEY",
+            ]
+    }
+
     private static func state(of site: FleetStatus.Site) -> String {
         site.state.rawValue
             + (site.nodes.isEmpty ? " (not joined)" : site.enrolled == false ? " (not enrolled)" : "")
@@ -141,6 +156,7 @@ enum FleetText {
             rollout.sites == 0
             ? ": no site that has reported matches; compare --to with `edgenode fleet`"
             : ": \(rollout.complete) of \(pluralize(rollout.sites, "site")) complete"
+        if status.restoreSecondsLeft != nil { text += "; more sites may return after the restore" }
         guard !rollout.promoted else { return text }
         text += "; canaries first"
         if status.canarySites.isEmpty {
@@ -169,14 +185,16 @@ struct RolloutStatus: Encodable {
     let rollout: FleetStatus.Summary
     let sites: [Site]
     let canarySites: [String]
+    let restoreSecondsLeft: Int?
     /// Not encoded.
     let targets: [FleetStatus.Site]
 
-    private enum CodingKeys: CodingKey { case rollout, sites, canarySites }
+    private enum CodingKeys: CodingKey { case rollout, sites, canarySites, restoreSecondsLeft }
 
     init?(_ name: String, in fleet: FleetStatus) {
         guard let rollout = fleet.rollouts.first(where: { $0.name == name }) else { return nil }
         self.rollout = rollout
+        restoreSecondsLeft = fleet.restoreSecondsLeft
         canarySites = fleet.sites.filter(rollout.isCanary).map(\.name)
         targets = fleet.sites.filter { $0.rollouts[name] != nil }
         sites = targets.compactMap { site in

@@ -15,7 +15,7 @@ enum SiteText {
             rows.isEmpty
             ? ["the inventory has no sites; add one with edgenode site add NAME"]
             : TextTable.lines([["SITE", "STATE", "NODES", "TIME ZONE", "LABELS", "SCOPE"]] + rows)
-        return sites + table(listing.tokens) + authorityNotes(listing)
+        return sites + table(listing.tokens) + authorityNotes(listing) + returnedNodes(listing)
     }
 
     static func details(_ listing: SiteListing) -> [String] {
@@ -31,7 +31,7 @@ enum SiteText {
             ]
             return TextTable.lines(rows.filter { !$0[1].isEmpty }) + table(site.nodes)
                 + SettingsText.details(site.settings)
-        } + table(listing.tokens) + authorityNotes(listing)
+        } + table(listing.tokens) + authorityNotes(listing) + returnedNodes(listing)
     }
 
     static func outcome(of change: SiteChange, _ reply: SiteListing) -> [String] {
@@ -70,6 +70,15 @@ enum SiteText {
                     "", "If one is not yours, it has its site's secret: remove that site and add it again.",
                 ]
         }
+    }
+
+    private static func returnedNodes(_ listing: SiteListing) -> [String] {
+        let nodes = listing.sites.flatMap(\.nodes).filter { $0.returned == true }
+        guard !nodes.isEmpty else { return [] }
+        return [
+            "", "These nodes returned with a receipt after a restore. Remove any that was removed before:",
+        ]
+            + table(nodes)
     }
 
     private static func scope(of site: SiteListing.Site) -> String {

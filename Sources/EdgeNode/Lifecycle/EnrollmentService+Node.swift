@@ -16,6 +16,8 @@ extension EnrollmentService {
         office.signers = { [own = persistent.nodeKey.id, gossip = persistent.cluster?.gossip] in
             [own] + (gossip?.members ?? []).filter { $0.roles.contains(.rollout) }.map(\.node)
         }
+        office.nodeKey = persistent.nodeKey
+        office.revocationNumber = { [gossip = persistent.cluster?.gossip] in gossip?.revocationNumber ?? 0 }
         office.registryHosts = configuration.registryHosts
         office.hostedContent =
             configuration.registry.hosted.map { "oci/\($0.host.text)" }

@@ -36,6 +36,8 @@ struct FleetParts: FleetNode {
         await persistent.diagnostics.answer(query)
     }
 
+    func loginRefused() { persistent.profiles.noteRefusal() }
+
     func namesAnnounced(by parent: Upstream, version: String?) async {
         await persistent.names.follow(parent, version: version)
     }

@@ -276,6 +276,7 @@ struct ServingComponents: Sendable {
         if configuration.access.settings.anonymousNetworks != nil {
             routes = PublicRoutes.closingOthers(routes, access: access)
         }
+        routes = RefusalObserver.observing(routes, fleet.service)
         // A browser's cookie becomes its login before the gate looks for one.
         let hasSignOn = configuration.access.identity.providers.contains { $0.clientID != nil }
         for index in pages.indices where hasSignOn && !["/healthz", "/readyz"].contains(pages[index].path) {

@@ -3,6 +3,7 @@ import Bandwidth
 import Certificates
 import FleetModel
 import Glibc
+import Gossip
 import Logging
 import NIOCore
 import NIOPosix
@@ -17,6 +18,7 @@ package struct HeadOfficeClient: Sendable {
     /// The head office has denied the request, so a retry does not help.
     package struct Refusal: Error, CustomStringConvertible {
         package let description: String
+        var isUnauthorized = false
     }
 
     private static let sizeLimit = 1 << 20
@@ -145,9 +147,11 @@ package struct HeadOfficeClient: Sendable {
     /// Returns the enrollment with the current profile and certificate. If none of that profile's URLs works, the node keeps the one
     /// that does, because it could otherwise never receive a correction.
     func refreshing(_ enrollment: SiteEnrollment, extending: Bool = false) async throws -> SiteEnrollment {
-        let (current, parent) = try await profile(from: enrollment.parents, login: enrollment.login)
+        let (current, parent) = try await profile(
+            from: enrollment.parents, login: enrollment.login, returning: await receiptBody(of: enrollment))
         var next = enrollment
         next.profile = current
+        next.profile.additions = current.additions ?? enrollment.profile.additions
         if current.parents != enrollment.profile.parents {
             var isReachable = current.parents.contains(parent)
             if !isReachable {
@@ -163,14 +167,40 @@ package struct HeadOfficeClient: Sendable {
         return next
     }
 
-    private func profile(from parents: [String], login: String) async throws -> (
-        profile: SiteProfile, parent: String
-    ) {
+    /// Every refresh returns the receipt, because a restored head office would otherwise replace it with an older one.
+    private func receiptBody(of enrollment: SiteEnrollment) async -> [UInt8]? {
+        guard let receipt = enrollment.profile.additions?.receipt.flatMap({ Base64URL.decode($0) }) else {
+            return nil
+        }
+        let files = IdentityFiles(DataDirectory(configuration.node.dataDirectory))
+        guard let key = try? await StateFile.onThread({ try files.loadKey() }) else { return nil }
+        return ReceiptRequest.body(returning: receipt, key: key)
+    }
+
+    private func profile(at url: UpstreamURL, login: String, returning body: [UInt8]?) async throws
+        -> SiteProfile
+    {
+        let authorization = UpstreamRequest.Authorization.explicit(.bearer(token: login))
+        if let body {
+            let put = UpstreamWriteRequest(.put, contentType: "application/octet-stream", body: .bytes(body))
+            do { return try await send(.change(put), to: url, authorization) } catch let refusal as Refusal {
+                // Release 0.4.0 takes no receipts.
+                if refusal.isUnauthorized { throw refusal }
+            }
+        }
+        return try await send(.get, to: url, authorization)
+    }
+
+    private func profile(from parents: [String], login: String, returning body: [UInt8]? = nil) async throws
+        -> (
+            profile: SiteProfile, parent: String
+        )
+    {
         var failure: any Error = CancellationError()
         for parent in parents {
             do {
                 let url = try UpstreamURL(parsing: parent).appending(SiteProfile.path)
-                return (try await send(.get, to: url, .explicit(.bearer(token: login))), parent)
+                return (try await profile(at: url, login: login, returning: body), parent)
             } catch {
                 if !(failure is Refusal) { failure = error }
             }
@@ -201,7 +231,7 @@ package struct HeadOfficeClient: Sendable {
             guard response.status < 500, response.status != 429 else {
                 throw CommandFailure(.unavailable, "the head office \(url.origin) is unavailable: \(reason)")
             }
-            throw Refusal(description: reason)
+            throw Refusal(description: reason, isUnauthorized: response.status == 401)
         } catch is DecodingError {
             throw CommandFailure(.badData, "the response of \(url.origin) is not that of a head office")
         } catch {

@@ -34,6 +34,9 @@ package struct ProfileUpdater: Sendable {
     /// Takes the profile's hash from a reply of the head office.
     package func offer(_ hash: [UInt8]) { offered.update { $0 = hash } }
 
+    /// Requests the profile, because that returns the node's receipt to a head office that has lost its record.
+    package func noteRefusal() { offered.update { $0 = $0 ?? [] } }
+
     /// Runs until the task is cancelled.
     /// - Parameters:
     ///   - link: receives the traffic of the downloads.

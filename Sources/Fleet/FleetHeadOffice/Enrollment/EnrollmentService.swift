@@ -21,6 +21,10 @@ package final class EnrollmentService: Sendable {
         /// Blocks.
         let address: @Sendable () -> Address
         package var signers: @Sendable () -> [NodeID] = { [] }
+        /// The key that opens receipts. Without it, profiles have none.
+        package var nodeKey: NodeKey?
+        /// The number of the cluster's revocation list.
+        package var revocationNumber: @Sendable () -> UInt64 = { 0 }
         package var registryHosts: [String] = []
         package var hostedContent: [String] = []
         /// The mode of the sites that have none, and the patterns of all sites.
@@ -38,7 +42,7 @@ package final class EnrollmentService: Sendable {
     package typealias Candidates = @Sendable (_ site: String) -> [SignedReport]
 
     let store: InventoryStore
-    private let office: HeadOffice
+    let office: HeadOffice
     private let logger: Logger
     let replicator = Watched<(any InventoryReplicator)?>(nil)
     private let lastAddress = Mutex<(value: Address, expires: ContinuousClock.Instant)?>(nil)
@@ -63,13 +67,14 @@ package final class EnrollmentService: Sendable {
         hasher.combine(store.generation)
         hasher.combine(Set(replicator.value?.peerURLs ?? []))
         hasher.combine(Set(office.signers()))
+        hasher.combine(office.revocationNumber())
         return hasher.finalize()
     }
 
     /// Records the address of a node that has joined, and returns the hash of its profile.
     package func checkIn(_ node: NodeID, report: NodeReport, address: String?) async -> [UInt8]? {
         let key = "\(node)"
-        guard let member = store.read({ $0.member(key: key) })?.value.value, member.credential != nil else {
+        guard let member = store.read({ $0.member(key: key) })?.value.value, member.token != nil else {
             return nil
         }
         do {
@@ -91,7 +96,14 @@ package final class EnrollmentService: Sendable {
 
     func profile(ofNode key: String) async throws -> SiteProfile {
         let url = try await address().url
+        await publishReceiptKey()
         return try store.read { index in
+            // The node's CA derives from a secret that the inventory has lost, so another one would cut off its clients.
+            guard index.member(key: key)?.value.value.isReadmitted != true else {
+                throw JoinRefusal.site(
+                    "this node was adopted after a restore and keeps its profile; for a new one, join with a new token"
+                )
+            }
             guard let id = index.member(key: key)?.value.value.site, let site = index.site(id: id),
                 let record = index.record(id: id)
             else { throw JoinRefusal.site("this node was removed from its site") }
@@ -112,6 +124,7 @@ package final class EnrollmentService: Sendable {
             profile.certificateVersion = SiteIssuer(authority, profile: profile)?.version
             profile.additions = SiteProfile.Additions()
             profile.additions?.settings = index.settingsLayers(ofSite: id, labels: record.labels)
+            profile.additions?.receipt = receipt(ofSite: id, in: index)
             return profile
         }
     }
@@ -151,10 +164,13 @@ package final class EnrollmentService: Sendable {
         var (records, reply) = (Inventory(), SiteListing())
         let commit = try await self.change { index in
             let matching = reports { change.action == .adopt ? pattern.matches($0) : $0 == change.name }
+            let refused = refusedNode(adoptedBy: change, in: index)
             let edit = try InventoryEdit(
                 change, of: index, reports: unenrolled(matching, in: index),
-                candidates: candidates(change.name), address: address, now: now)
+                candidates: candidates(change.name) + (refused.map { [$0.signed] } ?? []), address: address,
+                now: now)
             (records, reply) = (edit.records, edit.reply)
+            if let refused { records.readmit(refused) }
             try records.addScopes(of: change, to: index, now: now)
             records.merge(try index.settingsChange(after: records, now: now))
             return records

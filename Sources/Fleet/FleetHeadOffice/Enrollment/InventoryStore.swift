@@ -18,6 +18,7 @@ package final class InventoryStore: SiteLogins, InventorySource {
 
     /// Why the journal could not be read. If set, no site can log in and nothing can be changed.
     package let failure: String?
+    let refusals: RefusalStore
     private let file: StateFile
     private let logger: Logger
     private let state: Mutex<State>
@@ -38,6 +39,7 @@ package final class InventoryStore: SiteLogins, InventorySource {
         self.file = file
         self.failure = failure
         self.logger = logger
+        refusals = await RefusalStore(directory: directory, logger: logger)
         state = Mutex(State(index: InventoryIndex(inventory)))
     }
 

@@ -11,6 +11,8 @@ package struct SiteListing: Codable, Sendable {
         package let address: String?
         /// The ID of the token with which it joined. Nil for an adopted node.
         package let joinedWith: String?
+        /// True if the head office has lost the node's record, and a receipt has restored it; otherwise nil.
+        package var returned: Bool?
 
         init(_ member: Inventory.Member, site: String) {
             (name, key, self.site) = (member.node.name, member.node.key, site)
@@ -47,7 +49,11 @@ package struct SiteListing: Codable, Sendable {
 
         init?(id: String, in index: InventoryIndex) {
             guard let site = index.site(id: id) else { return nil }
-            nodes = index.members(.site(id)).map { Node($0, site: site.name) }.sorted { $0.name < $1.name }
+            nodes = index.members(.site(id)).map { member in
+                var node = Node(member, site: site.name)
+                if index.hasReturned(node: member.node.key) { node.returned = true }
+                return node
+            }.sorted { $0.name < $1.name }
             state = nodes.isEmpty ? .pending : nodes.contains { $0.joinedWith == nil } ? .adopted : .enrolled
             (name, created, labels, parent) = (
                 site.name, site.created, site.settings.labels, site.settings.parent

@@ -32,8 +32,13 @@ package struct SitesResponder: Responder {
             Router.Route(.exact(JoinRequest.path), about: "POST enrolls a node with a site token", self),
             Router.Route(
                 .exact(SiteProfile.path),
-                about: "the profile of the caller's site; POST issues a certificate", self),
+                about: "the profile of the caller's site; POST issues a certificate, PUT takes a receipt",
+                self),
         ]
+    }
+
+    package func takesUpload(_ method: HTTPMethod, _ target: String) -> Bool {
+        method == .put && target == SiteProfile.path
     }
 
     package func respond(to request: Request) -> Answer {
@@ -43,7 +48,11 @@ package struct SitesResponder: Responder {
                 case (JoinRequest.path, .post): return try await join(request)
                 case (JoinRequest.path, _): return Self.notAllowed("POST")
                 case (SiteProfile.path, .get), (SiteProfile.path, .post): return try await profile(request)
-                case (SiteProfile.path, _): return Self.notAllowed("GET, POST")
+                case (SiteProfile.path, .put):
+                    let endpoint = ReceiptEndpoint(service: service, access: access, audit: audit)
+                    if let refusal = try await endpoint.take(request) { return refusal }
+                    return try await profile(request)
+                case (SiteProfile.path, _): return Self.notAllowed("GET, POST, PUT")
                 case (_, .get), (_, .head), (_, .post):
                     let encoder = JSONEncoder(formatting: [.sortedKeys, .withoutEscapingSlashes])
                     encoder.keyEncodingStrategy = .convertToSnakeCase

@@ -6,9 +6,22 @@ package struct InventoryBackup {
     /// Relative to the data directory.
     package static let path = "fleet/inventory.jsonl"
 
-    private let file: StateFile
+    private let dataDirectory: String
+    private var file: StateFile { StateFile("\(dataDirectory)/\(Self.path)") }
 
-    package init(dataDirectory: String) { file = StateFile("\(dataDirectory)/\(Self.path)") }
+    package init(dataDirectory: String) { self.dataDirectory = dataDirectory }
+
+    /// Makes the node await the sites that joined after the backup, and returns notes for the operator.
+    package func markRestored() throws -> [String] {
+        try RefusalStore.markRestored(directory: "\(dataDirectory)/fleet")
+        return [
+            "nodes that joined after the snapshot return by themselves, and edgenode site list marks them; edgenode "
+                + "fleet lists those that cannot, such as nodes of release 0.4.0",
+            "a site, node or token that was removed after the snapshot has access again until another head office "
+                + "node or a site's receipt reports the removal, and some removals reach neither; repeat them, and "
+                + "any change that narrowed a scope",
+        ]
+    }
 
     /// Returns nil if the node has no inventory.
     /// - Throws: if it is corrupt, so that it cannot displace the snapshots with an intact one.
@@ -29,10 +42,7 @@ package struct InventoryBackup {
         let merged = current.map { InventoryMerge(saved, into: InventoryIndex($0)).index.inventory } ?? saved
         guard merged != current else { return [] }
         if let obstacle { return ["the site inventory was not restored: \(obstacle)"] }
-        var notes = [
-            "restored the site inventory; repeat the edgenode site commands that followed the snapshot, especially "
-                + "removals, unless another head office node has them"
-        ]
+        var notes = ["restored the site inventory"]
         if let bytes, current == nil {
             try StateFile(file.path + ".corrupt").write(bytes)
             notes.append("the unreadable inventory is in \(file.path).corrupt")

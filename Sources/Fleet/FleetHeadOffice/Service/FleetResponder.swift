@@ -109,7 +109,8 @@ package struct FleetResponder: Responder {
             }
             // The holds outlast a row that is lost, or that a node of release 0.4.0 has removed.
             count += try await fleet.office.value.releaseHolds(ofSite: site)
-            guard count > 0 else {
+            count += try await fleet.dismissRefused(site)
+            guard count > 0 || site == "*" else {
                 throw CommandFailure(.usage, "no site or node named \(QuotedText(site)) has reported")
             }
             await fleet.saveTable()

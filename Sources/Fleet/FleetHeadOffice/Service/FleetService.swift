@@ -82,6 +82,7 @@ package final class FleetService: Sendable {
                 }
             }
             group.addTask { await self.dropRevokedNodes() }
+            group.addTask { await self.watchRefusals() }
             group.addTask { await self.replicator.run() }
             group.addTask { await self.keepTableSaved() }
             group.addTask { await self.sessions.run() }
@@ -134,7 +135,9 @@ package final class FleetService: Sendable {
         let rollouts = lists.filter { $0.signer == node || !table.rows.isEmpty || !inventory.sites.isEmpty }
             .map(\.rollout)
         var status = table.status(
-            of: rollouts, expecting: members, inventory: inventory, now: clock.milliseconds)
+            of: rollouts, expecting: members, inventory: inventory, refused: refusedNodes,
+            now: clock.milliseconds)
+        status.restoreSecondsLeft = restoreSecondsLeft
         if inventory.exists {
             let now = clock.milliseconds
             status.candidates = currentCandidates.map { $0.status(now: now) }.sorted {
@@ -186,7 +189,8 @@ package final class FleetService: Sendable {
     package var problems: [String] {
         get async {
             let refreshes = await publisher.refreshFailures.map { "failed to refresh rollout \($0): \($1)" }
-            return (await site.problems + replicator.problems + refreshes).sorted()
+            let refused = RefusalStore.problem(with: refusedNodes).map { [$0] } ?? []
+            return (await site.problems + replicator.problems + refreshes + refused).sorted()
         }
     }
 }

@@ -145,6 +145,8 @@ package struct Inventory: Codable, Sendable, Equatable {
     package var fields: Table<Field>?
     /// For each site and member that has fields: their values in the newest record that was written without fields.
     var baselines: Table<[String: String]>?
+    /// By the key of a head office node.
+    package var receiptKeys: Table<ReceiptKey>?
 
     private static var tables: [any InventoryTable] {
         [
@@ -152,6 +154,7 @@ package struct Inventory: Codable, Sendable, Equatable {
             StoredTable(\.scopes.orEmpty),
             StoredTable(\.authorities.orEmpty), StoredTable(\.networks.orEmpty),
             StoredTable(\.fields.orEmpty), StoredTable(\.baselines.orEmpty),
+            StoredTable(\.receiptKeys.orEmpty),
         ]
     }
 

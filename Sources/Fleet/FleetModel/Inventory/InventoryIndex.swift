@@ -16,6 +16,7 @@ package struct InventoryIndex: Sendable {
     private var membersByField: [MemberField: Members] = [:]
     /// The writes that have not been replaced, by owner and field name.
     private(set) var writes: [String: [String: Inventory.Table<Inventory.Field>]] = [:]
+    private(set) var removals = RemovalIndex()
 
     package init(_ inventory: Inventory = Inventory()) { merge(inventory) }
 
@@ -39,6 +40,7 @@ package struct InventoryIndex: Sendable {
             writes[write.value.owner, default: [:]][write.value.name, default: [:]][id] =
                 write.removed ? nil : write
         }
+        removals.record(change, replacing: inventory)
         inventory.merge(change)
         let changedSites =
             Array(change.sites.keys) + Array(change.scopes.orEmpty.keys) + formerMembers.map(\.site)
@@ -66,6 +68,7 @@ package struct InventoryIndex: Sendable {
             let id = site(named: name)?.key
             let (record, scope) = (id.flatMap(record), id.flatMap { inventory[scopeOf: $0]?.value })
             directory.set(record, scope: scope, forSite: name)
+            removals.set(site: name, isEnrolled: record?.nodes.isEmpty == false)
         }
         directory.hasRecords = !inventory.isEmpty
     }

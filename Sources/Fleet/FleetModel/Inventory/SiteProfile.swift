@@ -6,6 +6,8 @@ package struct SiteProfile: Codable, Sendable, Equatable {
     package struct Additions: Codable, Sendable, Equatable {
         /// The site's settings, in the order of rising precedence. No layer is empty.
         package var settings: [SettingsLayer]?
+        /// A `SealedReceipt` in base64url, which the node returns whenever it fetches its profile.
+        package var receipt: String?
 
         package init() {}
     }

@@ -122,6 +122,10 @@ package struct FleetStatus: Codable, Sendable, Equatable {
     package var rollouts: [Summary] = []
     /// Nil without an inventory.
     package var candidates: [Candidate]?
+    /// Nil if there are none.
+    package var refused: [RefusedNode]?
+    /// After a restore: how long running sites may still need to report. Until then, no rollout counts as complete.
+    package var restoreSecondsLeft: Int?
 
     package init() {}
 
@@ -130,6 +134,7 @@ package struct FleetStatus: Codable, Sendable, Equatable {
         var view = self
         view.rollouts = rollouts.map(\.hidingContent)
         for index in (candidates ?? []).indices { view.candidates?[index].address = nil }
+        for index in (refused ?? []).indices { view.refused?[index].address = nil }
         for (index, site) in sites.enumerated() {
             for number in site.nodes.indices { view.sites[index].nodes[number].address = nil }
             for (number, node) in site.nodes.enumerated() where node.health?.problem != nil {

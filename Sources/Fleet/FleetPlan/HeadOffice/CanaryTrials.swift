@@ -15,7 +15,7 @@ package struct CanaryTrials: Sendable {
         let canaries = status.sites.filter {
             candidate.isCanary(SiteIdentity(name: $0.name, labels: $0.labels))
         }
-        guard !canaries.isEmpty,
+        guard !canaries.isEmpty, status.restoreSecondsLeft == nil,
             canaries.allSatisfy({ $0.rollouts[name]?.state == .complete && $0.state != .offline })
         else {
             trials[name] = nil

@@ -54,6 +54,8 @@ package protocol FleetNode: Sendable {
     func profileOffered(_ hash: [UInt8])
     /// Called when the head office has accepted a report that was sent under the settings with this digest.
     func reported(withSettings digest: UInt64)
+    /// Called when a parent does not know this node's login.
+    func loginRefused()
     /// Fetches a parent's names if their version is new. Without a version, the names are polled.
     func namesAnnounced(by parent: Upstream, version: String?) async
     /// Performs a verified request of the head office. The answer contains no secrets.
@@ -80,7 +82,7 @@ package struct FleetEnvironment: Sendable {
     /// Whether members that set `cluster.parent` are this node's parents.
     let usesClusterParents: Bool
     /// The hash of the profile that this configuration includes, if the node is enrolled.
-    let profileHash: [UInt8]?
+    package let profileHash: [UInt8]?
     /// Its hash at a head office node of release 0.4.0.
     let baseProfileHash: [UInt8]?
     /// The digest of the profile's settings, if they are known.

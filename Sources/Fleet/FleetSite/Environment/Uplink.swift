@@ -14,7 +14,7 @@ package enum Uplink: Hashable, Sendable {
         package enum Kind: Sendable {
             /// A node of an earlier release takes the path for a module's.
             case unsupported
-            case forbidden, invalid
+            case unauthorized, forbidden, invalid
             /// The node or a proxy has failed.
             case unavailable
         }
@@ -28,6 +28,7 @@ package enum Uplink: Hashable, Sendable {
             kind =
                 switch status {
                 case 400, 404, 410: .unsupported
+                case 401: .unauthorized
                 case 403: .forbidden
                 case ..<500: .invalid
                 default: .unavailable

@@ -60,6 +60,7 @@ struct UplinkSession: Sendable {
             outages = 0
         } catch let refusal as Uplink.Refusal where refusal.kind != .unavailable {
             if refusal.kind != .unsupported { next.refusal = "\(refusal)" }
+            if refusal.kind == .unauthorized { environment.node.loginRefused() }
             delay = interval * (refusal.kind == .unsupported ? 20 : 1)
         } catch let error as WireError {
             next.refusal = "\(error)"

@@ -1,0 +1,127 @@
+import FleetModel
+import FoundationEssentials
+import Logging
+import Support
+
+/// The refused nodes of a head office, the time of its last restore, and the alarms about both.
+final class RefusalStore: Sendable {
+    private struct Alarms {
+        var hasNamedRefused = false
+        /// The nodes that have returned since the last alarm.
+        var returned: [String] = []
+        var next: Int64 = 0
+    }
+
+    /// The receipts that admit no node, per address and minute.
+    private static let failureLimit = 60
+
+    let nodes: Watched<RefusedNodes>
+    private let file: StateFile
+    private let logger: Logger
+    private let written: Watched<RefusedNodes.Saved>
+    private let writing = AsyncMutex()
+    private let alarms = Watched(Alarms())
+    private let failures = Watched(
+        ExpiringCache<String, (count: Int, until: ContinuousClock.Instant)>(limit: 4096))
+
+    static var now: Int64 { Int64(Date.now.timeIntervalSince1970 * 1000) }
+
+    private static func file(in directory: String) -> StateFile {
+        StateFile("\(directory)/refused-nodes.json")
+    }
+
+    /// Tells the node's next start that it was restored. Blocks.
+    static func markRestored(directory: String) throws {
+        var saved = RefusedNodes.Saved()
+        saved.isRestored = true
+        try file(in: directory).write(try JSONCoding.encode(saved))
+    }
+
+    init(directory: String, logger: Logger) async {
+        let file = Self.file(in: directory)
+        var saved = RefusedNodes.Saved()
+        do { saved = try await file.load(RefusedNodes.Saved.self) ?? saved } catch {
+            logger.error("failed to read \(file.path); continuing as after a restore: \(error)")
+            saved.isRestored = true
+        }
+        self.file = file
+        self.logger = logger
+        written = Watched(saved)
+        nodes = Watched(RefusedNodes(saved, now: Self.now))
+    }
+
+    /// Returns the nodes that are still refused. Those that were removed on purpose are left out.
+    func current(in index: InventoryIndex) -> RefusedNodes {
+        nodes.update { nodes in
+            nodes.prune(now: Self.now) { entry in
+                index.directory.revokedKeys.contains(entry.key)
+                    || !index.members(.credential(entry.credential)).isEmpty
+            }
+            return nodes
+        }
+    }
+
+    func save() async throws {
+        try await writing.locked {
+            let saved = nodes.value.saved
+            guard saved != written.value else { return }
+            try await file.save(json: saved)
+            written.update { $0 = saved }
+        }
+    }
+
+    // MARK: rate limit
+
+    func isRateLimited(_ client: String) -> Bool {
+        failures.value.value(for: client, now: .now)?.count ?? 0 >= Self.failureLimit
+    }
+
+    func countFailure(of client: String) {
+        failures.update { failures in
+            let last = failures.value(for: client, now: .now) ?? (0, .now + .seconds(60))
+            failures.set((last.count + 1, last.until), for: client, until: last.until)
+        }
+    }
+
+    // MARK: alarms
+
+    func noteReturn(of names: [String]) { alarms.update { $0.returned += names } }
+
+    /// A node keeps only its last alarms, so the nodes of one minute share one.
+    func raiseAlarms(in index: InventoryIndex) {
+        let now = Self.now
+        let list = current(in: index)
+        // A node with a receipt returns within moments of its first report.
+        let refused = list.status(now: now).filter {
+            $0.awaited && now - (list.entries[$0.key]?.first ?? now) >= 3000
+        }
+        let messages: [String] = alarms.update { alarms in
+            var messages: [String] = []
+            if now >= alarms.next, !alarms.returned.isEmpty {
+                let names = Self.list(exchange(&alarms.returned, with: []))
+                alarms.next = now + 60_000
+                messages.append(
+                    "nodes that the inventory lacked have returned with their receipts: \(names); check them with "
+                        + "edgenode site list, and remove any that was removed after the backup")
+            }
+            // There is only one, so that a stream of new keys cannot displace other alarms.
+            if !alarms.hasNamedRefused, let problem = Self.problem(with: refused) {
+                alarms.hasNamedRefused = true
+                messages.append(problem)
+            }
+            return messages
+        }
+        for message in messages { logger.critical("\(message)") }
+    }
+
+    static func problem(with refused: [FleetStatus.RefusedNode]) -> String? {
+        let names = refused.filter(\.awaited).map { "\($0.name) of \($0.site)" }
+        guard !names.isEmpty else { return nil }
+        return "nodes that the restored inventory lacks are refused, and rollouts wait for them: "
+            + "\(list(names)); see edgenode fleet"
+    }
+
+    private static func list(_ names: [String]) -> String {
+        names.prefix(10).joined(separator: ", ") + (names.count > 10 ? " and \(names.count - 10) more" : "")
+    }
+}

@@ -1,0 +1,125 @@
+/// Builds and merges receipts (docs/reference/backup.md).
+extension InventoryIndex {
+    /// The field of a member that a receipt has restored.
+    private static let returnedField = "restore.returned"
+
+    package func hasReturned(node key: String) -> Bool {
+        member(key: key).flatMap { field(Self.returnedField, of: $0.key) } != nil
+    }
+
+    /// Takes time in proportion to the size of the receipt.
+    package func receipt(ofSite id: String) -> SiteReceipt? {
+        guard let site = site(id: id) else { return nil }
+        let members = allMembers(.site(id)).filter { !$1.removed }
+        let ids = Set(members.keys).union([id])
+        let owners = ids.union(["all"] + site.settings.labels.map { "label:\($0)" })
+        let writeIDs = owners.flatMap { (writes[$0] ?? [:]).values.flatMap(\.keys) }
+        return SiteReceipt(
+            site: id, records: inventory.entries(withIDs: ids.union(writeIDs)),
+            removals: removals.removals(forSite: id, owners: Set(allSites(named: site.name).keys)))
+    }
+
+    /// Returns the records with which a receipt changes this inventory.
+    package func change(merging receipt: SiteReceipt, now: Int64) -> Inventory {
+        var change = isNameTaken(for: receipt) ? Inventory() : receipt.records
+        replaceOlderWrites(in: &change)
+        // A node that an operator has readmitted gets its own enrollment back.
+        for member in unknownMembers(in: change).values where member.value.token != nil {
+            let readmitted = allMembers(.key(member.value.node.key)).filter { $1.value.isReadmitted }
+            change.members.merge(readmitted.mapValues(\.tombstone)) { $1 }
+        }
+        if !change.sites.isEmpty, inventory.sites[receipt.site] == nil, let other = rival(of: receipt),
+            !members(.site(other)).isEmpty
+        {
+            // The site was only created to readmit nodes.
+            change.sites[other] = inventory.sites[other]?.tombstone
+        }
+        for removal in receipt.removals { add(removal, to: &change) }
+        for id in unknownMembers(in: change).keys {
+            change.merge(setting(fields: [Self.returnedField: "receipt"], of: id, now: now))
+        }
+        if let scope = laterScope(for: receipt) {
+            let merged = InventoryMerge(change, into: self).index
+            let entry = merged.inventory[scopeOf: receipt.site] ?? Inventory.Entry(scope, now: now)
+            var restriction = Inventory()
+            restriction[scopeOf: receipt.site] = entry.updated(now: now) { $0 = scope }
+            change.merge(merged.entries(saving: restriction, now: now))
+        }
+        return change.newer(than: inventory)
+    }
+
+    /// Returns the enrollments of a change that this inventory lacks.
+    package func unknownMembers(in change: Inventory) -> Members {
+        change.members.filter { !$1.removed && inventory.members[$0] == nil }
+    }
+
+    /// Returns the scope for a returning site if it displaces one of its name that an operator has restricted.
+    private func laterScope(for receipt: SiteReceipt) -> SiteScope? {
+        guard inventory.sites[receipt.site] == nil, !isNameTaken(for: receipt),
+            let other = rival(of: receipt), let later = inventory[scopeOf: other],
+            later.value.mode == .rollouts
+        else { return nil }
+        guard let own = receipt.records[scopeOf: receipt.site], own.value.mode == .rollouts else {
+            return later.value
+        }
+        var scope = own.value
+        if later.version >= own.version { scope.patterns.removeAll { !later.value.patterns.contains($0) } }
+        return scope
+    }
+
+    /// Returns the ID of another current site with the name of the receipt's site.
+    private func rival(of receipt: SiteReceipt) -> String? {
+        guard let name = receipt.records.sites[receipt.site]?.value.name, let id = site(named: name)?.key,
+            id != receipt.site, !receipt.removals.contains(where: { $0.kind == .site && $0.id == id })
+        else { return nil }
+        return id
+    }
+
+    /// An unknown site must not displace one that nodes have joined, because it may have been removed.
+    private func isNameTaken(for receipt: SiteReceipt) -> Bool {
+        guard inventory.sites[receipt.site] == nil, let other = rival(of: receipt) else { return false }
+        return members(.site(other)).contains { !$0.isReadmitted }
+    }
+
+    /// A receipt lacks the tombstones of replaced writes, so an older value would count as a concurrent one.
+    private func replaceOlderWrites(in change: inout Inventory) {
+        for (id, write) in change.fields.orEmpty where inventory.fields?[id] == nil {
+            var rivals = writes[write.value.owner]?[write.value.name] ?? [:]
+            rivals[id] = write
+            let winner = rivals.winner
+            for (id, var older) in rivals where older != winner {
+                older.value.text = nil
+                change.fields.orEmpty[id] = older.tombstone
+            }
+        }
+    }
+
+    /// An unknown record gets a placeholder, so that it stays removed if another receipt brings it later.
+    private func add(_ removal: Removal, to change: inout Inventory) {
+        func tombstone<Value>(in table: Inventory.Table<Value>, or placeholder: Value)
+            -> Inventory.Entry<Value>
+        {
+            (table[removal.id] ?? Inventory.Entry(placeholder, now: 0)).tombstone
+        }
+        switch removal.kind {
+        case .site:
+            let site = Inventory.Site(
+                name: removal.subject, created: 0, origin: .added, secret: "", settings: Inventory.Settings())
+            var entry = tombstone(in: inventory.sites, or: site)
+            entry.value.secret = ""
+            change.sites[removal.id] = entry
+        case .member:
+            let node = SiteRecord.Node(key: removal.subject, name: "removed", enrolled: 0)
+            change.members[removal.id] = tombstone(
+                in: inventory.members, or: Inventory.Member(site: removal.owner, node: node))
+        case .token:
+            let token = Inventory.Token(scope: .site(id: removal.owner), expires: 0, singleUse: false)
+            change.tokens[removal.id] = tombstone(in: inventory.tokens, or: token)
+        }
+    }
+}
+
+extension Inventory.Member {
+    /// Whether an operator has adopted the node with the login that it got before a restore.
+    package var isReadmitted: Bool { token == nil && credential != nil }
+}
