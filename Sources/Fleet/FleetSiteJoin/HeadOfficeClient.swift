@@ -141,7 +141,8 @@ package struct HeadOfficeClient: Sendable {
 
     /// Returns the node's current profile from the first head office node that has it.
     package func profile(for enrollment: SiteEnrollment) async throws -> SiteProfile {
-        try await profile(from: enrollment.parents, login: enrollment.login).profile
+        let body = await receiptBody(of: enrollment)
+        return try await profile(from: enrollment.parents, login: enrollment.login, returning: body).profile
     }
 
     /// Returns the enrollment with the current profile and certificate. If none of that profile's URLs works, the node keeps the one

@@ -79,7 +79,8 @@ package struct RefusedNodes: Sendable {
             guard entries.count < Self.limit,
                 entries.values.count(where: { $0.source == source }) < Self.limitPerAddress
             else { return }
-            if isAwaiting(at: now) { saved.awaited.insert(key) }
+            // Only an enrolled node reports an address.
+            if isAwaiting(at: now), signed.report.origin?.address != nil { saved.awaited.insert(key) }
         }
         entries[key] = Entry(
             signed: signed, credential: credential, source: known?.source ?? source,
