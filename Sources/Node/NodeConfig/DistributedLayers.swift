@@ -54,14 +54,17 @@ package struct AppliedLayers: Sendable, Equatable {
 
 extension SettingsLayer {
     /// Checks a site's layers, given in rising precedence, as a node without settings of its own would.
+    /// - Parameter checked: how many of the first layers the caller has already checked.
     /// - Returns: the warnings.
     /// - Throws: `ConfigurationError`, whose issues have the layer's origin as `dropIn`.
     @discardableResult
-    package static func check(_ layers: [SettingsLayer]) throws(ConfigurationError) -> [ConfigurationIssue] {
+    package static func check(_ layers: [SettingsLayer], after checked: Int = 0) throws(ConfigurationError)
+        -> [ConfigurationIssue]
+    {
         let source = try ConfigurationSource.ofAnySite("")
         var warnings: [ConfigurationIssue] = []
         // A later layer must not hide an invalid value.
-        for end in layers.indices {
+        for end in layers.indices.dropFirst(checked) {
             warnings = try source.parse(DistributedLayers(profile: Array(layers[...end]))).warnings
         }
         return warnings

@@ -47,11 +47,13 @@ final class SettingsChecker: Sendable {
         guard !layers.isEmpty else { return Verdict() }
         let key = layers.flatMap { [$0.origin, $0.text] }
         if let known = verdicts.withLock({ $0[key] }) { return known }
-        var verdict = Verdict()
+        // Many sites share the lower layers, and an error in those must not hide one in the last.
+        var verdict = Verdict(errors: self.verdict(on: layers.dropLast()).errors)
         do throws(ConfigurationError) {
-            verdict.warnings = try SettingsLayer.check(layers).map(Self.text)
+            verdict.warnings = try SettingsLayer.check(layers, after: layers.count - 1).map(Self.text)
         } catch {
-            verdict.errors = error.issues.map(Self.text)
+            let lower = verdict.errors
+            verdict.errors += error.issues.map(Self.text).filter { !lower.contains($0) }
         }
         verdicts.withLock { $0[key] = verdict }
         return verdict
