@@ -18,6 +18,7 @@ from sites import SiteScenario, ask_tls
 from upstreams import Image
 
 sys.path.insert(0, str(ROOT / "scripts"))
+from bench.simulated_join import JOIN, join_request
 from bench.simulated_site import SimulatedSite
 
 TILL = "site/till"
@@ -232,6 +233,18 @@ class Replicated(OfficeScenario):
         one.command("reload")
         self.shows(one, 'set access.site_scope = "rollouts" there too')
 
+    def test_simultaneous_changes_and_a_join_are_on_both_nodes_when_they_return(self):
+        offices = self.hq, self.member("hq-2", "private", "rollout")
+        secret = self.add_site("shop-a")
+        wait_until(lambda: self.site("set", "shop-a", "--label", "a=0")["not_replicated_to"] == [], "the nodes are connected", 30)
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(lambda office, label: office.command("site", "set", "shop-a", "--label", label), offices, ("a=1", "b=1")))
+        self.expect(self.hq.ask("POST", JOIN, body=join_request(SimulatedSite("one"), secret)), 200)
+        for office in reversed(offices):
+            (site,) = json.loads(office.command("site", "list", "--json").stdout)["sites"]
+            self.assertEqual((site["labels"], [node["name"] for node in site["nodes"]]), (["a=1", "b=1"], ["one"]))
+            self.assertNotIn("is lost", office.log)
+
     def test_a_site_polls_one_node_and_is_online_at_both(self):
         self.hq.write("conf.d/log.toml", "[log]\nrequests = true\n")
         self.hq.stop()
@@ -289,7 +302,8 @@ class Replicated(OfficeScenario):
         self.assertIn("not replicated", "".join(self.release(two, 3)["notes"]))
         self.completes(two, "shop-a")
         self.assert_serves(shop, 3)
-        two.command("site", "remove", "shop-b")
+        self.assertEqual(json.loads(two.command("site", "set", "shop-a", "--label", "a=1", "--json").stdout)["not_replicated_to"], ["hq"])
+        self.assertIn("node hq yet, which still accepts", two.command("site", "remove", "shop-b").stderr)
         self.assertEqual(rollout(two, "rollback")["revision"], 4)
         two.command("rollout", "wait", "till", "--timeout", "30s")
         self.assert_serves(shop, 2)

@@ -2,7 +2,6 @@
 
 import threading
 import time
-import unittest
 from contextlib import contextmanager
 
 from harness import wait_until

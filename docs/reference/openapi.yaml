@@ -1576,6 +1576,11 @@ components:
           type: array
           items: {$ref: "#/components/schemas/SiteNode"}
           description: "After a token is revoked: the nodes that joined with it and remain enrolled."
+        not_replicated_to:
+          type: array
+          items: {type: string}
+          description: "After a change: the names of the head office nodes that have not stored it."
+        notes: {type: array, items: {type: string}, description: "After a change: the same as sentences for the operator."}
 
     Site:
       type: object
