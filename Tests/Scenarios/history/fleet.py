@@ -95,7 +95,8 @@ class FleetRun:
                 job.result()
         state = self.converged_state(auditor)
         auditor.client.close()
-        alarms = [line for node in self.nodes for line in node.file("log").read_text().splitlines() if "critical" in line.lower()]
+        # The logs have the alarms that a node has dropped from its last twenty.
+        alarms = [line for node in self.nodes for line in re.findall(r" error .*disconnected.*", node.file("log").read_text())]
         # Release 0.4.0 does not report every revision that it loses.
         writes = [write for write in self.history.writes[first:] if not (names.is_mixed and write.key.startswith(ROLLOUT))]
         self.violations += names.violations + FleetModel(self.history, state, alarms).violations(writes)

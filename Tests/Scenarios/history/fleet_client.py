@@ -27,6 +27,8 @@ IMAGE = f"{REGISTRY}/app"
 ACCESS = f'[access]\ntrusted_proxies = ["{HOST}"]\n{token_table("operator", "admin")}'
 PROXY = {"X-Forwarded-Proto": "https", "X-Forwarded-For": HOST}
 PARENT = "https://hq.test:4890"
+# Release 0.4.0 acknowledges and ignores these.
+NEWER_KINDS = {"set scope", "set ca", "set allow", "unset allow"}
 ZONES = sorted(zone for zone in zoneinfo.available_timezones() if "/" in zone and zone[0].isupper())
 
 
@@ -59,7 +61,9 @@ class FleetClient:
         reply = self.request(self.node, method, path, body)
         write.end, write.detail = math.inf if reply.status == TIMED_OUT else now(), describe(reply)
         result = json.loads(reply.body) if reply.status == 200 else {}
-        if reply.status == 200:
+        if reply.status == 200 and kind in NEWER_KINDS and "scope" not in result["sites"][0]:
+            write.outcome = REFUSED
+        elif reply.status == 200:
             write.outcome = OK
             write.replicas = 1 if any("not replicated" in note for note in result.get("notes", [])) else None
         elif reply.status == NOT_SENT or 400 <= reply.status < 500:
@@ -93,16 +97,11 @@ class FleetClient:
             return
         change = {"action": "set", "name": shop}
         if value:
-            write, result = self.write(f"set {field}", f"{shop} {field}", value, change | {field: value})
-        else:
-            member, option = (f"oci/{REGISTRY}/app-{number}", "allow") if field == "allow" else (f"n{number}.test", "certificate_names")
-            write, result = self.write(f"set {field}", f"{shop} {field}.{member}", PRESENT, change | {option: [member]})
-        if write.outcome != OK:
+            self.write(f"set {field}", f"{shop} {field}", value, change | {field: value})
             return
-        if field != "certificate-name" and "scope" not in result["sites"][0]:
-            # Release 0.4.0 ignores these options.
-            write.outcome = REFUSED
-        elif not value:
+        member, option = (f"oci/{REGISTRY}/app-{number}", "allow") if field == "allow" else (f"n{number}.test", "certificate_names")
+        write, _ = self.write(f"set {field}", f"{shop} {field}.{member}", PRESENT, change | {option: [member]})
+        if write.outcome == OK:
             self.round.removable.append((f"unset {field}", write.key, change | {f"remove_{option}": [member]}))
 
     def add_site(self, name: str) -> str | None:
