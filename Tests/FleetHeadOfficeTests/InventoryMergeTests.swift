@@ -80,6 +80,16 @@ struct InventoryMergeTests {
         #expect(connect(&first, &second) == [] && second.site("kiosk")?.secret == secret)
     }
 
+    @Test func aTokenThatBothSidesWereGivenLeadsToTheSiteThatHasWon() throws {
+        var (first, second) = try pair()
+        let secret = String(repeating: "s", count: 40)
+        second.now += 100
+        try first.apply(.add, "kiosk") { $0.tokenSecret = secret }
+        try second.apply(.add, "kiosk") { $0.tokenSecret = secret }
+        #expect(!connect(&first, &second).isEmpty)
+        try second.enroll("late", secret)
+    }
+
     @Test func lockedOutNodesAreNamedAndCanJoinAgain() throws {
         var (first, second) = try pair()
         second.now += 100

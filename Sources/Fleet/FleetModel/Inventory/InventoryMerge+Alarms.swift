@@ -12,7 +12,7 @@ extension InventoryMerge {
         // A node reports its own fields again.
         let fields = change.fields.orEmpty.values.filter { !$0.removed }.map(\.value)
             .filter { !$0.name.hasPrefix(Inventory.Member.prefix) }
-        return alarms(about: fields, remedy: "set them again if the lost values are right") { field in
+        return alarms(about: fields, remedy: "if a lost value is the right one, set it again") { field in
             let writes = index.writes[field.owner]?[field.name] ?? [:]
             let kept = writes.winner?.value.text
             let lost = Set(writes.values.map(\.value.text)).subtracting([kept]).map(Self.quoted).sorted()
@@ -35,7 +35,7 @@ extension InventoryMerge {
             let site = index.inventory.sites[owner]
             let losses = Set(fields.compactMap(loss)).sorted().joined(separator: "; ")
             guard !losses.isEmpty, site?.removed != true else { return nil }
-            let subject = site.map { "the site \($0.value.name)" } ?? owner
+            let subject = site.map { "the site \($0.value.name)" } ?? "the settings for \(owner)"
             return "disconnected head office nodes have both changed \(subject): \(losses); \(remedy)"
         }.sorted()
     }

@@ -18,6 +18,7 @@ package struct InventoryMerge {
             applyFields(to: type)
         }
         demoteEmptySites()
+        keepTokensInEffect(sharedWith: other)
     }
 
     /// The names of the sites whose records or members have changed.
@@ -92,6 +93,22 @@ package struct InventoryMerge {
                     if winner.origin == .imaged { $0.origin = .imaged }
                 }
             }
+        }
+        add(records)
+    }
+
+    /// A playbook may add a site on both sides with the same supplied token. It must lead to the site that has won.
+    private mutating func keepTokensInEffect(sharedWith other: Inventory) {
+        var records = Inventory()
+        for (hash, theirs) in other.tokens {
+            guard let own = before.inventory.tokens[hash], own.value.scope != theirs.value.scope,
+                let merged = index.inventory.tokens[hash], !merged.removed,
+                case .site(let first) = own.value.scope, case .site(let second) = theirs.value.scope,
+                let name = index.inventory.sites[first]?.value.name,
+                let winner = index.site(named: name)?.key, [first, second].contains(winner),
+                index.inventory.sites[second]?.value.name == name
+            else { continue }
+            records.tokens[hash] = merged.updated(now: 0) { $0.scope = .site(id: winner) }
         }
         add(records)
     }
