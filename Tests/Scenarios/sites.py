@@ -25,15 +25,19 @@ def ask_tls(node, method, path, login=None, body=None, headers=None, source="127
 
 
 class SiteScenario(Scenario):
-    def head_office(self, more="", options=()):
-        """Starts `self.hq`, which keeps its port across restarts. `hq.ci` may push to `{hq.host}/site/...`."""
+    def head_office(self, more="", options=(), address=None):
+        """Starts `self.hq`, which keeps its port across restarts. `hq.ci` may push to `{hq.host}/site/...`.
+
+        Only a test in a network namespace of its own may give it another `address` than localhost.
+        """
         self.hq = hq = self.node()
         del hq.environment["EDGENODE_NODE_LISTEN"]
         port = free_port()
-        hq.configure(f'[node]\nname = "hq"\nlisten = ["127.0.0.1:{port}"]\n{more}')
-        hq.setup_output = hq.command("setup", "--name", "localhost", *options).stdout
+        name, listen = (address, "0.0.0.0") if address else ("localhost", "127.0.0.1")
+        hq.configure(f'[node]\nname = "hq"\nlisten = ["{listen}:{port}"]\n{more}')
+        hq.setup_output = hq.command("setup", "--name", name, *options).stdout
         hq.ci_token = re.search(r"^token\s+(\S+)", hq.setup_output, re.MULTILINE)[1]
-        hq.ci, hq.host, hq.ask = basic("ci", hq.ci_token), f"localhost:{port}", partial(ask_tls, hq)
+        hq.ci, hq.host, hq.ask = basic("ci", hq.ci_token), f"{name}:{port}", partial(ask_tls, hq)
         hq.start()
         return hq
 

@@ -206,6 +206,22 @@ class Delivery(FullStores, RolloutScenario):
         self.hq.command("rollout", "remove", "till")
         wait_until(lambda: shop.ask("GET", f"/v2/{APP}/manifests/v2").status == 200, "the rule is gone")
 
+    def test_a_limit_applies_to_the_download_that_carries_it(self):
+        self.office(large("a", 2_000_000), Image("b"))
+        shop = self.shop("shop-a")
+        rules = '[[policy]]\ntag = "v2"\naction = "deny"\nreason = "recalled"\n[bandwidth]\nrate = "64 kbit/s"\n'
+        self.create("--settings", self.hq.write("settings.toml", rules))
+        self.reaches("shop-a", "fetching")
+        self.assertIn("current limit 64 kbit/s", shop.command("status").stdout)
+        # The rule waits for the activation.
+        self.expect(shop.ask("GET", f"/v2/{APP}/manifests/v2"), 200)
+        wait_until(lambda: progress(self.hq, "shop-a").get("bytes", 0) > 10_000, "the download has begun")
+        self.assertLess(progress(self.hq, "shop-a")["bytes"], 1_000_000)
+        self.create("--settings", self.hq.write("settings.toml", rules.replace("64 kbit", "800 Mbit")))
+        self.reaches("shop-a", "complete")
+        wait_until(lambda: shop.ask("GET", f"/v2/{APP}/manifests/v2").status == 403, "the rule applies")
+        wait_until(lambda: 'reason = "recalled"  # the head office (rollouts)' in shop.command("config", "show").stdout, "the origin")
+
     def test_a_pinned_tag_is_not_moved(self):
         old, new = Image("old"), Image("new")
         self.office(old)

@@ -13,6 +13,9 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
         precondition((try? SyncReply(parsing: reply.encoded)) == reply)
     }
     checkPoll(input)
+    var sections = ReportSections()
+    sections[ReportSections.Tag(1)] = input
+    _ = SettingsReport(in: sections)
     var delivery = Rollout.Delivery()
     delivery.targets = [SiteSelector(rawValue: "*")]
     var rollout = Rollout("till", after: nil, Rollout.Content(), delivery, now: 1)

@@ -27,7 +27,12 @@ struct ConfigCommand: ParsableCommand {
         @OptionGroup var options: ConfigurationOptions
 
         func run() throws {
-            let (configuration, file) = try options.load()
+            let (loaded, file) = try options.load()
+            if let problem = loaded.distributed.problem {
+                Terminal.printError("edgenode: warning: some distributed settings are ignored: \(problem)")
+            }
+            // Distributed settings cannot be corrected here, and never keep the node from starting.
+            let configuration = loaded.applying(DistributedLayers())
             try configuration.checkEnrollment()
             try DataDirectory(configuration.node.dataDirectory).becomeOwner()
             var mistakes = NodeSecrets.mistakes(in: configuration)

@@ -132,6 +132,13 @@ package struct SettingsUpdater: Sendable {
             try await apply(plan.value.layers, host)
             return .zero
         }
+        if plan.value.trial != nil, !active.fleet.reports {
+            // A node that sends no reports has only the probe.
+            let timeout = plan.value.timeout(interval: active.fleet.interval)
+            if (try? await Self.probe(active, within: timeout, host.link)) != nil {
+                noteContact(with: SettingsLayer.digest(of: plan.value.layers))
+            }
+        }
         let offered = active.offeredSettings ?? plan.value.layers
         switch plan.value.next(offered: offered, interval: active.fleet.interval, at: .now) {
         case .wait(let pause): return pause

@@ -23,6 +23,7 @@ extension ConfigurationDocument {
         for (index, layer) in layers.all.enumerated().reversed() {
             let isFromRollouts = index == 0 && layers.rollouts != nil
             let line = addOrigin(layer.origin)
+            if isFromRollouts { rolloutsLine = line }
             for (key, text) in layer.values.sorted(by: { $0.key < $1.key }) {
                 let node: TOMLNode
                 do throws(InvalidSetting) { node = try Self.value(text, of: key, known, line: line) } catch {

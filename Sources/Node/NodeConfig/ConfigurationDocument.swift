@@ -11,6 +11,7 @@ struct ConfigurationDocument {
     private var site: SiteLayer?
     /// The distributed layers, which are numbered like files after the site's layer.
     private var origins: [String] = []
+    var rolloutsLine: Int?
 
     /// A later file replaces the values of an earlier one, and adds to its tables and arrays of tables.
     init(_ text: String, file: String?, dropIns: [(file: String, text: String)]) throws(ConfigurationError) {

@@ -8,6 +8,7 @@ final class ConfigurationReader {
     private let root: [String: TOMLNode]
     private let environment: [String: String]
     private let firstDistributedLine: Int
+    let rolloutsLine: Int?
     private var sections = KnownKeys()
     private var leftovers: [(section: String, unread: [String: TOMLNode], known: KnownKeys)] = []
     private(set) var issues: [ConfigurationIssue] = []
@@ -26,6 +27,7 @@ final class ConfigurationReader {
         if case .table(let table) = document.root.value { root = table } else { root = [:] }
         self.environment = environment
         firstDistributedLine = document.firstDistributedLine
+        rolloutsLine = document.rolloutsLine
     }
 
     func isDistributed(_ source: ConfigurationIssue.Source) -> Bool {

@@ -23,14 +23,16 @@ extension PolicyEntry: RebuiltSection {
         let checks = PatternChecks(registry)
         return (sections ?? []).compactMap { section in
             var named: Set<String> = []
-            var entry = readPolicyEntry(section, checks, hasDatabase: hasDatabase, &named)
+            // One rule that cannot match here must not invalidate a rollout's other rules.
+            var entry = readPolicyEntry(
+                section, section.isFromRollout ? nil : checks, hasDatabase: hasDatabase, &named)
             entry?.registries = named
             return entry
         }
     }
 
     private static func readPolicyEntry(
-        _ section: SectionReader, _ checks: PatternChecks, hasDatabase: Bool, _ named: inout Set<String>
+        _ section: SectionReader, _ checks: PatternChecks?, hasDatabase: Bool, _ named: inout Set<String>
     ) -> PolicyEntry? {
         var match = PolicyMatch()
         var registries: [String] = []
@@ -46,7 +48,7 @@ extension PolicyEntry: RebuiltSection {
             if field == .registry { registries = patterns }
             for pattern in patterns.map({ $0.hasPrefix("!") ? String($0.dropFirst()) : $0 }) {
                 if field == .registry { named.insert(pattern) }
-                guard let complaint = checks.complaint(of: pattern, in: field, beside: registries) else {
+                guard let complaint = checks?.complaint(of: pattern, in: field, beside: registries) else {
                     continue
                 }
                 section.refuse(field.rawValue, "\"\(pattern)\" matches nothing: \(complaint)")

@@ -31,6 +31,9 @@ final class SectionReader {
         self.variableSections = variableSections
     }
 
+    /// Whether the table comes from a rollout, which has validated it without knowing this node's settings.
+    var isFromRollout: Bool { line != nil && line == reader.rolloutsLine }
+
     private var standardName: String { variableSections.first ?? name }
     private var header: ConfigurationIssue.Source { line.map { .line($0) } ?? .document }
 

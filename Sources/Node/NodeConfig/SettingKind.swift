@@ -29,13 +29,13 @@ struct SettingKind<Value> {
     /// A list of strings of this kind. A single string is a list of one.
     /// - Parameter refusal: The error message for an empty list; nil allows an empty list.
     func list(orNone refusal: String? = nil) -> SettingKind<[Value]> {
-        SettingKind<[String]>.strings.scoped(scope).map {
+        SettingKind<[String]>.strings.map {
             [read] (texts: [String]) throws(InvalidSetting) -> [Value] in
             if let refusal, texts.isEmpty { throw InvalidSetting(refusal) }
             var values: [Value] = []
             for text in texts { values.append(try read(.string(text))) }
             return values
-        }
+        }.scoped(scope)
     }
 }
 

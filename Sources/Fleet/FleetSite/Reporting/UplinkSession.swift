@@ -129,7 +129,7 @@ struct UplinkSession: Sendable {
         let neighbors = uplink.parentURL.map(reporter.neighborhood.nameListeners) ?? []
         let sender = environment
         let reply = try await uplink.send(signed, pollingFor: neighbors, sender)
-        if case .parent = uplink, reply.profileHash != nil {
+        if uplink.parentURL != nil || sender.parents.isEmpty {
             sender.node.reported(withSettings: sender.appliedSettings)
         }
         await reporter.take(reply)

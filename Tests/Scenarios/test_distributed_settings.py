@@ -1,0 +1,158 @@
+"""A node applies the head office's settings, and goes back if they cut its link (docs/reference/distributed-settings.md)."""
+
+import json
+import random
+import re
+import socket
+
+from harness import wait_until
+from networks import isolate
+from ports import free_port
+from requirements import needs_root
+from rollouts import progress, site_of
+from sites import SiteScenario
+from upstreams import Image
+
+# Requests to a loopback address never use a proxy.
+OFFICE = "192.0.2.10"
+
+
+class SettingsScenario(SiteScenario):
+    def configure(self, *assignments, unset=()):
+        options = [word for text in assignments for word in ("--set", text)] + [word for key in unset for word in ("--unset", key)]
+        self.site("config", "shop", *options)
+
+    def shown(self):
+        return self.hq.command("site", "show", "shop").stdout
+
+    def reaches(self, state):
+        try:
+            wait_until(lambda: re.search(rf"\b{state}\b", self.shown()), f"the settings are {state}", 60)
+        except AssertionError as error:
+            raise AssertionError(f"{error}:\n{self.shown()}\n{self.shop.log}") from None
+
+    def status(self):
+        return self.shop.command("status", check=False).stdout
+
+    def roll_out(self, image):
+        self.expect(self.hq.push("site/till", "1", image, self.hq.ci), 201)
+        self.hq.command("rollout", "create", "till", "--from", "site/till:1", "--to", "shop")
+
+
+class Layers(SettingsScenario):
+    def test_the_own_file_wins_and_only_a_key_that_needs_it_restarts_the_node(self):
+        self.head_office()
+        self.shop = shop = self.enrolled_shop("shop", more='[store]\ncapacity = "2 GiB"\nhigh_water = 0.7\nlow_water = 0.6\n')
+        self.configure("store.capacity=1GiB", "bandwidth.rate=8 Mbit/s")
+        self.reaches("applied")
+        self.assertIn("current limit 8 Mbit/s", self.status())
+        self.assertRegex(self.shown(), r"store\.capacity .*shop-1")
+        shown = shop.command("config", "show").stdout
+        self.assertIn('rate = "8 Mbit/s"  # the head office (site)', shown)
+        self.assertRegex(shown, r'capacity = "2 GiB"  # .*cluster\.toml')
+        self.assertEqual(shop.log.count("node identity"), 1)
+
+        self.configure("log.format=json")
+        self.reaches("applied")
+        self.assertIsNone(shop.process.poll())
+        self.assertEqual(shop.log.count("node identity"), 2)
+        self.assertIn("message", json.loads(shop.log.splitlines()[-1]))
+        self.assertIn("current limit 8 Mbit/s", self.status())
+
+        self.configure("store.low_water=0.9", unset=["log.format"])
+        self.reaches("applied")
+        shop.stop()
+        file = shop.folder / "cluster.toml"
+        shop.write(file.name, file.read_text().replace("low_water = 0.6\n", "").replace("0.7", "0.95"))
+        shop.start()
+        # The node keeps its own high_water, which is below this low_water.
+        self.configure("store.high_water=0.99", "store.low_water=0.97")
+        self.reaches("invalid")
+        self.assertIn("store.low_water", self.status())
+        self.assertIn("low_water = 0.9 ", shop.command("config", "show").stdout)
+        shop.stop()
+        # Now the confirmed low_water conflicts too, which must not keep the node from starting.
+        shop.write(file.name, file.read_text().replace("high_water = 0.95", "high_water = 0.88"))
+        shop.start()
+        self.assertIn("current limit 8 Mbit/s", self.status())
+        shop.stop()
+        shop.write(file.name, file.read_text().replace("[fleet]\n", "[fleet]\naccept_settings = false\n"))
+        shop.start()
+        self.reaches("refused")
+        self.assertNotIn("8 Mbit/s", self.status())
+
+    def test_the_first_download_is_limited(self):
+        self.head_office()
+        token = self.add_site("shop")
+        self.configure("bandwidth.rate=64 kbit/s")
+        self.roll_out(Image("a", random.Random(1).randbytes(2_000_000)))
+        self.shop = self.join(token, "shop-1")
+        self.reaches("applied")
+        wait_until(lambda: progress(self.hq, "shop").get("bytes", 0) > 10_000, "the download has begun")
+        self.assertLess(progress(self.hq, "shop")["bytes"], 1_000_000)
+        self.configure(unset=["bandwidth.rate"])
+        self.hq.command("rollout", "wait", "till", "--timeout", "60s")
+
+
+@needs_root
+class GoingBack(SettingsScenario):
+    def setUp(self):
+        isolate(self, f"{OFFICE}/32")
+        self.head_office(address=OFFICE)
+        self.token = self.add_site("shop")
+
+    def machine(self, name, more=""):
+        node = super().machine(name, more)
+        del node.environment["HTTPS_PROXY"]
+        return node
+
+    def assert_went_back(self, reason):
+        self.reaches("reverted")
+        wait_until(lambda: "went back" in str(site_of(self.hq, "shop")["problems"]), "the fleet shows the problem")
+        self.assertRegex(self.shop.log, f"went back to the previous settings.*{reason}")
+        self.assertIn("went back to the previous settings", self.status())
+        self.assertNotIn("proxy =", self.shop.command("config", "show").stdout)
+
+    def test_a_dead_proxy_is_given_up_until_it_is_corrected(self):
+        self.shop = self.join(self.token, "shop-1")
+        self.configure("bandwidth.rate=80 Mbit/s")
+        self.reaches("applied")
+        self.configure(f"upstream.proxy=http://127.0.0.1:{free_port()}", "bandwidth.rate=90 Mbit/s")
+        self.assert_went_back("cannot reach the head office")
+        self.assertIn("current limit 80 Mbit/s", self.status())
+        image = Image("a")
+        self.roll_out(image)
+        self.hq.command("rollout", "wait", "till", "--timeout", "60s")
+        self.assertEqual(self.expect(self.shop.ask("GET", "/v2/site/till/manifests/1"), 200).headers["Docker-Content-Digest"], image.digest)
+        self.configure(unset=["upstream.proxy"])
+        self.reaches("applied")
+        self.assertIn("current limit 90 Mbit/s", self.status())
+        wait_until(lambda: not site_of(self.hq, "shop")["problems"], "the problem is gone")
+
+    def test_a_kill_during_the_trial_ends_it(self):
+        # This proxy accepts connections and never answers.
+        proxy = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        proxy.settimeout(60)
+        self.configure(f"upstream.proxy=http://127.0.0.1:{proxy.getsockname()[1]}")
+        self.shop = self.join(self.token, "shop-1")
+        self.enterContext(proxy.accept()[0])
+        self.shop.stop()
+        self.shop.start()
+        self.assert_went_back("the node stopped before")
+
+    def test_settings_from_the_join_are_given_up_after_the_timeout(self):
+        self.configure(f"upstream.proxy=http://127.0.0.1:{free_port()}", "log.requests=true")
+        self.shop = self.join(self.token, "shop-1")
+        self.assert_went_back("no report reached the head office within 5s")
+        self.assertEqual(self.shop.log.count("node identity"), 2)
+
+    def test_settings_are_tried_again_after_an_outage(self):
+        self.configure("bandwidth.rate=80 Mbit/s")
+        self.shop = self.machine("shop-1")
+        self.shop.command("join", self.token)
+        self.hq.stop()
+        self.shop.start()
+        wait_until(lambda: "went back" in self.shop.log, "the trial has timed out")
+        self.hq.start()
+        self.reaches("applied")
+        self.assertIn("current limit 80 Mbit/s", self.status())
