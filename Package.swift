@@ -503,6 +503,9 @@ let testSuites: [Target] = [
             "Logging",
         ]),
     tests("FleetPackTests", ["FleetPack", "Support", "OCI", "NodeTestSupport"]),
+    tests(
+        "DiagnosticsTests",
+        ["FleetHeadOffice", "FleetModel", "Gossip", "NodeLogging", "NodeTestSupport", "Support", "Logging"]),
     tests("BackupTests", ["Backup", "Support", "NodeTestSupport"]),
     tests("ObjectStorageTests", ["ObjectStorage", "Support", "Upstream"]),
     tests("BucketStoreTests", ["BucketStore"]),

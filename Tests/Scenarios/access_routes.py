@@ -78,10 +78,12 @@ NODE_ROWS = [
     Row("rolloutsPath", "/api/v1/rollouts/absent", {**reading("revisions"), "POST": "administrator", "DELETE": "administrator"}, {400}),
     Row("SiteChange.path", "/api/v1/sites?site=absent", {**reading("operator"), "POST": "administrator"}, {400}),
     Row("SettingsChange.path", "/api/v1/sites/settings?site=absent", {**reading("operator"), "POST": "administrator"}, {400}),
+    Row("DiagnosticQuery.path", "/api/v1/sites/diagnostics", {"POST": "operator"}, {400}),
     Row("JoinRequest.path", "/api/v1/sites/join", {"POST": "nothing"}, {400}),
     Row("NodeAdmission.path", "/api/v1/head-office/join", {"POST": "nothing"}, {400}),
     # Only an enrolled node may read this.
     Row("SiteProfile.path", "/api/v1/sites/self", {}, set()),
+    Row("DiagnosticRequest.path", "/api/v1/fleet/diagnostics", {}, set()),
     Row("rolloutsPath", "/api/v1/rollouts/absent/plan", {"POST": "administrator"}, {400}),
     Row("SyncResponder.path", "/api/v1/fleet/sync?rollout=absent", {"GET": "settings"}, {404}),
     Row("PollRequest.path", "/api/v1/fleet/poll", {"GET": "nothing"}, {422}),
@@ -122,6 +124,7 @@ NODE_ROWS = [
     # Only the connections between members have these.
     Row("CertificateService.path", "/api/v1/tls/certificate", {}, set()),
     Row("ClaimResponder.path", "/api/v1/fleet/claim", {}, set()),
+    Row("DiagnosticPeerResponder.path", "/api/v1/fleet/diagnostics/peer", {}, set()),
     Row("PlatformResponder.path", "/api/v1/fleet/platforms", {}, set()),
     Row("RotationService.path", "/api/v1/cluster/rotation", {}, set()),
     # Only the control socket has these, for the token in the run file.

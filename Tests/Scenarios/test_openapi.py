@@ -27,6 +27,7 @@ OTHER_PATHS = {
     for path in (
         "cluster/rotation", "fetch/", "fleet/claim", "fleet/pack", "fleet/platforms", "fleet/poll",
         "fleet/replica", "fleet/sync", "head-office/join", "names", "oidc/keys",
+        "fleet/diagnostics", "fleet/diagnostics/peer",
         "oidc/revocations", "sites/join", "sites/self", "tls/certificate",
     )
 }
@@ -168,6 +169,9 @@ class OpenAPIResponses(SiteScenario):
                 api(operation)
         self.assertIn("till", self.control(shop)("getStatus")["node"]["site"]["rollouts"])
         self.api("listPeers")
+        for query in component("DiagnosticQuery")["examples"]:
+            self.assertEqual({node["state"] for node in self.api("diagnoseSite", body=query)["nodes"]}, {"answered"})
+        self.control(shop)("controlDoctor", body={"offline": True})
         for operation in ("clearAlarms", "clearAlarmsFromPage"):
             self.api(operation, {"until": "2030-01-31T12:00:00.000Z"}, status=303)
             self.api(operation, status=400)

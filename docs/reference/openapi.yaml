@@ -166,6 +166,29 @@ paths:
           content: {text/plain: {schema: {type: string}}}
         default: {$ref: "#/components/responses/Error"}
 
+  /api/v1/sites/diagnostics:
+    post:
+      operationId: diagnoseSite
+      tags: [Fleet]
+      summary: Run the checks of a site's nodes, or read their logs
+      description: Requires the role `operator`. The texts come from the site, so escape them before you show them.
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/DiagnosticQuery"}}}
+      responses:
+        "200":
+          description: The result of each node, also of those that did not answer.
+          content: {application/json: {schema: {$ref: "#/components/schemas/SiteDiagnosis"}}}
+        "400":
+          description: The query is invalid, or the site or the node does not exist.
+          content: {text/plain: {schema: {type: string}}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "422":
+          description: No node has joined the site, or the inventory is unavailable.
+          content: {text/plain: {schema: {type: string}}}
+        default: {$ref: "#/components/responses/Error"}
+
   /api/v1/rollouts/{name}:
     get:
       operationId: getRollout
@@ -946,6 +969,41 @@ paths:
                 required: [lacking]
                 properties:
                   lacking: {type: array, items: {type: string}, description: The entries of `contents` that are not stored.}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "500": {$ref: "#/components/responses/ControlFailure"}
+        default: {$ref: "#/components/responses/Error"}
+
+  /api/v1/admin/doctor:
+    servers: *control
+    post:
+      operationId: controlDoctor
+      tags: [Control]
+      summary: Run the checks of `edgenode doctor` in the node
+      security: [{controlToken: []}]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [offline]
+              properties:
+                offline: {type: boolean, description: Whether to skip the upstream checks.}
+      responses:
+        "200":
+          description: The result, which is absent while the node starts or stops.
+          content:
+            application/jsonl:
+              schema:
+                type: object
+                properties:
+                  doctor:
+                    type: object
+                    required: [findings, proxies]
+                    properties:
+                      findings: {type: array, items: {$ref: "#/components/schemas/Finding"}}
+                      proxies: {type: array, items: {type: string}, description: The origins of the node's outbound proxies.}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "500": {$ref: "#/components/responses/ControlFailure"}
@@ -1736,6 +1794,53 @@ components:
         if_exists: {type: boolean, description: "For `remove` and `set`, accepts that something to remove is absent."}
       examples: [{action: add, name: shop-oslo, labels: [region=north]}]
 
+    DiagnosticQuery:
+      type: object
+      required: [verb, site]
+      properties:
+        verb: {type: string, enum: [doctor, logs]}
+        site: {type: string}
+        node: {type: string, description: The name or key of the only node to ask.}
+        offline: {type: boolean, description: "For `doctor`, whether to skip the upstream checks."}
+        lines: {type: integer, minimum: 1, maximum: 2000, default: 100, description: "For `logs`, the most lines from each node."}
+        since_seconds: {type: integer, minimum: 1, description: "For `logs`, the maximum age of a line."}
+        level: {type: string, enum: [debug, info, notice, warning, error], description: "For `logs`, the minimum level."}
+      examples:
+        - {verb: doctor, site: shop-oslo, offline: true}
+        - {verb: logs, site: shop-oslo, node: oslo-1, lines: 20, since_seconds: 3600, level: notice}
+    SiteDiagnosis:
+      type: object
+      required: [site, nodes]
+      properties:
+        site: {type: string}
+        nodes:
+          type: array
+          items:
+            type: object
+            required: [name, key, state]
+            properties:
+              name: {type: string}
+              key: {type: string}
+              state: {type: string, enum: [answered, offline, adopted, unsupported, indirect, timeout, failed]}
+              detail: {type: string, description: Why there is no answer.}
+              findings: {type: array, items: {$ref: "#/components/schemas/Finding"}}
+              lines: {type: array, items: {$ref: "#/components/schemas/LogLine"}, description: Oldest first.}
+              truncated: {type: boolean, description: Whether older lines were left out because of the size limit.}
+    Finding:
+      type: object
+      required: [verdict, subject, text]
+      properties:
+        verdict: {type: string, enum: [ok, warning, PROBLEM]}
+        subject: {type: string}
+        text: {type: string}
+        remedy: {type: string}
+    LogLine:
+      type: object
+      required: [time, level, message]
+      properties:
+        time: {type: string, description: "In UTC, by the node's clock."}
+        level: {type: string, enum: [debug, info, notice, warning, error]}
+        message: {type: string}
     RolloutHistory:
       type: object
       description: The recent revisions of a rollout.

@@ -16,6 +16,7 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     var sections = ReportSections()
     sections[ReportSections.Tag(1)] = input
     _ = SettingsReport(in: sections)
+    checkDiagnostics(input, key: key)
     var delivery = Rollout.Delivery()
     delivery.targets = [SiteSelector(rawValue: "*")]
     var rollout = Rollout("till", after: nil, Rollout.Content(), delivery, now: 1)

@@ -8,14 +8,16 @@ import Upstream
 /// Queues the diagnostic requests of another head office node, and returns their progress: a byte for the stage, and
 /// then the answer.
 package struct DiagnosticPeerResponder: Responder {
-    private static let path = DiagnosticRequest.path + "/peer"
+    private static let path = "/api/v1/fleet/diagnostics/peer"
 
     private let fleet: FleetService
 
     /// Returns the routes for cluster members: this one, and the one for a site's neighbors.
     package static func memberRoutes(_ fleet: FleetService) -> [Router.Route] {
         [
-            Router.Route(.exact(path), about: "diagnostic requests of head office nodes", Self(fleet: fleet)),
+            Router.Route(
+                .exact(DiagnosticPeerResponder.path), about: "diagnostic requests of head office nodes",
+                Self(fleet: fleet)),
             Router.Route(
                 .exact(DiagnosticRequest.path), about: "diagnostic requests that a neighbor passes on",
                 fleet.site.diagnostics),

@@ -58,7 +58,10 @@ package struct SecretRedactor: Sendable {
         func isOne(of names: [[UInt8]]) -> Bool { names.contains { name.suffix($0.count).elementsEqual($0) } }
         if isAssigned, isOne(of: secretHeaders) { return value.prefix { $0 != UInt8(ascii: "\"") }.indices }
         // In prose, a colon introduces an explanation, as in "invalid token: it has expired".
-        if isAssigned, !separator.elementsEqual(": ".utf8), isOne(of: secretNames) {
+        let first = value.prefix(while: isWordByte)
+        let isExplanation =
+            separator.elementsEqual(": ".utf8) && (first.count < 7 || !first.contains(where: ASCII.isDigit))
+        if isAssigned, !isExplanation, isOne(of: secretNames) {
             let ends = separator.last == UInt8(ascii: "\"") ? "\"" : " &\""
             return value.prefix { !ends.utf8.contains($0) }.indices
         }
