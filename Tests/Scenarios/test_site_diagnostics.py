@@ -6,6 +6,7 @@ import socketserver
 import threading
 
 import test_head_office
+from cluster import alive_peers
 from harness import token, token_table, wait_until
 from rollouts import FAST, site_of
 from sites import SiteScenario
@@ -45,10 +46,10 @@ def online(office, site):
 
 class Diagnostics(SiteScenario):
     def test_both_nodes_of_an_idle_site_answer(self):
-        hq = self.head_office("[log]\nrequests = true\n")
+        hq = self.head_office()
         site_token = self.add_site("shop")
         nodes = {name: join_quietly(self, site_token, name) for name in ("shop-1", "shop-2")}
-        wait_until(lambda: online(hq, "shop") == 2 and "&for=" in hq.log, "one node polls for both")
+        wait_until(lambda: online(hq, "shop") == 2 and all(alive_peers(node) for node in nodes.values()), "the nodes have met")
 
         for name, answer in ask(hq, "logs", "shop").items():
             self.assertIn(f"serving url=https://127.0.0.1:{nodes[name].port}", messages(answer))
@@ -61,6 +62,15 @@ class Diagnostics(SiteScenario):
         wait_until(lambda: re.search("(?s)logs by.*doctor by.*node shop-2", (data(hq) / "audit.log").read_text()), "the audit")
         for words in ["absent"], ["shop", "--node", "absent"], ["shop", "--lines", "0"], ["shop", "--level", "loud"]:
             self.assertEqual(hq.command("site", "logs", *words, check=False).returncode, 64, words)
+
+        # The head office counts a node as online for four hours after its last report.
+        second = nodes["shop-2"]
+        second.stop()
+        self.assertEqual(states(ask(hq, "logs", "shop", status=1)), {"shop-1": "answered", "shop-2": "timeout"})
+        second.environment["EDGENODE_FLEET_REPORT"] = "false"
+        second.start()
+        wait_until(lambda: all(alive_peers(node) for node in nodes.values()), "the nodes have met again")
+        self.assertIn(f"serving url=https://127.0.0.1:{second.port}", messages(ask(hq, "logs", "shop")["shop-2"]))
 
     def test_the_log_survives_a_kill_and_arrives_without_secrets(self):
         hq = self.head_office()
@@ -103,7 +113,7 @@ class Diagnostics(SiteScenario):
         laptop.environment["SSL_CERT_FILE"] = str(data(hq) / "tls/ca.crt")
         laptop.write(".netrc", "machine localhost login ada password edgenode_ada\n")
         self.assertEqual(states(ask(laptop, "logs", "shop", "--url", f"https://{hq.host}")), {"shop-1": "answered"})
-        wait_until(lambda: "user=ada" in shop.log, "the node names the operator")
+        wait_until(lambda: "user=token:ada" in shop.log, "the node names the operator")
         statuses = [json.loads(hq.ask("POST", QUERY, token("ada"), body).body)["nodes"][0]["state"] for _ in range(30)]
         self.assertEqual(statuses, ["answered"] * 29 + ["failed"])
 

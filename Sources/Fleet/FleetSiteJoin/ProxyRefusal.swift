@@ -6,7 +6,9 @@ package enum ProxyRefusal {
     package static func remedy(for failure: String, reaching origin: UpstreamOrigin) -> String? {
         // These are the words of `HTTPUpstreamClient` and of the library below it.
         guard
-            ["the proxy refused to connect", "invalidProxyResponse"].contains(where: { failure.contains($0) })
+            ["the proxy refused to connect", "invalid proxy response"].contains(where: {
+                failure.contains($0)
+            })
         else { return nil }
         let remedy = "check that the proxy can reach \(origin.authority), and that it allows CONNECT to it"
         guard origin.port != 443 else { return remedy }
