@@ -69,6 +69,7 @@ class OfficeMachines(unittest.TestCase):
         # The CA does not permit the second name yet.
         two.run(re.search(r"echo .*", one.run(recipe("docs/how-to/add-a-head-office-node.md", "Add a node to the head office")))[0])
         self.assertEqual(one.run(pid), process)
+        ci.run(office["client_command"])
         wait_until(lambda: "hq2.corp.example" in node.run("edgenode config show"), "the site learns the second node")
         self.assertEqual(node.run("cat /var/lib/edgenode/site/head-office.crt"), two.run("cat /var/lib/edgenode/tls/ca.crt"))
         wait_until(lambda: " 0 under-replicated" in one.run("edgenode status"), "the content has two replicas")
@@ -77,7 +78,6 @@ class OfficeMachines(unittest.TestCase):
 
         # CI keeps its names and its trust when DNS moves the first name to the second node.
         ci.run(f"sed 's/^{one.address} hq.corp/{two.address} hq.corp/' /etc/hosts >hosts && cat hosts >/etc/hosts")
-        ci.run(json.loads(two.run("edgenode tls show --json"))["client_command"])
         self.assertIn(self.release(ci, office["url"], image), till.run(f"{PULL} {image}"))
 
     def test_the_load_balancers_of_the_manual(self):

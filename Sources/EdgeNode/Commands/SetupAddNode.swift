@@ -128,7 +128,7 @@ struct SetupAddNode {
         if issuer.authority.certificate.der != current.authority.certificate.der {
             Terminal.printError(
                 "note: the CA now permits \(host). Enrolled sites and their clients need no step. In CI, run the "
-                    + "command of `edgenode tls show` again before it uses the new node.")
+                    + "command of `edgenode tls show` again now, because the new node needs the reissued CA.")
         }
         return true
     }
