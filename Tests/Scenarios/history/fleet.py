@@ -99,7 +99,8 @@ class FleetRun:
         alarms = [line for node in self.nodes for line in re.findall(r" error .*disconnected.*", node.file("log").read_text())]
         # Release 0.4.0 does not report every revision that it loses.
         writes = [write for write in self.history.writes[first:] if not (names.is_mixed and write.key.startswith(ROLLOUT))]
-        self.violations += names.violations + FleetModel(self.history, state, alarms).violations(writes)
+        model = FleetModel(self.history, state, alarms, self.nodes[-1].name if names.is_mixed else None)
+        self.violations += names.violations + model.violations(writes)
 
     def converged_state(self, auditor: FleetClient) -> dict[str, str]:
         """Returns the state of the first node, once all nodes have had the same one twice in a row."""

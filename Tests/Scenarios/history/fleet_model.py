@@ -22,6 +22,8 @@ class FleetModel:
     # The value of each key that is set. A rollout has the key "NAME VALUE" for each revision in its history too.
     state: dict[str, str]
     alarms: list[str]
+    # The node that runs release 0.4.0.
+    previous: str | None = None
 
     def violations(self, writes: list[Write]) -> list[Violation]:
         by_key = defaultdict(list)
@@ -35,7 +37,7 @@ class FleetModel:
             if field and name in removed:
                 continue
             for write in candidates:
-                if write.outcome == OK and not self.is_accounted_for(write, candidates):
+                if write.outcome == OK and not self.is_accounted_for(write, candidates) and not self.is_raced(write, writes):
                     invariant = "lost" if write.value else "resurrected"
                     message = f"{write.kind} {write.value} at {write.node} at {write.start:.1f} s, but the value is {self.state.get(key)}"
                     found.append(Violation(invariant, key, message))
@@ -60,6 +62,22 @@ class FleetModel:
         removals = [other for other in others if other.value is None]
         return f"{write.key} {write.value}" in self.state or any(
             other.end > write.start or other.outcome != OK or other.replicas == 1 for other in removals
+        )
+
+    def is_raced(self, write: Write, writes: list[Write]) -> bool:
+        """Release 0.4.0 can lose a setting while it receives another of the same site (docs/reference/head-office-replicas.md)."""
+        return (
+            write.node == self.previous
+            and write.kind.startswith(("set ", "unset "))
+            and any(
+                other.node != write.node
+                and other.replicas is None
+                and other.kind.startswith(("set ", "unset "))
+                and other.key.split()[0] == write.key.split()[0]
+                and other.start < write.end
+                and write.start < other.end
+                for other in writes
+            )
         )
 
     def may_have_seen(self, later: Write, earlier: Write) -> bool:

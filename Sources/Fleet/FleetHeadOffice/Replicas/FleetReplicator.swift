@@ -288,6 +288,19 @@ actor FleetReplicator: InventoryReplicator {
         return bytes
     }
 
+    /// Release 0.4.0 replaces whole records, so its own changes must be part of what it gets. One that it makes in
+    /// the meantime has the time as its version, and survives only if this node's version is in the past.
+    private func prepareInventory(forLegacyPeer peer: NodeID) async throws {
+        try await mergeInventory(of: peer)
+        for secondsLeft in stride(from: Int64(3), through: 0, by: -1) {
+            let now = EnrollmentService.now
+            guard office.value.inventory.read({ $0.hasUnconfirmedSite(versions: now...now + secondsLeft) })
+            else { return }
+            try await clock.sleep(until: clock.now + .seconds(1), tolerance: nil)
+            try await mergeInventory(of: peer)
+        }
+    }
+
     private func part(_ fields: QueryFields, for peer: NodeID) async throws -> [UInt8] {
         let current = office.value
         if let failure = current.inventory.failure { throw CommandFailure(.unavailable, failure) }
@@ -302,8 +315,7 @@ actor FleetReplicator: InventoryReplicator {
                     changing: flag, failover: try await current.failoverOffer(),
                     configuration: configuration.value))
         case "inventory":
-            // Release 0.4.0 replaces whole records, so its own changes must be part of what it gets.
-            if fields.values("merges").isEmpty { try await mergeInventory(of: peer) }
+            if fields.values("merges").isEmpty { try await prepareInventory(forLegacyPeer: peer) }
             return current.inventory.exported
         case "reports": return table.value.encoded
         case "presence":

@@ -6,6 +6,14 @@ extension InventoryIndex {
         return change
     }
 
+    /// Whether a site has one of these versions, and no node of release 0.4.0 is known to have that version.
+    package func hasUnconfirmedSite(versions: ClosedRange<Int64>) -> Bool {
+        inventory.baselines.orEmpty.contains { id, baseline in
+            guard let site = inventory.sites[id], !site.removed else { return false }
+            return site.version > baseline.version && versions.contains(site.version)
+        }
+    }
+
     private func addWrites<Record: FieldRecord>(of _: Record.Type, to change: inout Inventory, now: Int64) {
         for (id, entry) in change[keyPath: Record.table] where !entry.removed {
             let former = inventory[keyPath: Record.table][id]
