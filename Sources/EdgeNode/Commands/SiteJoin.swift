@@ -35,6 +35,8 @@ struct SiteJoin {
         try data.enter()
         let running = data.isInUse ? try RunFile.read(from: data.runFile) : nil
         let previousAuthority = before.tlsDirectory.authority
+        // An interrupted join may not have written the head office's CA. A lasting failure is reported below.
+        try? before.installSiteFiles()
 
         var options = SiteEnroller.Options()
         options.site = command.site

@@ -21,8 +21,7 @@ package struct ClusterEnrollment {
         guard !folder.isJoined, access(folder.rootKey, F_OK) != 0 else {
             throw CommandFailure(
                 .cannotCreate,
-                "this node is already in a cluster; restart it if it was running when it joined. To accept that "
-                    + "in a script, add --if-missing. "
+                "this node is already in a cluster; restart it if it was running when it joined. "
                     + folder.leaving("create another cluster"))
         }
         try folder.create()
@@ -101,6 +100,7 @@ package struct ClusterEnrollment {
             throw CommandFailure(
                 .cannotCreate,
                 "this node is already in a cluster; restart it if it was running when it joined. "
+                    + "If it is the token's cluster, --if-missing accepts that. "
                     + folder.leaving("join another cluster"))
         }
         try folder.create()
