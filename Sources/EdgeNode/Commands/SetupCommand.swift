@@ -162,11 +162,11 @@ struct SetupCommand: AsyncParsableCommand {
                     + "here; to limit that, set access.site_scope = \"rollouts\"")
         if configuration.tls == nil { try configuration.describeTLS().forEach(show) }
         let host = configuration.secureOrigin?.authority ?? "HOST:4890"
-        let registry = wanted.registry ?? configuration.registry.hosted.last?.host.text ?? "site"
+        let registry = wanted.registry.given ?? configuration.registry.hosted.last?.host.text ?? "site"
         show(
             """
             In CI, then log in. Both commands ask for the first token:
-              docker login -u \(wanted.user ?? "ci") \(host)
+              docker login -u \(wanted.user.text) \(host)
               edgenode login https://\(host) --token-stdin
               docker push \(host)/\(registry)/app:1
             Log in to the web pages with any user name and the admin token:

@@ -20,7 +20,8 @@ struct SetupEdit {
         let table = document.tables("access.token").first {
             document.value("role", in: $0) == .string(AccessRole.deployer.name)
         }
-        return options.user ?? table.flatMap { document.strings("name", in: $0).first } ?? "ci"
+        return options.user.given ?? table.flatMap { document.strings("name", in: $0).first }
+            ?? options.user.text
     }
 
     /// - Parameter unshown: the roles of the tokens that an interrupted run has generated but not shown.
@@ -72,7 +73,7 @@ struct SetupEdit {
     private mutating func setTokens(replacing unshown: [String]) throws {
         for (name, role) in [(user, AccessRole.deployer), (SetupTokens.adminName, .admin)] {
             let isMissing = !current.access.settings.tokens.contains { $0.name == name }
-            let isRequested = isMissing && name == options.user
+            let isRequested = isMissing && name == options.user.given
             guard isRequested || tokens.isSupplied(role) || unshown.contains(role.name) else { continue }
             let token = tokens.token(named: name, role: role)
             let table = document.tables("access.token").first {
@@ -91,7 +92,9 @@ struct SetupEdit {
     }
 
     private mutating func addHostedContent() throws {
-        if let name = options.registry, !current.registry.hosted.contains(where: { $0.host.text == name }) {
+        if let name = options.registry.given,
+            !current.registry.hosted.contains(where: { $0.host.text == name })
+        {
             try document.append(SetupSettings.table(ofRegistry: name, user: user))
         }
         let table = document.tables("go.hosted").first

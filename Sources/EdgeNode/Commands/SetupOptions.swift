@@ -10,10 +10,27 @@ extension SiteScope.Mode: ExpressibleByArgument {}
 
 /// The options of `edgenode setup` that become settings in conf.d/setup.toml.
 struct SetupOptions: ParsableArguments {
-    @Option(
-        help: "The name of the registry, which is the first part of its images' names. The default is site.")
-    var registry: String?
-    @Option(help: "The name of CI's token. The default is ci.") var user: String?
+    /// An option with a default. `--converge` applies it only if it was given.
+    struct Name: ExpressibleByArgument {
+        let defaultValueDescription: String
+        let given: String?
+
+        var text: String { given ?? defaultValueDescription }
+
+        init(default text: String) {
+            defaultValueDescription = text
+            given = nil
+        }
+
+        init(argument: String) {
+            defaultValueDescription = argument
+            given = argument
+        }
+    }
+
+    @Option(help: "The name of the registry, which is the first part of its images' names.")
+    var registry = Name(default: "site")
+    @Option(help: "The name of CI's token.") var user = Name(default: "ci")
     @Option(help: ArgumentHelp("A DNS name of this machine. May be repeated.", valueName: "host")) var name:
         [String] = []
     @Option(help: "The port to listen on, such as 443. The default is 4890.") var port: Int?
@@ -39,7 +56,8 @@ struct SetupOptions: ParsableArguments {
     var adminTokenFile: String?
 
     var isEmpty: Bool {
-        [registry, user, listen, tokenFile, adminTokenFile].allSatisfy { $0 == nil } && port == nil
+        [registry.given, user.given, listen, tokenFile, adminTokenFile].allSatisfy { $0 == nil }
+            && port == nil
             && siteScope == nil && name.isEmpty && modules.isEmpty && !noModules
     }
 
@@ -63,7 +81,7 @@ struct SetupOptions: ParsableArguments {
     func settings(over parsed: NodeConfiguration.Parsed, tokens: inout SetupTokens) -> SetupSettings {
         let current = parsed.configuration
         var settings = SetupSettings(
-            registry: registry ?? "site", deployer: tokens.token(named: user ?? "ci", role: .deployer),
+            registry: registry.text, deployer: tokens.token(named: user.text, role: .deployer),
             admin: tokens.token(named: SetupTokens.adminName, role: .admin))
         settings.listen = address(over: parsed) ?? (parsed.isSet(["node", "listen"]) ? nil : "0.0.0.0:4890")
         settings.restrictsStatus = !parsed.isSet(["access", "status"])
