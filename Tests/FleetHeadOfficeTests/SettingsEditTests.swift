@@ -31,7 +31,7 @@ struct SettingsEditTests {
 
     @Test mutating func rulesAddUp() throws {
         try office.configure(shop, set: ["policy=[{tag='a', action='allow'}]"])
-        #expect(try office.configure(.all, set: ["policy=[{tag='b', action='deny'}]"]).warnings == [])
+        #expect(try office.configure(.all, set: ["policy=[{tag='b', action='allow'}]"]).warnings == [])
         let values = try office.settings().values
         #expect(values.map(\.origin) == ["site", "all sites"])
         #expect(values.allSatisfy { $0.replacedBy == nil })

@@ -35,7 +35,7 @@ class Checks(InventoryScenario):
 
         self.fails('did you mean "store.capacity"', "config", "--all", "--set", "store.capasity=1GiB")
         self.fails("node's own configuration", "config", "--all", "--set", "upstream.netrc_file=/etc/netrc")
-        self.fails("bandwidth.rate", "config", "--all", "--set", "bandwidth.rate=fast")
+        self.fails("line 3: bandwidth.rate", "config", "--all", "--file", self.hq.write("bad.toml", '[bandwidth]\n\nrate = "fast"\n'))
         self.enroll("a", self.site("token", "shop-a")["token"])
         for caller in self.hq.ci, login("a"):
             self.expect(self.hq.ask("POST", PATH, caller, '{"all": true, "set": ["log.level=debug"]}'), 401, 403)

@@ -1,6 +1,7 @@
 import ArgumentParser
 import FleetHeadOffice
 import FoundationEssentials
+import NodeConfig
 import Support
 
 struct SiteConfigCommand: AsyncParsableCommand {
@@ -55,8 +56,14 @@ struct SiteConfigCommand: AsyncParsableCommand {
             }
         }
         let body = try FleetResponder.encoder().encode(change)
-        let reply = try decode(
-            try await options.location.client().api(SettingsChange.path, method: .post, body: body))
+        let reply: SettingsListing
+        do {
+            reply = try decode(
+                try await options.location.client().api(SettingsChange.path, method: .post, body: body))
+        } catch let failure as CommandFailure where failure.status == .usage {
+            throw CommandFailure(
+                .usage, change.file.map { addingLines(to: failure.message, of: $0) } ?? failure.message)
+        }
         try options.show(reply, lines: SettingsText.outcome(reply))
         for warning in reply.warnings { Terminal.printError("warning: \(warning)") }
         InventoryCommit.notes(notReplicatedTo: reply.notReplicatedTo).forEach(Terminal.printError)
@@ -68,6 +75,18 @@ struct SiteConfigCommand: AsyncParsableCommand {
             ?? label.first.map { "label=\(PercentEncoding.encodeQuery($0))" } ?? "all=true"
         let reply = try decode(try await options.location.client().api("\(SettingsChange.path)?\(query)"))
         try options.show(reply, lines: SettingsText.document(reply))
+    }
+
+    /// The head office checks values without their positions, so the same errors are looked for in the file.
+    private func addingLines(to message: String, of text: String) -> String {
+        var issues: [ConfigurationIssue] = []
+        do { _ = try NodeConfiguration.parse(text, environment: ["HOME": "/"]) } catch {
+            issues = error.issues
+        }
+        return message.split(separator: "\n").map { line -> String in
+            let found = issues.firstIndex { line.hasSuffix(": \($0.key): \($0.message)") }
+            return found.map { "the file is invalid: \(issues.remove(at: $0))" } ?? String(line)
+        }.joined(separator: "\n")
     }
 
     private func decode(_ response: Data) throws -> SettingsListing {
