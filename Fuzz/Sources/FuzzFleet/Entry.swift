@@ -9,6 +9,7 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let key else { preconditionFailure("no key") }
     let input = Array(UnsafeBufferPointer(start: start, count: count))
     checkInventory(input, key: key)
+    checkReceipt(input, key: key)
     if let reply = try? SyncReply(parsing: input) {
         precondition((try? SyncReply(parsing: reply.encoded)) == reply)
     }

@@ -1,0 +1,17 @@
+import FleetModel
+import Gossip
+
+/// Parses the input as a request that returns a receipt, as a sealed receipt, and as its plaintext.
+func checkReceipt(_ input: [UInt8], key: NodeKey) {
+    _ = try? ReceiptRequest(parsing: input)
+    if let sealed = try? SealedReceipt(parsing: input) {
+        precondition((try? SealedReceipt(parsing: sealed.encoded)) == sealed)
+        let request = try? ReceiptRequest(parsing: ReceiptRequest.body(returning: input, key: key))
+        precondition(request?.receipt == input)
+    }
+    guard let receipt = try? SiteReceipt(parsing: input) else { return }
+    precondition((try? SiteReceipt(parsing: receipt.encoded)) == receipt)
+    let empty = InventoryIndex()
+    _ = InventoryMerge(empty.change(merging: receipt, now: 1), into: empty).index.receipt(
+        ofSite: receipt.site)
+}
