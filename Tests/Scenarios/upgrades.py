@@ -10,10 +10,10 @@ from harness import PROGRAM, ROOT
 from machines import recipe
 
 PAGE = "docs/how-to/upgrade.md"
-REAL = Path(PROGRAM).resolve()
-# Machines that install these packages need this as `shared`.
-SHARED = [REAL.parent]
-LAUNCHER = f'int execv(const char *, char **); int main(int count, char **words) {{ return execv("{REAL}", words); }}'
+BUILT = Path(PROGRAM).resolve()
+# Where `mount_program` puts it, because the service sees neither /tmp nor /home.
+REAL = "/opt/edgenode"
+LAUNCHER = f'int execv(const char *, char **); int main(int n, char **words) {{ execv("{REAL}", words); return execv("{BUILT}", words); }}'
 # Programs for `Packages.variant`.
 CRASHING = "#!/bin/sh\necho 'illegal instruction' >&2\nexit 1\n"
 SILENT = f'#!/bin/sh\nEDGENODE_FLEET_REPORT=false exec {REAL} "$@"\n'
@@ -44,6 +44,11 @@ class Packages:
         subprocess.run(["dpkg-deb", "--root-owner-group", "-Zgzip", "-z1", "--build", tree, package], check=True, stdout=subprocess.DEVNULL)
         shutil.rmtree(tree)
         return package.read_bytes()
+
+
+def mount_program(machine):
+    """Prepares a machine for `Packages`. It must share the directory of `BUILT`."""
+    machine.run(f"touch {REAL} && mount --bind {BUILT} {REAL}")
 
 
 def install(machine, package):
