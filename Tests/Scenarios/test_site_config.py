@@ -41,6 +41,7 @@ class Checks(InventoryScenario):
             self.expect(self.hq.ask("POST", PATH, caller, '{"all": true, "set": ["log.level=debug"]}'), 401, 403)
         self.assertEqual(self.layers("a"), [("site", expected)])
 
+        self.fails("the file is empty", "config", "shop-a", "--file", self.hq.write("empty.toml", ""))
         reply = self.site("config", "shop-a", "--file", self.hq.write("new.toml", '[log]\nlevel = "debug"\n'))
         self.assertEqual(reply["settings"], {"log.level": '"debug"'})
         audit = self.data / "audit.log"

@@ -28,6 +28,11 @@ package struct SettingsChange: Codable, Sendable {
     func writes(over current: [String: String]) throws(CommandFailure) -> [String: String?] {
         var replaced: [String: String?] = [:]
         if let file {
+            // A failed command in a pipe leaves an empty file.
+            guard current.isEmpty || !file.allSatisfy(\.isWhitespace) else {
+                throw CommandFailure(
+                    .usage, "the file is empty; to remove all settings, use a file that has only a comment")
+            }
             replaced = current.mapValues { _ in nil }
             do throws(ConfigurationIssue) {
                 for (key, value) in try SettingValues.parse(document: file) { replaced[key] = value }
