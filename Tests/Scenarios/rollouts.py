@@ -32,6 +32,17 @@ def progress(office, name, rollout="till"):
     return site_of(office, name).get("rollouts", {}).get(rollout, {})
 
 
+def first_traffic(node, rollout="till"):
+    """Waits until the node has begun to download a rollout's layers, and returns its WAN bytes so far."""
+
+    def traffic():
+        site = json.loads(node.command("status", "--json", check=False).stdout)["node"].get("site", {})
+        count = site.get("rollouts", {}).get(rollout, {}).get("wan_bytes", 0)
+        return count > 20_000 and count
+
+    return wait_until(traffic, "the download has begun")
+
+
 def pins(node):
     return node.command("pins").stdout.split()
 

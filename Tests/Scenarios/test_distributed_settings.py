@@ -2,14 +2,13 @@
 
 import json
 import random
-import re
 import socket
 
 from harness import wait_until
 from networks import isolate
 from ports import free_port
 from requirements import needs_root
-from rollouts import progress, site_of
+from rollouts import first_traffic, site_of
 from sites import SiteScenario
 from upstreams import Image
 
@@ -25,9 +24,12 @@ class SettingsScenario(SiteScenario):
     def shown(self):
         return self.hq.command("site", "show", "shop").stdout
 
+    def states(self):
+        return [node["state"] for node in self.site("show", "shop")["sites"][0]["settings"]["nodes"]]
+
     def reaches(self, state):
         try:
-            wait_until(lambda: re.search(rf"\b{state}\b", self.shown()), f"the settings are {state}", 60)
+            wait_until(lambda: self.states() == [state], f"the settings are {state}", 60)
         except AssertionError as error:
             raise AssertionError(f"{error}:\n{self.shown()}\n{self.shop.log}") from None
 
@@ -88,8 +90,7 @@ class Layers(SettingsScenario):
         self.roll_out(Image("a", random.Random(1).randbytes(2_000_000)))
         self.shop = self.join(token, "shop-1")
         self.reaches("applied")
-        wait_until(lambda: progress(self.hq, "shop").get("bytes", 0) > 10_000, "the download has begun")
-        self.assertLess(progress(self.hq, "shop")["bytes"], 1_000_000)
+        self.assertLess(first_traffic(self.shop), 1_000_000)
         self.configure(unset=["bandwidth.rate"])
         self.hq.command("rollout", "wait", "till", "--timeout", "60s")
 
@@ -108,7 +109,7 @@ class GoingBack(SettingsScenario):
 
     def assert_went_back(self, reason):
         self.reaches("reverted")
-        wait_until(lambda: "went back" in str(site_of(self.hq, "shop")["problems"]), "the fleet shows the problem")
+        wait_until(lambda: "went back" in str(site_of(self.hq, "shop")), "the fleet shows the problem")
         self.assertRegex(self.shop.log, f"went back to the previous settings.*{reason}")
         self.assertIn("went back to the previous settings", self.status())
         self.assertNotIn("proxy =", self.shop.command("config", "show").stdout)
@@ -127,7 +128,7 @@ class GoingBack(SettingsScenario):
         self.configure(unset=["upstream.proxy"])
         self.reaches("applied")
         self.assertIn("current limit 90 Mbit/s", self.status())
-        wait_until(lambda: not site_of(self.hq, "shop")["problems"], "the problem is gone")
+        wait_until(lambda: site_of(self.hq, "shop")["state"] == "ok", "the problem is gone")
 
     def test_a_kill_during_the_trial_ends_it(self):
         # This proxy accepts connections and never answers.

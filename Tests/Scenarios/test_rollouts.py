@@ -13,6 +13,7 @@ from rollouts import (
     FAST,
     RolloutScenario,
     advised,
+    first_traffic,
     fleet,
     hours,
     key_of,
@@ -215,8 +216,7 @@ class Delivery(FullStores, RolloutScenario):
         self.assertIn("current limit 64 kbit/s", shop.command("status").stdout)
         # The rule waits for the activation.
         self.expect(shop.ask("GET", f"/v2/{APP}/manifests/v2"), 200)
-        wait_until(lambda: progress(self.hq, "shop-a").get("bytes", 0) > 10_000, "the download has begun")
-        self.assertLess(progress(self.hq, "shop-a")["bytes"], 1_000_000)
+        self.assertLess(first_traffic(shop), 1_000_000)
         self.create("--settings", self.hq.write("settings.toml", rules.replace("64 kbit", "800 Mbit")))
         self.reaches("shop-a", "complete")
         wait_until(lambda: shop.ask("GET", f"/v2/{APP}/manifests/v2").status == 403, "the rule applies")
