@@ -55,6 +55,7 @@ package struct ProfileUpdater: Sendable {
             do { try await offered.wait(within: timeout, clock: clock) { $0 != nil } } catch { return nil }
             let hash = offered.update { $0.take() }
             var failure: String?
+            let enrollment = configuration().enrollment
             let profile = configuration().siteProfile
             let isCurrent = hash == profile?.hash || hash == profile?.baseHash
             let isUnverified = hasVerificationFailed.update { exchange(&$0, with: false) }
@@ -66,7 +67,10 @@ package struct ProfileUpdater: Sendable {
                 {
                     try await reload()
                     try await StateFile.onThread { try configuration().installSiteFiles() }
-                    logger.notice("applied the site's new profile")
+                    // Other sites' removals change the receipt too, and change nothing at this node.
+                    var applied = configuration().enrollment
+                    applied?.profile.additions?.receipt = profile?.additions?.receipt
+                    if applied != enrollment { logger.notice("applied the site's new profile") }
                 }
                 failure = try await StateFile.onThread { configuration().uncertifiedAddressProblem }
                 if failure == nil { failure = rejectionProblem }
