@@ -205,20 +205,20 @@ class Faults(Fleet):
         self.assert_result("2")
 
     def interrupt(self, marker):
-        """Kills the runner and the node when a file appears, and starts them as a boot does."""
-        wait_until(lambda: "yes" in self.node.run(f"[ ! -e {marker} ] || echo yes"), f"{marker} appears")
+        """Kills the runner and the node when a file appears in the data directory, and starts them as a boot does."""
+        wait_until(lambda: "yes" in self.node.run(f"[ ! -e /var/lib/edgenode/{marker} ] || echo yes"), f"{marker} appears")
         self.node.run(f"""
             systemctl kill -s KILL {RUNNER} edgenode || true
             systemctl stop {RUNNER} edgenode && systemctl start --no-block edgenode {RUNNER}""")
 
     def test_an_interrupted_upgrade_is_finished_or_undone(self):
-        hang_once = "#!/bin/sh\n[ -e /tmp/{0} ] || {{ touch /tmp/{0}; sleep 600; }}\n"
+        hang_once = "#!/bin/sh\n[ -e /var/lib/edgenode/{0} ] || {{ touch /var/lib/edgenode/{0}; sleep 600; }}\n"
         self.roll_out("2", files={"DEBIAN/postinst": hang_once.format("configuring")})
-        self.interrupt("/tmp/configuring")
+        self.interrupt("configuring")
         self.assert_result("2")
         # Neither the program nor the script of this version works.
         self.roll_out("3", program=hang_once.format("starting") + "exit 1\n", files={"usr/lib/edgenode/upgrade": CRASHING})
-        self.interrupt("/tmp/starting")
+        self.interrupt("starting")
         self.assert_result("2", "3 did not start .*returned to 2")
         self.assertEqual(self.log().count("installing 3"), 1)
 
