@@ -124,6 +124,7 @@ class Login(Scenario):
         self.api.hook = lambda request: (200, {}, b"<html>")
         self.assertIn("contains no password", self.doctor(self.site()))
         node.configure(self.registry.table(HOST, f'ecr = true\necr_url = "{self.api.url}"'))
+        node.stop()
         self.assertIn("no AWS credentials", self.doctor(node))
 
     def test_configuration_errors(self):

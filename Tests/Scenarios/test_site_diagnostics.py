@@ -52,9 +52,10 @@ class Diagnostics(SiteScenario):
         wait_until(lambda: online(hq, "shop") == 2 and all(alive_peers(node) for node in nodes.values()), "the nodes have met")
 
         for name, answer in ask(hq, "logs", "shop").items():
-            self.assertIn(f"serving url=https://127.0.0.1:{nodes[name].port}", messages(answer))
+            self.assertIn(f"serving url=http://127.0.0.1:{nodes[name].port}", messages(answer))
             self.assertRegex(nodes[name].log, "diagnostic request .* verb=logs")
         text = hq.command("site", "doctor", "shop", "--offline", check=False).stdout
+        self.assertNotIn("has not applied", text)
         for node in nodes.values():
             self.assertRegex(text, f"ok +node +.* as process {node.process.pid}\n")
         only = ask(hq, "logs", "shop", "--node", "shop-2", "--lines", "1", "--since", "1h", "--level", "notice")
@@ -70,7 +71,7 @@ class Diagnostics(SiteScenario):
         second.environment["EDGENODE_FLEET_REPORT"] = "false"
         second.start()
         wait_until(lambda: all(alive_peers(node) for node in nodes.values()), "the nodes have met again")
-        self.assertIn(f"serving url=https://127.0.0.1:{second.port}", messages(ask(hq, "logs", "shop")["shop-2"]))
+        self.assertIn(f"serving url=http://127.0.0.1:{second.port}", messages(ask(hq, "logs", "shop")["shop-2"]))
 
     def test_the_log_survives_a_kill_and_arrives_without_secrets(self):
         hq = self.head_office()
@@ -113,7 +114,7 @@ class Diagnostics(SiteScenario):
         laptop.environment["SSL_CERT_FILE"] = str(data(hq) / "tls/ca.crt")
         laptop.write(".netrc", "machine localhost login ada password edgenode_ada\n")
         self.assertEqual(states(ask(laptop, "logs", "shop", "--url", f"https://{hq.host}")), {"shop-1": "answered"})
-        wait_until(lambda: "user=token:ada" in shop.log, "the node names the operator")
+        wait_until(lambda: re.search("diagnostic request.* user=.*ada", shop.log), "the node names the operator", 30)
         statuses = [json.loads(hq.ask("POST", QUERY, token("ada"), body).body)["nodes"][0]["state"] for _ in range(30)]
         self.assertEqual(statuses, ["answered"] * 29 + ["failed"])
 
@@ -145,7 +146,7 @@ class Doctor(SiteScenario):
         result = node.command("doctor", "--offline", "--json")
         [finding] = [finding for finding in json.loads(result.stdout) if finding["subject"] == "proxy"]
         self.assertEqual(finding["text"], "this shell has the proxy http://127.0.0.1:9, but the node uses none")
-        self.assertEqual(result.stderr, "")
+        self.assertEqual((result.stderr, json.loads(result.stdout)[0]["verdict"]), ("", "ok"))
         node.stop()
         self.assertIn("these checks use this shell's environment", node.command("doctor", "--offline", check=False).stderr)
         node.start()

@@ -110,6 +110,8 @@ class OneNode(UpdateScenario):
         self.pull(shop, "v1", image)
 
         shop.configure(settings + below(url))
+        self.assertIn("has not applied the changes to upstream.parent", shop.command("doctor", check=False).stdout)
+        shop.command("reload")
         self.assertRegex(shop.command("doctor", check=False).stdout, "(?s)trusted CA.*edgenode tls trust")
         shop.command("tls", "trust", url, "--fingerprint", fingerprint)
         shop.command("reload")

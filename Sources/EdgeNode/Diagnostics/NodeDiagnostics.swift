@@ -64,20 +64,39 @@ final class NodeDiagnostics: Sendable {
         guard let source = source.withLock({ $0 }), let runFile = runFile.withLock({ $0 }),
             let active = source.active()
         else { return nil }
-        var saved = active.configuration
-        var first = Doctor.finding(forConfiguration: source.file)
-        do {
-            if let reading = source.reading {
-                saved = try await NodeSecrets.threads.get().run { try reading() }
-            }
-        } catch {
-            first = .bad(
-                "configuration", "\(error)", "correct it before the node restarts, or it will not start")
-        }
+        let (saved, first) = await Self.checkFiles(of: source, against: active.configuration)
         let doctor = Doctor(
             configuration: active.configuration, saved: saved, file: source.file, running: .success(runFile))
         let findings = try await checking.locked { try await doctor.findings(offline: offline) }
         return AdminProtocol.DoctorReply(
             findings: [first] + findings, proxies: active.secrets.proxies.map { "\($0.origin)" })
+    }
+
+    /// Returns the configuration on disk, and whether it is valid and active.
+    private static func checkFiles(of source: Source, against active: NodeConfiguration) async
+        -> (NodeConfiguration, Finding)
+    {
+        guard let reading = source.reading else {
+            return (active, Doctor.finding(forConfiguration: source.file))
+        }
+        do {
+            var saved = try await NodeSecrets.threads.get().run {
+                try reading().applying(active.distributed.layers)
+            }
+            _ = saved.limits.fitOpenFiles()
+            let (_, report) = saved.reloaded(from: active)
+            let changed = report.taken + report.needRestart
+            guard !changed.isEmpty else { return (saved, Doctor.finding(forConfiguration: source.file)) }
+            let finding = Finding.warning(
+                "configuration",
+                "the node has not applied the changes to \(abridged(changed, to: 5)), so they were not checked",
+                report.needRestart.isEmpty ? "run edgenode reload" : "restart the node")
+            return (saved, finding)
+        } catch {
+            return (
+                active,
+                .bad("configuration", "\(error)", "correct it before the node restarts, or it will not start")
+            )
+        }
     }
 }
