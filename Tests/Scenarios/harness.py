@@ -75,7 +75,7 @@ class Node:
         self.write("cluster.toml", f"{sums}{registry}{go}{text}")
 
     def command(self, *words, stdin=None, check=True, timeout=180):
-        configuration = [] if words[0] == "password" else ["--config", self.folder / "cluster.toml"]
+        configuration = [] if words[0] == "password" or words[:2] == ("client-config", "uninstall") else ["--config", self.folder / "cluster.toml"]
         result = subprocess.run(
             [self.program, *words, *configuration],
             env=self.environment,

@@ -24,6 +24,7 @@ for path in $shared; do mkdir -p ".$path" && mount --bind -o ro "$path" ".$path"
 echo "$name" >etc/hostname && printf "%b" "$hosts" >etc/hosts && : >etc/machine-id && : >etc/resolv.conf
 mkdir -p etc/docker && echo "$docker" >etc/docker/daemon.json
 rm -f etc/systemd/system/*.wants/docker.service etc/systemd/system/*.wants/containerd.service etc/systemd/system/*.wants/podman*
+[ -z "$files" ] || cp -r "$files/." .
 mkdir old && pivot_root . old && umount -l /old
 exec env -i container=other setpriv --bounding-set=-sys_module,-sys_time,-sys_rawio,-sys_boot,-syslog /lib/systemd/systemd'
 """
@@ -48,8 +49,8 @@ def build_package(case, source=ROOT, program=PROGRAM):
 class Machine:
     """NAMES resolve below corp.example. A machine with another name gets its address from a `Network`."""
 
-    def __init__(self, case, name, shared=()):
-        """The directories in `shared` are mounted read-only."""
+    def __init__(self, case, name, shared=(), image="systemd-root", files=""):
+        """The directories in `shared` are mounted read-only. The directory `files` is copied to the root before the boot."""
         self.address = f"10.48.0.{NAMES.index(name) + 1}" if name in NAMES else None
         unified = next(line.split()[1] for line in Path("/proc/mounts").read_text().splitlines() if line.split()[2] == "cgroup2")
         own = Path("/proc/self/cgroup").read_text().rpartition("0::")[2].strip()
@@ -60,7 +61,8 @@ class Machine:
             "PATH": "/usr/sbin:/usr/bin:/sbin:/bin",
             "group": str(self.group),
             "folder": case.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-")),
-            "image": str(ROOT / ".cache/systemd-root"),
+            "image": str(ROOT / ".cache" / image),
+            "files": str(files),
             # A debug build needs the toolchain's libraries.
             "shared": " ".join([*re.findall(r"=> (\S+)/libswiftCore", libraries), *map(str, shared)]),
             "name": name,
@@ -78,6 +80,8 @@ class Machine:
         return next((pid for pid in children if Path(f"/proc/{pid}/comm").read_text() == "systemd\n"), None)
 
     def stop(self):
+        if not self.group.exists():
+            return
         self.process.send_signal(signal.SIGKILL)
         self.process.wait()
         wait_until(lambda: "populated 0" in (self.group / "cgroup.events").read_text(), "the machine stops")
