@@ -19,6 +19,8 @@ ready=/run/edgenode-upgrade.ready
 report_timeout=${REPORT_TIMEOUT:-300}
 # The exit status of a node that cannot open its store.
 unusable_store=79
+# The exit status of a command whose node does not answer, for example because it is restarting.
+unavailable=69
 
 fail() { echo "$*"; exit 1; }
 postpone() { echo "$*"; exit 75; }
@@ -42,9 +44,18 @@ report() { package 40 report 2>/dev/null | sed -n 's/^reported \([0-9]\{1,6\}\)$
 
 # Sets $output to the version of $image after verifying its signature.
 fetch() {
-    output=$(package 1800 fetch "$image" --keys "$keys" --architecture "$architecture" "$@" 2>&1) ||
+    output=$(package 1800 fetch "$image" --keys "$keys" --architecture "$architecture" "$@" 2>&1) || {
+        if [ $? = $unavailable ] || ! is_serving; then postpone "$(last_line "$output")"; fi
         fail "$(last_line "$output" 300 | sed 's/^edgenode: //')"
+    }
     output=$(last_line "$output")
+}
+
+# A node keeps running with an invalid configuration, but then neither version would start again.
+check_configuration() {
+    output=$("$(dpkg-query --control-path edgenode postinst)" check-configuration 2>&1 </dev/null) && return
+    echo "$output"
+    fail "the node would not start again; fix its configuration: $(last_line "$output" 250)"
 }
 
 check_keys() {
@@ -239,6 +250,7 @@ install_release() {
     fi
     [ "$(installed db:Status-Want)" != hold ] || fail "the package is on hold; run: apt-mark unhold edgenode"
     wait_for_turn
+    check_configuration
     install -d -m 700 "$state" || fail "cannot create $state"
     trap 'rm -rf "$next"' EXIT
     prepare

@@ -80,6 +80,15 @@ struct JoinRulesTests {
         #expect(office.site("shop-1")?.settings.labels == ["format=kiosk"])
     }
 
+    @Test func aCopiedKeyDoesNotTakeOverAnImagedSite() throws {
+        var office = TestOffice()
+        let token = try office.apply(.imaging, "shop-*")
+        try office.enroll("shop-1", token)
+        office.keys["shop-2"] = office.keys["shop-1"]
+        try office.expectRefusal("--new-key", "shop-2", token)
+        #expect(office.nodes == ["shop-1": ["shop-1"]])
+    }
+
     @Test func revokingATokenKeepsItsNodes() throws {
         var office = TestOffice()
         let token = try office.apply(.add, "shop")

@@ -10,7 +10,7 @@ struct TestOffice {
     var index = InventoryIndex()
     var now: Int64 = 1000
     var url: String? = "https://hq.test"
-    private var keys: [String: NodeKey] = [:]
+    var keys: [String: NodeKey] = [:]
 
     /// The names of each site's nodes.
     var nodes: [String: [String]] {

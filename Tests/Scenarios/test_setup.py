@@ -32,6 +32,9 @@ class Converging(SiteScenario):
             "pin": shown["pin"], "client_command": shown["client_command"],
         })
         self.assertEqual(hq.command("setup", "--converge", "--name", "no_host", check=False).returncode, 64)
+        for words in ("--user", "ci2", "--registry", "no name"), ("--user", "setup-admin", "--token-file", hq.write("ci.token", SUPPLIED)):
+            self.assertEqual(hq.command("setup", "--converge", *words, check=False).returncode, 64)
+        self.assertFalse(converge(hq)["changed"])
         self.assertEqual(file.read_text(), edited)
 
         words = "--name", "hq.corp.example", "--site-scope", "rollouts", "--registry", "tools", "--token-file", hq.write("ci.token", SUPPLIED + "\r\n")

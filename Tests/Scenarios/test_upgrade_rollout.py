@@ -192,6 +192,12 @@ class Faults(Fleet):
         self.roll_out("5")
         self.assert_result("1", "MiB of free space in /var/lib/edgenode-upgrade")
 
+    def test_a_node_that_would_not_start_again_keeps_running(self):
+        process = self.node.run("echo '[store]\ncapasity = 1' >/etc/edgenode/conf.d/typo.toml; systemctl show -p MainPID edgenode")
+        self.roll_out("2")
+        self.assertRegex(wait_for_upgrade(self.office), "(?s)would not start again.*exit 1$", self.log())
+        self.assertEqual((installed_version(self.node), self.node.run("systemctl show -p MainPID edgenode")), ("1", process))
+
     def test_a_held_lock_and_a_dead_link_postpone_the_upgrade(self):
         self.node.run("systemd-run --unit apt sh -c 'sleep 600 | dpkg --set-selections'")
         self.roll_out("2")

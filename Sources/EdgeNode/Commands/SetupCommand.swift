@@ -127,14 +127,14 @@ struct SetupCommand: AsyncParsableCommand {
     {
         guard let document = try setup.document() else {
             let text = wanted.settings(over: parsed, tokens: &tokens).text
-            try setup.setUnshownTokens(tokens.generated.keys.map(\.name))
+            try setup.setUnshownTokens(tokens.generatedHashes)
             try setup.create(Array(text.utf8))
             return true
         }
         var edit = SetupEdit(options: wanted, parsed: parsed, document: document, tokens: tokens)
         try edit.apply(replacing: setup.unshownTokens)
         tokens = edit.tokens
-        try setup.setUnshownTokens(tokens.generated.keys.map(\.name))
+        try setup.setUnshownTokens(setup.unshownTokens + tokens.generatedHashes)
         return try setup.update(to: edit.document)
     }
 

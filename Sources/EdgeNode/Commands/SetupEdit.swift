@@ -24,7 +24,7 @@ struct SetupEdit {
             ?? options.user.text
     }
 
-    /// - Parameter unshown: the roles of the tokens that an interrupted run has generated but not shown.
+    /// - Parameter unshown: the hashes of the tokens that an interrupted run has generated but not shown.
     mutating func apply(replacing unshown: [String]) throws {
         try setAddress()
         if let scope = options.siteScope {
@@ -74,11 +74,18 @@ struct SetupEdit {
         for (name, role) in [(user, AccessRole.deployer), (SetupTokens.adminName, .admin)] {
             let isMissing = !current.access.settings.tokens.contains { $0.name == name }
             let isRequested = isMissing && name == options.user.given
-            guard isRequested || tokens.isSupplied(role) || unshown.contains(role.name) else { continue }
-            let token = tokens.token(named: name, role: role)
             let table = document.tables("access.token").first {
                 document.value("name", in: $0) == .string(name)
             }
+            let isUnshown = table.map { document.strings("sha256", in: $0).contains(where: unshown.contains) }
+            guard isRequested || tokens.isSupplied(role) || isUnshown == true else { continue }
+            if role == .deployer, let table,
+                document.value("role", in: table) == .string(AccessRole.admin.name)
+            {
+                throw CommandFailure(
+                    .usage, "--user: the token \(name) has the role admin; choose another name")
+            }
+            let token = tokens.token(named: name, role: role)
             if let table {
                 try document.set("sha256", to: .string(SetupSettings.hash(of: token)), in: table)
                 continue

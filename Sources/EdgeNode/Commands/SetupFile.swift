@@ -71,17 +71,17 @@ struct SetupFile {
         return true
     }
 
-    /// The roles of the tokens that were generated but never shown, because the command was interrupted.
+    /// The hashes of the tokens that were generated but never shown, because the command was interrupted.
     var unshownTokens: [String] {
         ((try? TextFile(unshownPath).text) ?? "").split(separator: "\n").map(String.init)
     }
 
-    func setUnshownTokens(_ roles: [String]) throws(CommandFailure) {
-        guard roles.sorted() != unshownTokens else { return }
+    func setUnshownTokens(_ hashes: [String]) throws(CommandFailure) {
+        guard hashes.sorted() != unshownTokens else { return }
         try writing {
-            guard !roles.isEmpty else { return try FileManager.default.removeItem(atPath: unshownPath) }
+            guard !hashes.isEmpty else { return try FileManager.default.removeItem(atPath: unshownPath) }
             try AtomicFile.write(
-                Array(roles.sorted().joined(separator: "\n").utf8), to: unshownPath, mode: 0o644)
+                Array(hashes.sorted().joined(separator: "\n").utf8), to: unshownPath, mode: 0o644)
         }
     }
 

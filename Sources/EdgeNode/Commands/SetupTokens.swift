@@ -7,6 +7,8 @@ struct SetupTokens {
 
     private var supplied: [AccessRole: String] = [:]
     private(set) var generated: [AccessRole: String] = [:]
+    /// The hashes of the generated secrets, as in setup.toml.
+    private(set) var generatedHashes: [String] = []
 
     init(_ options: SetupOptions) throws(CommandFailure) {
         if let file = options.tokenFile { supplied[.deployer] = try Self.read(file) }
@@ -21,8 +23,12 @@ struct SetupTokens {
     /// Generates the secret unless it was supplied.
     mutating func token(named name: String, role: AccessRole) -> AccessToken {
         let secret = supplied[role] ?? AccessToken.newSecret()
-        if !isSupplied(role) { generated[role] = secret }
-        return AccessToken(secret: secret, name: name, role: role)
+        let token = AccessToken(secret: secret, name: name, role: role)
+        if !isSupplied(role) {
+            generated[role] = secret
+            generatedHashes.append(SetupSettings.hash(of: token))
+        }
+        return token
     }
 
     private static func read(_ file: String) throws(CommandFailure) -> String {

@@ -15,8 +15,8 @@ package enum JoinRefusal: Error, Equatable, CustomStringConvertible {
         case .token(let defect):
             "the token \(defect); get a new one at the head office with edgenode site token or edgenode site add"
         case .keyInUse(let site):
-            "this node's key is enrolled in the site \(site); to move the machine, first run at the head office: "
-                + "edgenode site replace \(site) --node NAME"
+            "this node's key is enrolled in the site \(site); on a clone, add --new-key; to move the machine, first "
+                + "run at the head office: edgenode site replace \(site) --node NAME"
         }
     }
 }
@@ -50,7 +50,12 @@ extension InventoryIndex {
             return change
         }
         if let current, current.key == id, inventory.tokens[hash]?.removed == false {
-            if let name = site(id: current.value.value.site)?.name, request.chosenSite ?? name != name,
+            // Another device from the same image may have a copy of the key.
+            let member = current.value.value
+            let isOtherDevice =
+                member.credential != request.credentialHash && member.node.name != request.name
+            if let name = site(id: member.site)?.name,
+                request.chosenSite.map({ $0 != name }) ?? isOtherDevice,
                 case .imaging? = inventory.tokens[hash]?.value.scope
             {
                 throw .keyInUse(site: name)
