@@ -48,6 +48,32 @@ import Testing
         #expect(plan.layers == Self.old && next(plan, 10) == .wait(.seconds(240)))
     }
 
+    @Test func aFailedStartGivesUpTheProxyLastAndForgetsNothing() {
+        var saved = SavedSettings()
+        saved.confirmed = Self.old + Self.new
+        var plan = SettingsPlan(saved, at: start)
+        let retriesOtherErrors = plan.failStart("full", isInvalid: false, at: start)
+        #expect(!retriesOtherErrors)
+        for expected in [Self.new, []] {
+            let retries = plan.failStart("invalid", isInvalid: true, at: start)
+            #expect(retries && plan.layers == expected && plan.saved.confirmed == saved.confirmed)
+            #expect(next(plan, 0, offered: saved.confirmed) == .wait(.seconds(240)))
+        }
+        let retriesAgain = plan.failStart("invalid", isInvalid: true, at: start)
+        #expect(!retriesAgain)
+        let restarted = SettingsPlan(plan.saved, at: start)
+        #expect(
+            restarted.layers == saved.confirmed && next(restarted, 0, offered: saved.confirmed) == .withdraw)
+    }
+
+    @Test func theProxyIsBypassedLessAndLessOften() {
+        var bypass = ProxyBypass()
+        let times = stride(from: 0, to: 3000, by: 60).filter {
+            bypass.isDue(every: .seconds(120), at: at($0))
+        }
+        #expect(times == [0, 120, 360, 840, 1740, 2640])
+    }
+
     @Test func badSettingsAreTriedLessAndLessOften() {
         var plan = onTrial()
         for pause in [240, 480, 960, 1920, 3840, 7680, 15360, 21600, 21600] {

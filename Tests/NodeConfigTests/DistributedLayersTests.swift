@@ -32,7 +32,8 @@ struct DistributedLayersTests {
         let files = names.map(\.name).filter { $0.hasSuffix("_file") || $0.hasSuffix("_files") }
         let others = """
             access.token.sha256 access.user.password_hash audit.file aws.access_key_id aws.metadata_url
-            aws.role_arn aws.sts_url cluster.advertise cluster.kubernetes_secret cluster.listen
+            aws.role_arn aws.sts_url bucket.endpoint bucket.url go.git.folder go.git.modules go.git.private
+            go.git.url cluster.advertise cluster.kubernetes_secret cluster.listen
             cluster.member.address cluster.member.key cluster.member.roles cluster.member.zone
             cluster.revocation_max_age fleet.accept_settings fleet.labels fleet.report fleet.site
             fleet.trusted_keys go.upstream.user keep.api_server keep.pull_secrets node.data_dir node.listen
@@ -90,6 +91,9 @@ struct DistributedLayersTests {
         ("policy", "[{webhook = \"https://a.test/?t=hunter2\", on_failure = \"deny\"}]", "query string"),
         ("policy", "[{signed_by_keys = [\"/etc/key\"]}]", "a file"),
         ("registry.upstream", "[{name = \"a.test\", credential_helper = \"pass\"}]", "a command"),
+        ("go.git", "[{modules = [\"a.test/*\"], url = \"file:///srv/a\"}]", "the node's credentials"),
+        ("bucket.url", "\"s3://images\"", "the node's credentials"),
+        ("bucket.endpoint", "\"https://a.test\"", "the node's credentials"),
         ("keep.images", "[\"compose.yaml\"]", "name of a file"),
         ("fleet.accept_settings", "true", "belongs to the node"),
         ("store.capacity", "\"1 MiB\"", "too small"),
@@ -146,6 +150,64 @@ struct DistributedLayersTests {
     func ownLimitsReplaceThoseOfRollouts(own: String, rate: Int) throws {
         let configuration = try parse(own, rollout: "line.rate = \"8 Mbit/s\"").configuration
         #expect(configuration.bandwidth.rates.usual == Int64(rate))
+    }
+
+    @Test func aHigherLimitReplacesBothKeys() throws {
+        let hours = "[\"00:00-23:00 -> 80 Mbit/s\"]"
+        let site = Self.site(["bandwidth.rate": "\"8 Mbit/s\""])
+        let all = SettingsLayer(origin: "all sites", values: ["bandwidth.hours": hours])
+        for parsed in [try parse("", rollout: "bandwidth.hours = \(hours)", site), try parse("", all, site)] {
+            let rates = parsed.configuration.bandwidth.rates
+            #expect(rates.usual == 1_000_000 && rates.rules.isEmpty)
+        }
+    }
+
+    @Test func distributedAddressesGetNoCredentials() throws {
+        let own = """
+            upstream.proxy_user = "me"
+            upstream.proxy_password_file = "/etc/password"
+            registry.upstream = [{name = "own.test", url = "https://own.test"}]
+            """
+        let values = [
+            "upstream.proxy": "\"http://proxy.test\"",
+            "registry.upstream": "[{name = \"quay.io\", url = \"https://mirror.test\"}]",
+        ]
+        let configuration = try parse(own, Self.site(values)).configuration
+        #expect(configuration.upstream.proxy != nil && configuration.upstream.proxyPasswordFile == nil)
+        let distributed = configuration.registry.entries.filter(\.isDistributed).map(\.upstream)
+        #expect(distributed.map(\.host.text) == ["quay.io"] && !distributed[0].passesCredentials)
+        let plain = try #require(configuration.withoutDistributedProxy())
+        #expect(plain.upstream.proxy == nil && plain.registry == configuration.registry)
+        #expect(plain.withoutDistributedProxy() == nil)
+    }
+
+    @Test(arguments: [
+        ("go.private", "[\"corp.test/*\"]", true),
+        ("registry.upstream", "[{name = \"a.test\", url = \"https://b.test\"}]", true),
+        (
+            "registry.upstream", "[{name = \"a.test\", url = \"https://b.test\", pass_credentials = true}]",
+            false
+        ),
+        ("registry.hosted", "[{name = \"local\"}]", false),
+    ])
+    func onlyContentOfClientsNarrowsTheSitesRule(key: String, value: String, staysOpen: Bool) throws {
+        let layer = Self.site([key: value])
+        #expect(try parse("", layer).text().contains("content = [\"*\"]") == staysOpen)
+        #expect(try SettingsLayer.check([layer]).isEmpty == staysOpen)
+    }
+
+    @Test func pendingChangesOfTheNodeSectionStayPending() throws {
+        let running = try parse("node.name = \"old\"").configuration
+        let reloaded = try parse("node.name = \"new\"").configuration.reloaded(from: running).0
+        let layers = DistributedLayers(profile: [Self.site(["log.format": "\"json\""])])
+        #expect(reloaded.applying(layers).node.name == "old")
+    }
+
+    @Test(arguments: [("one", true), (nil, true), ("two", false)] as [(String?, Bool)])
+    func savedSettingsBelongToOneSite(current: String?, areKept: Bool) {
+        var saved = SavedSettings().forSite("one")
+        saved.confirmed = [Self.site(["log.level": "\"debug\""])]
+        #expect(saved.forSite(current).confirmed.isEmpty != areKept)
     }
 
     @Test(arguments: ["upstream.proxy = \"http://proxy.test\"", "access.require_login = true"])

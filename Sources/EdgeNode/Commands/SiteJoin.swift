@@ -70,7 +70,18 @@ struct SiteJoin {
         let startsService = isService && (isNew || running == nil || !SystemService.isEnabled)
         if startsService { _ = try SystemService.start(for: file, restarts: isNew) }
         let isRunning = isService || running != nil
-        if isRunning, isConfirmed { try await waitUntilServing(data, replacing: isNew ? running : nil) }
+        if isRunning, isConfirmed {
+            // The node needs up to two minutes to give up a distributed proxy that does not work.
+            let timeout = Duration.seconds(isNew && after.withoutDistributedProxy() != nil ? 180 : 60)
+            try await waitUntilServing(data, replacing: isNew ? running : nil, within: timeout)
+            if let reason = SavedSettings.read(for: after).failure?.reason,
+                reason != SavedSettings.Failure.interrupted
+            {
+                Terminal.printError(
+                    "warning: the node runs without the head office's latest settings: \(reason); "
+                        + "correct them with edgenode site config at the head office")
+            }
+        }
         let changed = isNew || outcome.change == .connection || startsService
         say(isRunning ? "the node is running" : "next: start the node with: edgenode run")
         if !changed { say("nothing changed") }
@@ -92,9 +103,11 @@ struct SiteJoin {
     {
         let environment = ProcessInfo.processInfo.environment
         let saved = configuration.enrollment?.proxy
+        let isSameSite = configuration.siteProfile.map { token.isTagged(siteID: $0.site.id) } ?? false
+        let lasting = isSameSite ? configuration : configuration.withoutDistributedProxy() ?? configuration
         guard let url = command.proxy else {
             let office = try UpstreamURL(parsing: token.url).origin
-            guard configuration.upstream.proxy == nil,
+            guard lasting.upstream.proxy == nil,
                 let own = SavedProxy(url: nil, environment: environment),
                 own.proxy(exceptions: configuration.upstream.noProxy)?.serves(office) == true
             else { return saved }
@@ -105,7 +118,7 @@ struct SiteJoin {
             throw CommandFailure(
                 .usage, "--proxy is invalid; use a URL such as http://proxy.corp.example:3128")
         }
-        if configuration.upstream.proxy != nil {
+        if lasting.upstream.proxy != nil {
             Terminal.printError(
                 "warning: upstream.proxy takes precedence over --proxy; see edgenode config show")
         }
@@ -150,9 +163,11 @@ struct SiteJoin {
 
     /// Waits until the node has the head office's names, without which the client script would be incomplete.
     /// - Parameter previous: the run file from before the node's restart.
-    private func waitUntilServing(_ data: DataDirectory, replacing previous: RunFile?) async throws {
+    private func waitUntilServing(
+        _ data: DataDirectory, replacing previous: RunFile?, within timeout: Duration
+    ) async throws {
         var state = "the node has not restarted; restart it"
-        let isServing = try await PeriodicTask.poll(every: .milliseconds(200), within: .seconds(60)) {
+        let isServing = try await PeriodicTask.poll(every: .milliseconds(200), within: timeout) {
             guard let running = try RunFile.read(from: data.runFile), running != previous,
                 let answer = try? await NodeClient(running).get(NameTable.path)
             else { return false }

@@ -38,6 +38,8 @@ struct FleetParts: FleetNode {
 
     func loginRefused() { persistent.profiles.noteRefusal() }
 
+    func parentUnreachable() { persistent.profiles.noteOutage() }
+
     func namesAnnounced(by parent: Upstream, version: String?) async {
         await persistent.names.follow(parent, version: version)
     }

@@ -11,6 +11,7 @@ import Support
 package struct ProfileUpdater: Sendable {
     private let offered = Watched<[UInt8]?>(nil)
     private let hasVerificationFailed = Watched(false)
+    private let isUnreachable = Watched(false)
     private let rejections = Watched<CertificateRejections?>(nil)
     /// Why the latest profile is not applied, or why its certificate does not serve the site's clients.
     package let problem = Watched<String?>(nil)
@@ -32,7 +33,13 @@ package struct ProfileUpdater: Sendable {
     }
 
     /// Takes the profile's hash from a reply of the head office.
-    package func offer(_ hash: [UInt8]) { offered.update { $0 = hash } }
+    package func offer(_ hash: [UInt8]) {
+        isUnreachable.update { $0 = false }
+        offered.update { $0 = hash }
+    }
+
+    /// Notes that a report did not reach the head office, perhaps because a distributed proxy has failed.
+    package func noteOutage() { isUnreachable.update { $0 = true } }
 
     /// Requests the profile, because that returns the node's receipt to a head office that has lost its record.
     package func noteRefusal() { offered.update { $0 = $0 ?? [] } }
@@ -50,21 +57,29 @@ package struct ProfileUpdater: Sendable {
         guard case .enrolled = configuration().mode.site else { return }
         // The hashes can differ for good, for example if the head office runs a later release.
         var backoff = Backoff(initial: .milliseconds(250), maximum: .seconds(300))
+        var bypass = ProxyBypass()
         await PeriodicTask.run(clock: clock) {
             let timeout = max(.seconds(2), configuration().fleet.interval * 4)
             do { try await offered.wait(within: timeout, clock: clock) { $0 != nil } } catch { return nil }
             let hash = offered.update { $0.take() }
+            if hash != nil { bypass = ProxyBypass() }
             var failure: String?
             let enrollment = configuration().enrollment
             let profile = configuration().siteProfile
             let isCurrent = hash == profile?.hash || hash == profile?.baseHash
             let isUnverified = hasVerificationFailed.update { exchange(&$0, with: false) }
             do {
+                var isSaved = false
+                if hash == nil, isUnreachable.value, bypass.isDue(every: timeout, at: .now) {
+                    isSaved = await Self.downloadWithoutProxy(for: configuration(), link)
+                }
                 if isCurrent, !isUnverified {
                     backoff.reset()
-                } else if try await Self.download(
-                    for: configuration(), isOffered: hash != nil && !isCurrent, link)
-                {
+                } else if !isSaved {
+                    isSaved = try await Self.download(
+                        for: configuration(), isOffered: hash != nil && !isCurrent, link)
+                }
+                if isSaved {
                     try await reload()
                     try await StateFile.onThread { try configuration().installSiteFiles() }
                     // Other sites' removals change the receipt too, and change nothing at this node.
@@ -81,6 +96,16 @@ package struct ProfileUpdater: Sendable {
             problem.update { [failure] in $0 = failure }
             return hash == nil ? .zero : backoff.next()
         }
+    }
+
+    /// Requests the profile without the distributed proxy, because a correction cannot arrive through one that has failed.
+    private static func downloadWithoutProxy(for configuration: NodeConfiguration, _ link: LinkBytes) async
+        -> Bool
+    {
+        guard let plain = try? await StateFile.onThread({ configuration.withoutDistributedProxy() }) else {
+            return false
+        }
+        return (try? await download(for: plain, isOffered: true, link)) == true
     }
 
     /// Returns whether it has saved a profile that differs from the active one.

@@ -29,6 +29,8 @@ struct SettingsPlan: Sendable {
 
     var saved: SavedSettings
     private(set) var trial: Trial?
+    /// Replaces the confirmed settings until the process ends, if the node does not start with them.
+    private var fallback: [SettingsLayer]?
     private var failedAt: ContinuousClock.Instant
     /// The first report since `failedAt`.
     private var firstContact: ContinuousClock.Instant?
@@ -38,8 +40,10 @@ struct SettingsPlan: Sendable {
         failedAt = now
     }
 
+    /// The settings to which the node goes back.
+    var base: [SettingsLayer] { fallback ?? saved.confirmed }
     /// The settings that should be in effect.
-    var layers: [SettingsLayer] { trial?.layers ?? saved.confirmed }
+    var layers: [SettingsLayer] { trial?.layers ?? base }
 
     private static func firstTimeout(interval: Duration) -> Duration {
         min(max(interval * 4, .seconds(5)), longestTimeout)
@@ -54,7 +58,7 @@ struct SettingsPlan: Sendable {
     func next(offered: [SettingsLayer], interval: Duration, at now: ContinuousClock.Instant) -> Step {
         let digest = SettingsLayer.digest(of: offered)
         if trial?.hasContact == true { return .confirm }
-        if digest == SettingsLayer.digest(of: saved.confirmed) {
+        if digest == SettingsLayer.digest(of: base) {
             return saved.failure == nil ? .wait(nil) : .withdraw
         }
         guard let failure = saved.failure, failure.digest == digest else { return .begin }
@@ -75,7 +79,7 @@ struct SettingsPlan: Sendable {
         let count = saved.failure.flatMap { $0.digest == digest ? min($0.count, 1000) : nil } ?? 0
         saved.failure = SavedSettings.Failure(
             digest: digest, count: count + 1,
-            reason: "the node stopped before it reached the head office with them")
+            reason: SavedSettings.Failure.interrupted)
         trial = Trial(layers: layers, start: now)
     }
 
@@ -95,12 +99,27 @@ struct SettingsPlan: Sendable {
 
     mutating func confirm() {
         saved.confirmed = layers
+        fallback = nil
         withdraw()
     }
 
     mutating func withdraw() {
         trial = nil
         saved.failure = nil
+    }
+
+    /// Gives up the settings on trial, else all confirmed ones but the proxy, else the proxy too.
+    /// - Parameter isInvalid: whether the cause is in the configuration, as opposed to the machine.
+    /// - Returns: whether another start may succeed.
+    mutating func failStart(_ reason: String, isInvalid: Bool, at now: ContinuousClock.Instant) -> Bool {
+        if trial == nil {
+            guard isInvalid, !base.isEmpty else { return false }
+            if fallback == nil { begin(saved.confirmed, at: now) }
+            let proxy = base.filter(proxyKeys: true)
+            fallback = proxy == base ? [] : proxy
+        }
+        fail(reason, at: now)
+        return true
     }
 
     mutating func fail(_ reason: String, at now: ContinuousClock.Instant) {

@@ -57,8 +57,9 @@ package struct SettingsUpdater: Sendable {
     /// Returns the configuration with which the node starts. Blocks.
     package func starting(_ configuration: NodeConfiguration, rollouts: SettingsLayer?) -> NodeConfiguration {
         let directory = configuration.node.dataDirectory
-        if stored.value?.directory != directory {
-            let saved = SavedSettings.read(in: directory)
+        let site = configuration.siteProfile?.site.id
+        if stored.value?.directory != directory || site != nil && site != plan.value.saved.site {
+            let saved = SavedSettings.read(for: configuration)
             stored.update { $0 = (directory, saved) }
             plan.update { $0 = SettingsPlan(saved, at: .now) }
         }
@@ -84,13 +85,8 @@ package struct SettingsUpdater: Sendable {
     /// - Returns: whether another start may succeed.
     package func revert(afterFailedStart error: any Error) -> Bool {
         let isInvalid = (error as? CommandFailure)?.status == .configuration
-        let hasReverted = plan.update { plan in
-            if plan.trial == nil {
-                guard isInvalid, !plan.saved.confirmed.isEmpty else { return false }
-                plan.begin(exchange(&plan.saved.confirmed, with: []), at: .now)
-            }
-            plan.fail("the node does not start with them: \(error)", at: .now)
-            return true
+        let hasReverted = plan.update {
+            $0.failStart("the node does not start with them: \(error)", isInvalid: isInvalid, at: .now)
         }
         if hasReverted {
             logger.error("failed to start; retrying without the head office's latest settings: \(error)")
@@ -181,7 +177,7 @@ package struct SettingsUpdater: Sendable {
     /// Returns why the candidate would lose a setting that the node has now, or nil.
     private func conflict(of candidate: NodeConfiguration, over active: NodeConfiguration) -> String? {
         let lost = candidate.distributed.ignoredKeys.subtracting(active.distributed.ignoredKeys)
-        let present = plan.value.saved.confirmed + [active.distributed.layers.rollouts].compactMap(\.self)
+        let present = plan.value.base + [active.distributed.layers.rollouts].compactMap(\.self)
         return present.contains { !lost.isDisjoint(with: $0.values.keys) }
             ? candidate.distributed.problem : nil
     }
@@ -272,7 +268,7 @@ package struct SettingsUpdater: Sendable {
         var report = SettingsReport(
             state: .onTrial, digest: digest, overridden: candidate.distributed.overriddenKeys)
         if plan.trial != nil { return report }
-        if digest == SettingsLayer.digest(of: plan.saved.confirmed) {
+        if digest == SettingsLayer.digest(of: plan.base) {
             report.detail = candidate.distributed.problem
             report.state = report.detail == nil ? .applied : .invalid
         } else if let reason = conflict(of: candidate, over: active) {

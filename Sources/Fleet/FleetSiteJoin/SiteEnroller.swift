@@ -88,13 +88,13 @@ package struct SiteEnroller: Sendable {
 
     /// Enrolls the node and saves the result. A node that is already in the token's site keeps its key and its login.
     package func enroll() async throws -> Outcome {
-        let client = try await StateFile.onThread { try HeadOfficeClient(configuration) }
+        let (client, currentClient) = try await clients()
         var site = options.site
         if let current = configuration.enrollment, !options.newKey, !isClone,
             try await StateFile.onThread({ "\(try data.loadOrCreateKey().id)" }) == current.key
         {
             do {
-                if let outcome = try await keep(current, client) { return outcome }
+                if let outcome = try await keep(current, currentClient) { return outcome }
             } catch is HeadOfficeClient.Refusal {
                 // A node that was removed must not return under a derived name by repeating its command.
                 if current.id == id { site = site ?? current.profile.site.name }
@@ -110,6 +110,27 @@ package struct SiteEnroller: Sendable {
         enrollment.proxy = options.proxy
         _ = try await StateFile.onThread { [enrollment] in try enrollment.save(in: data) }
         return Outcome(enrollment: enrollment, change: .joined)
+    }
+
+    /// Returns the clients for a new enrollment and for the present one. A distributed proxy serves only its own site,
+    /// and only while it works.
+    private func clients() async throws -> (new: HeadOfficeClient, current: HeadOfficeClient) {
+        let client = try await StateFile.onThread { try HeadOfficeClient(configuration) }
+        guard var plain = configuration.withoutDistributedProxy() else { return (client, client) }
+        if options.proxy != configuration.enrollment?.proxy {
+            plain.upstream.systemProxies = []
+            if let proxy = options.proxy { plain.upstream.addDefault(proxy) }
+        }
+        let plainClient = try await StateFile.onThread { [plain] in try HeadOfficeClient(plain) }
+        do {
+            if let current = configuration.enrollment { _ = try await client.profile(for: current) }
+        } catch is CommandFailure {
+            return (plainClient, plainClient)
+        } catch is HeadOfficeClient.Refusal {
+            // The proxy works.
+        }
+        let site = try await StateFile.onThread { SavedSettings.read(for: configuration).site }
+        return (site.map(token.isTagged) == true ? client : plainClient, client)
     }
 
     /// Returns nil if the token is for another head office. No request changes the node's login, which an undetected

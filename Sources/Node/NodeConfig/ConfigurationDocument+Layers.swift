@@ -17,14 +17,17 @@ extension ConfigurationDocument {
             own.paths(of: key, known).contains { own.root.node(at: $0) != nil }
                 || known[key]?.variables.contains { environment[$0] != nil } == true
         }
-        let hasOwnLimits = RolloutSettings.limitKeys.contains(where: isOwn)
+        let hasOwnLimits = SettingsLayer.limitKeys.contains(where: isOwn)
+        var hasHigherLimits = false
         var overridden = Set<String>()
         var issues: [ConfigurationIssue] = []
         for (index, layer) in layers.all.enumerated().reversed() {
             let isFromRollouts = index == 0 && layers.rollouts != nil
             let line = addOrigin(layer.origin)
             if isFromRollouts { rolloutsLine = line }
+            defer { if !hasOwnLimits, layer.setsLimits { hasHigherLimits = true } }
             for (key, text) in layer.values.sorted(by: { $0.key < $1.key }) {
+                if hasHigherLimits, SettingsLayer.limitKeys.contains(key) { continue }
                 let node: TOMLNode
                 do throws(InvalidSetting) { node = try Self.value(text, of: key, known, line: line) } catch {
                     issues.append(ConfigurationIssue(.line(line), key: key, error.message))
@@ -45,7 +48,7 @@ extension ConfigurationDocument {
                     if present == nil || isOwn(key) || key == PolicyEntry.tableName {
                         root.set(node, at: path)
                     }
-                } else if isOwn(key) || hasOwnLimits && RolloutSettings.limitKeys.contains(key) {
+                } else if isOwn(key) || hasOwnLimits && SettingsLayer.limitKeys.contains(key) {
                     overridden.insert(key)
                 } else if present == nil {
                     root.set(node, at: path)

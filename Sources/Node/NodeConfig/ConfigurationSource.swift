@@ -1,4 +1,5 @@
 import Bandwidth
+import FleetModel
 
 /// A node's own settings as they were read. Distributed settings are applied to them without reading the files again,
 /// which someone may be editing.
@@ -32,12 +33,13 @@ struct ConfigurationSource: Sendable {
         var configuration = NodeConfiguration(reader, environment: environment)
         var source = self
         source.site = try findSite(configuration.node.dataDirectory)
+        let own = configuration
         var applied = AppliedLayers(layers: layers)
         var kept: [ConfigurationIssue] = []
         if configuration.fleet.acceptsSettings, !layers.all.isEmpty {
             var accepted = layers
             if configuration.bandwidth.rates != BandwidthSchedule() {
-                for key in RolloutSettings.limitKeys { accepted.rollouts?.values[key] = nil }
+                for key in SettingsLayer.limitKeys { accepted.rollouts?.values[key] = nil }
             }
             (applied.overriddenKeys, kept) = document.add(
                 accepted, names: reader.names, environment: environment)
@@ -48,7 +50,7 @@ struct ConfigurationSource: Sendable {
             configuration = NodeConfiguration(reader, environment: environment)
         }
         let hasListen = document.root.node(at: ["node", "listen"]) != nil
-        if let layer = SiteLayer(source.site, over: configuration, hasListen: hasListen) {
+        if let layer = SiteLayer(source.site, over: configuration, own: own, hasListen: hasListen) {
             kept += reader.issues.filter(layer.keeps)
             for variable in layer.replacedVariables { overrides[variable] = nil }
             document.add(layer)
@@ -110,6 +112,17 @@ extension NodeConfiguration {
     package func applying(_ layers: DistributedLayers) -> NodeConfiguration {
         guard var next = source?.parse(asFarAsValid: layers)?.configuration else { return self }
         next.inherited = inherited
+        // A change of `[node]` in the files waits for the operator's restart.
+        next.node = node
         return next
+    }
+
+    /// Returns the configuration without a distributed proxy or its exceptions, or nil if it has neither.
+    package func withoutDistributedProxy() -> NodeConfiguration? {
+        var layers = distributed.layers
+        guard !layers.profile.filter(proxyKeys: true).isEmpty else { return nil }
+        layers.profile = layers.profile.filter(proxyKeys: false)
+        let plain = applying(layers)
+        return plain.upstream == upstream ? nil : plain
     }
 }

@@ -52,7 +52,23 @@ package struct AppliedLayers: Sendable, Equatable {
     package var problem: String?
 }
 
+extension [SettingsLayer] {
+    /// The layers with only the keys that choose the route to the head office, or with only the others.
+    package func filter(proxyKeys: Bool) -> Self {
+        map { layer in
+            let values = layer.values.filter { SettingsLayer.proxyKeys.contains($0.key) == proxyKeys }
+            return SettingsLayer(origin: layer.origin, values: values)
+        }.filter { !$0.values.isEmpty }
+    }
+}
+
 extension SettingsLayer {
+    /// These keys apply or are overridden together.
+    package static let limitKeys = ["bandwidth.rate", "bandwidth.hours"]
+    fileprivate static let proxyKeys = ["upstream.proxy", "upstream.no_proxy"]
+
+    var setsLimits: Bool { Self.limitKeys.contains { values[$0] != nil } }
+
     /// Checks a site's layers, given in rising precedence, as a node without settings of its own would.
     /// - Parameter checked: how many of the first layers the caller has already checked.
     /// - Returns: the warnings.
@@ -65,7 +81,13 @@ extension SettingsLayer {
         var warnings: [ConfigurationIssue] = []
         // A later layer must not hide an invalid value.
         for end in layers.indices.dropFirst(checked) {
-            warnings = try source.parse(DistributedLayers(profile: Array(layers[...end]))).warnings
+            let parsed = try source.parse(DistributedLayers(profile: Array(layers[...end])))
+            warnings = parsed.warnings
+            guard parsed.configuration.storesContentOfClients else { continue }
+            let message =
+                "with hosted content, push or pass_credentials, a site's clients need a login for private content that "
+                + "the head office does not host, and its nodes do not share private content"
+            warnings.append(ConfigurationIssue(.document, key: "", message))
         }
         return warnings
     }

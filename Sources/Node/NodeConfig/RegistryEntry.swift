@@ -11,6 +11,8 @@ package struct RegistryEntry: Sendable, Equatable {
     package var hasOwnWay = false
     /// Whether the registry has a `[[registry.upstream]]` table.
     var hasTable = false
+    /// Whether that table comes from the head office, which must not choose where the node's credentials go.
+    package private(set) var isDistributed = false
 
     package init(_ upstream: RegistryUpstream, secret: RegistrySecret? = nil) {
         self.upstream = upstream
@@ -44,6 +46,7 @@ extension RegistryEntry {
         upstream.addsLibrary = section.read("library", .flag, or: upstream.addsLibrary)
         upstream.tokenHosts = section.read("token_hosts", .hostNames, or: upstream.tokenHosts)
         let secret = readSecret(section, of: upstream)
+        if section.isDistributed("url") { upstream.passesCredentials = false }
         upstream.passesCredentials = section.read(
             "pass_credentials", .flag, or: upstream.passesCredentials)
         let pushers = section.read("push", .accessList, or: [])
@@ -71,6 +74,7 @@ extension RegistryEntry {
         }
         var entry = RegistryEntry(upstream, secret: secret)
         entry.hasTable = true
+        entry.isDistributed = section.isDistributed("name")
         entry.hasOwnWay =
             section.has("url") || secret != nil || upstream.clientCertificateFile != nil
             || !upstream.caFiles.isEmpty

@@ -4,9 +4,6 @@ import FleetModel
 /// The policy rules and bandwidth limits of `rollout create --settings`. Whoever may create a rollout can set them, so
 /// they are fewer than the keys that a site's profile may have.
 package struct RolloutSettings: Sendable {
-    /// These keys apply or are overridden together.
-    static let limitKeys = ["bandwidth.rate", "bandwidth.hours"]
-
     /// Inline tables.
     private var rules: [String] = []
     private var limits: [String: String] = [:]

@@ -5,6 +5,9 @@ import Support
 package struct SavedSettings: Codable, Sendable, Equatable {
     /// Settings that were tried and not confirmed. This is saved before the trial, which a crash may end.
     package struct Failure: Codable, Sendable, Equatable {
+        /// The reason until the trial has a result.
+        package static let interrupted = "the node stopped before it reached the head office with them"
+
         package var digest: UInt64
         package var count: Int
         package var reason: String
@@ -16,6 +19,8 @@ package struct SavedSettings: Codable, Sendable, Equatable {
         }
     }
 
+    /// The ID of the site that `confirmed` and `failure` belong to.
+    package var site: String?
     /// The last settings of the profile with which the node has reached the head office.
     package var confirmed: [SettingsLayer] = []
     package var failure: Failure?
@@ -31,6 +36,21 @@ package struct SavedSettings: Codable, Sendable, Equatable {
     /// Without a readable file, the profile's settings count as new. Blocks.
     package static func read(in dataDirectory: String) -> SavedSettings {
         (try? file(in: dataDirectory).read(SavedSettings.self)) ?? SavedSettings()
+    }
+
+    /// Forgets the settings of a site that the node has left.
+    /// - Parameter current: the ID of the node's site; nil if it is unknown.
+    package func forSite(_ current: String?) -> SavedSettings {
+        guard let current else { return self }
+        var next = site == nil || site == current ? self : SavedSettings()
+        next.site = current
+        next.rollouts = rollouts
+        return next
+    }
+
+    /// Blocks.
+    package static func read(for configuration: NodeConfiguration) -> SavedSettings {
+        read(in: configuration.node.dataDirectory).forSite(configuration.siteProfile?.site.id)
     }
 
     /// The layers with which a node starts. A site's first settings apply at once, and later ones after their trial.
@@ -50,7 +70,7 @@ extension NodeConfiguration {
 extension NodeConfiguration.Parsed {
     /// Adds the distributed settings in the data directory, which never cause an error or a warning. Blocks.
     func withSavedSettings() -> Self {
-        let layers = SavedSettings.read(in: configuration.node.dataDirectory).layers(for: configuration)
+        let layers = SavedSettings.read(for: configuration).layers(for: configuration)
         guard !layers.all.isEmpty, var parsed = configuration.source?.parse(asFarAsValid: layers) else {
             return self
         }

@@ -34,6 +34,11 @@ final class SectionReader {
     /// Whether the table comes from a rollout, which has validated it without knowing this node's settings.
     var isFromRollout: Bool { line != nil && line == reader.rolloutsLine }
 
+    /// Whether the head office has set `key`. Call it after `read`.
+    func isDistributed(_ key: String) -> Bool {
+        origins[key].map { reader.isDistributed($0.source) } ?? false
+    }
+
     private var standardName: String { variableSections.first ?? name }
     private var header: ConfigurationIssue.Source { line.map { .line($0) } ?? .document }
 

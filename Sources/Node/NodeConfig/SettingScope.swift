@@ -19,6 +19,9 @@ enum SettingScope {
         "cluster.revocation_max_age",
     ]
 
+    /// The keys and tables that choose where the node uses its Git or AWS credentials.
+    private static let credentialKeys = ["go.git", "bucket.url", "bucket.endpoint"]
+
     /// These endings make a key local even if it has been given the wrong kind.
     private static let localEndings = [
         "file", "files", "dir", "path", "command", "helper", "secret", "password", "token", "env", "variable",
@@ -26,7 +29,11 @@ enum SettingScope {
 
     /// Returns why no value of the key can be distributed, or nil.
     func refusal(ofKey key: String) -> String? {
-        if Self.nodeKeys.contains(where: { key == $0 || key.hasPrefix($0 + ".") }) {
+        func covers(_ name: String) -> Bool { key == name || key.hasPrefix(name + ".") }
+        if Self.credentialKeys.contains(where: covers) {
+            return "cannot be distributed, because it uses the node's credentials; \(Self.remedy)"
+        }
+        if Self.nodeKeys.contains(where: covers) {
             return "cannot be distributed, because it belongs to the node or to its enrollment"
         }
         let ending = String(key.split { $0 == "." || $0 == "_" }.last ?? "")

@@ -27,8 +27,10 @@ struct SiteLayer {
     private var content: [String] = []
 
     /// Returns nil if the node has not joined a site.
-    /// - Parameter explicit: the configuration without this layer.
-    init?(_ state: NodeMode.Site, over explicit: NodeConfiguration, hasListen: Bool) {
+    /// - Parameters:
+    ///   - explicit: the configuration without this layer.
+    ///   - own: that without the distributed settings too.
+    init?(_ state: NodeMode.Site, over explicit: NodeConfiguration, own: NodeConfiguration, hasListen: Bool) {
         switch state {
         case .absent: return nil
         case .corrupt:
@@ -41,8 +43,9 @@ struct SiteLayer {
             let files = SiteEnrollment.Files(dataDirectory: explicit.node.dataDirectory)
             addParents(enrollment, files, over: explicit.upstream)
             addFleet(enrollment.profile, over: explicit.fleet)
-            addCluster(enrollment, files, over: explicit)
-            content = explicit.hasOwnSources ? enrollment.profile.hostedContent : ["*"]
+            let hasOwnSources = own.hasOwnSources || explicit.storesContentOfClients
+            addCluster(enrollment, files, over: explicit, hasOwnSources: hasOwnSources)
+            content = hasOwnSources ? enrollment.profile.hostedContent : ["*"]
             checkHostedContent(enrollment.profile.hostedContent, explicit)
         }
         if !hasListen {
@@ -139,7 +142,8 @@ struct SiteLayer {
     }
 
     private mutating func addCluster(
-        _ enrollment: SiteEnrollment, _ files: SiteEnrollment.Files, over explicit: NodeConfiguration
+        _ enrollment: SiteEnrollment, _ files: SiteEnrollment.Files, over explicit: NodeConfiguration,
+        hasOwnSources: Bool
     ) {
         guard explicit.cluster.members.isEmpty, explicit.cluster.revocationMaxAge == .zero else {
             let key = explicit.cluster.members.isEmpty ? "cluster.revocation_max_age" : "[[cluster.member]]"
@@ -147,7 +151,7 @@ struct SiteLayer {
         }
         secretFile = files.clusterSecret
         let others = enrollment.profile.site.nodes.filter { $0.key != enrollment.key }
-        if explicit.hasOwnSources, !others.isEmpty {
+        if hasOwnSources, !others.isEmpty {
             conflicts.append(
                 "a private source of its own, such as a hosted registry or an upstream's login, keeps this node from "
                     + "sharing private content with the site's other nodes")
@@ -157,7 +161,7 @@ struct SiteLayer {
         for node in others {
             let address = node.address.flatMap { (try? ListenAddress(parsing: $0)) == nil ? nil : $0 }
             // The other nodes may serve all of their private content without a login.
-            members.append(Member(key: node.key, address: address, isPrivate: !explicit.hasOwnSources))
+            members.append(Member(key: node.key, address: address, isPrivate: !hasOwnSources))
         }
     }
 }
@@ -165,10 +169,18 @@ struct SiteLayer {
 extension NodeConfiguration {
     /// Whether the node can have private content that the head office did not grant to the site.
     fileprivate var hasOwnSources: Bool {
-        !registry.hosted.isEmpty || !cluster.members.isEmpty
-            || registry.entries.contains { $0.hasOwnWay || $0.upstream.push != nil }
-            || !go.hosted.isEmpty || !go.git.isEmpty || !go.hosts.isEmpty || !go.private.patterns.isEmpty
+        storesContentOfClients || !cluster.members.isEmpty || registry.entries.contains(where: \.hasOwnWay)
+            || !go.git.isEmpty || !go.hosts.isEmpty || !go.private.patterns.isEmpty
             || [upstream.netrcFile, upstream.parentTokenFile, upstream.parentUser].contains { $0 != nil }
+    }
+
+    /// Whether clients can add private content, by a push or with their own credentials. Distributed settings have no
+    /// other private source, because they cannot use the node's credentials.
+    var storesContentOfClients: Bool {
+        !registry.hosted.isEmpty || !go.hosted.isEmpty
+            || registry.entries.contains {
+                $0.upstream.push != nil || $0.hasOwnWay && $0.upstream.passesCredentials
+            }
     }
 }
 

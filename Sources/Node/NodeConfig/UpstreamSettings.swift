@@ -53,6 +53,11 @@ extension UpstreamSettings: RebuiltSection {
                 proxyUser == nil ? "proxy_password_file" : "proxy_user",
                 "proxy_user and proxy_password_file must be set together")
         }
+        if section.isDistributed("proxy") {
+            // The head office must not choose where the node's password goes.
+            proxyUser = nil
+            proxyPasswordFile = nil
+        }
         netrcFile = section.read("netrc_file", .path, or: netrcFile)
         readParents(section, node: node)
         caFiles = section.read("ca_files", .paths, or: caFiles)

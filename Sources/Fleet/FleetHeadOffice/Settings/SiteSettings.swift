@@ -1,4 +1,5 @@
 import FleetModel
+import NodeConfig
 
 /// The settings of one site: where each value comes from, and what the site's nodes have done with them.
 package struct SiteSettings: Codable, Sendable {
@@ -41,10 +42,12 @@ package struct SiteSettings: Codable, Sendable {
                 reports[$0.key]?.settings?.overridden.contains(key) == true
             }
             let found = layers.reversed().compactMap { layer in layer.values[key].map { (layer.origin, $0) } }
+            let rivals = SettingsLayer.limitKeys.contains(key) ? SettingsLayer.limitKeys : [key]
+            let highest = layers.last { layer in rivals.contains { layer.values[$0] != nil } }?.origin
             return found.map { origin, value in
-                let isReplaced = origin != found[0].0 && !Self.isAdditive(found[0].1)
+                let isReplaced = origin != highest && !Self.isAdditive(found[0].1)
                 return Value(
-                    key: key, value: value, origin: origin, replacedBy: isReplaced ? found[0].0 : nil,
+                    key: key, value: value, origin: origin, replacedBy: isReplaced ? highest : nil,
                     overriddenBy: isReplaced ? [] : nodes.map(\.name))
             }
         }

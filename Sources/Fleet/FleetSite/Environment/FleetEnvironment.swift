@@ -56,6 +56,8 @@ package protocol FleetNode: Sendable {
     func reported(withSettings digest: UInt64)
     /// Called when a parent does not know this node's login.
     func loginRefused()
+    /// Called when a report has not reached a parent.
+    func parentUnreachable()
     /// Fetches a parent's names if their version is new. Without a version, the names are polled.
     func namesAnnounced(by parent: Upstream, version: String?) async
     /// Performs a verified request of the head office. The answer contains no secrets.

@@ -68,6 +68,7 @@ struct UplinkSession: Sendable {
         } catch {
             if Task.isCancelled { return .zero }
             next.outage = "\(error)"
+            if uplink.parentURL != nil { environment.node.parentUnreachable() }
             delay = await outageDelay()
         }
         if next != Reporter.Contact() || delay ?? .zero > .zero {

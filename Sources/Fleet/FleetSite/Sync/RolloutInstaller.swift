@@ -54,7 +54,7 @@ struct RolloutInstaller {
         while true {
             let step = plan.next(after: outcome, view)
             if case .finish(let result) = step { return result }
-            if case .check(.settings, let content) = step, adoptLimits(of: content) {
+            if case .fetch(let revision, _) = step, adoptLimits(of: revision.content) {
                 hasNewLimits = true
                 return SitePlan.waitingForSettings
             }
@@ -68,8 +68,8 @@ struct RolloutInstaller {
 
     /// Returns whether the content brings a bandwidth limit that does not apply yet.
     private func adoptLimits(of content: Rollout.Content) -> Bool {
-        guard content != records.records.value[rollout.name]?.active.content, let text = content.settings,
-            (try? RolloutSettings(text))?.hasLimits == true
+        guard view.acceptsSettings, content != records.records.value[rollout.name]?.active.content,
+            let text = content.settings, (try? RolloutSettings(text))?.hasLimits == true
         else { return false }
         return records.setIncomingLimits(text, for: rollout.name)
     }

@@ -193,10 +193,16 @@ actor SiteAgent {
         var last: RolloutProgress?
         while !Task.isCancelled {
             guard (try? await waitForSettings()) != nil else { return }
-            let (current, seen) = (environment.value, wakeUps.value)
+            let current = environment.value
+            var seen = wakeUps.value
             var installer = installer(for: rollout)
             guard let result = try? await installer.run() else { return }
             if installer.hasNewLimits { continue }
+            if records.setIncomingLimits(nil, for: rollout.name) {
+                // Lifting the limit wakes the workers, which must not cut the pause after a failure short.
+                try? await waitForSettings()
+                seen = wakeUps.value
+            }
             let detailed = addingFigures(to: result, of: rollout)
             let pause = progress.update {
                 $0.finish(detailed, of: rollout, interval: current.settings.interval)
@@ -210,7 +216,8 @@ actor SiteAgent {
                     metadata: result.detail.map { ["reason": "\($0)"] })
             }
             last = result
-            _ = try? await wakeUps.wait(within: pause, clock: current.clock.monotonic) { $0 != seen }
+            _ = try? await wakeUps.wait(within: pause, clock: current.clock.monotonic) { [seen] in $0 != seen
+            }
         }
     }
 

@@ -179,7 +179,7 @@ package struct NodeSecrets: Sendable {
                 try check(aws)
                 let api = if let api { api } else { try ecrEndpoint(in: aws.environment) }
                 credentials[host] = .ecr(ECRAccount(region: region, api: api, aws: aws))
-            case nil: credentials[host] = docker?.credential(for: host)
+            case nil: credentials[host] = entry.isDistributed ? nil : docker?.credential(for: host)
             }
             if let file = entry.upstream.clientKeyFile {
                 _ = try self.file(file, key: "registry.upstream.client_key_file")
