@@ -17,6 +17,32 @@ extension TestOffice {
 
     fileprivate mutating func open(_ site: String) throws { try enroll("\(site)-1", try apply(.add, site)) }
 
+    /// Adopts a refused node, as after a restore. Creates the site if it is missing.
+    fileprivate mutating func readmit(_ name: String, from lost: TestOffice, to site: String) throws {
+        if self.site(site) == nil { try apply(.add, site) }
+        let members = lost.index.inventory.members.values
+        var member = try #require(members.first { $0.value.node.name == name }).value
+        member.site = try #require(index.site(named: site)?.key)
+        member.token = nil
+        member.node.enrolled = now
+        var change = Inventory()
+        change.members["adopted-\(name)"] = Inventory.Entry(member, now: now)
+        save(change)
+    }
+
+    /// Applies a change after a restore at the time 2000, and returns whether that has saved anything.
+    fileprivate mutating func repeatChange(_ change: SiteChange) throws -> Bool {
+        let edit = try InventoryEdit(
+            change, of: index, reports: [], candidates: [], address: .init(url: url, fingerprint: nil),
+            now: now)
+        var records = edit.records
+        try records.addScopes(of: change, to: index, now: now)
+        records.rewriteFields(of: change, in: index, restored: 2000, now: now)
+        let before = index.inventory
+        save(records)
+        return index.inventory != before
+    }
+
     fileprivate mutating func setScope(_ mode: SiteScope.Mode, of name: String) throws {
         now += 1
         let id = try #require(index.site(named: name)?.key)
@@ -88,6 +114,136 @@ struct ReceiptTests {
         #expect(joined.nodes == ["oslo": ["other"]])
     }
 
+    @Test func aReceiptDoesNotRevertALaterEdit() throws {
+        var office = TestOffice()
+        try office.open("oslo")
+        try office.apply(.set, "oslo") { $0.labels = ["canary=yes"] }
+        var restored = office
+        for label in ["a=1", "b=2"] { try office.apply(.set, "oslo") { $0.labels = [label] } }
+        restored.now = 2000
+        try restored.apply(.set, "oslo") { $0.removeLabels = ["canary"] }
+        restored.merge(try office.receipt("oslo"))
+        #expect(restored.site("oslo")?.settings.labels == ["a=1", "b=2"])
+        #expect(restored.index.change(merging: try office.receipt("oslo"), now: 5000).isEmpty)
+    }
+
+    @Test(arguments: [false, true], [false, true])
+    func aNodeThatIsRemovedAfterARestoreStaysRemoved(isInBackup: Bool, isRemoved: Bool) throws {
+        var office = TestOffice()
+        try office.open("oslo")
+        if isInBackup { try office.enroll("n1", try office.apply(.token, "oslo")) }
+        var restored = office
+        office.now = 1500
+        if isInBackup { try office.apply(.remove, "oslo") { $0.node = "n1" } }
+        try office.enroll("n1", try office.apply(.token, "oslo"))
+        restored.now = 2000
+        if !isInBackup { try restored.readmit("n1", from: office, to: "oslo") }
+        if isRemoved { try restored.apply(.remove, "oslo") { $0.node = "n1" } }
+        restored.merge(try office.receipt("oslo"))
+        #expect(restored.nodes == ["oslo": isRemoved ? ["oslo-1"] : ["n1", "oslo-1"]])
+    }
+
+    @Test func aNodeThatHasJoinedAgainAfterItsRemovalReturns() throws {
+        var office = TestOffice()
+        try office.open("oslo")
+        office.now = 1500
+        try office.apply(.remove, "oslo") { $0.node = "oslo-1" }
+        var restored = office
+        try office.enroll("oslo-1", try office.apply(.token, "oslo"))
+        restored.merge(try office.receipt("oslo"))
+        #expect(restored.nodes == ["oslo": ["oslo-1"]])
+    }
+
+    @Test(arguments: [false, true]) func anAdoptedNodeMovesToTheReturningSite(wasRemoved: Bool) throws {
+        var office = TestOffice()
+        var restored = office
+        try office.open("oslo")
+        var receipt = try office.receipt("oslo")
+        try office.enroll("n1", try office.apply(.token, "oslo"))
+        restored.now = 2000
+        try restored.readmit("n1", from: office, to: "oslo")
+        if wasRemoved {
+            try office.apply(.remove, "oslo") { $0.node = "n1" }
+            receipt = try office.receipt("oslo")
+        }
+        restored.merge(receipt)
+        #expect(restored.nodes == ["oslo": wasRemoved ? ["oslo-1"] : ["n1", "oslo-1"]])
+        #expect(restored.site("oslo")?.secret == office.site("oslo")?.secret)
+    }
+
+    @Test(arguments: [false, true], [false, true])
+    func aSuppliedTokenLeadsToTheReturningSite(returnsFirst: Bool, isSameSecret: Bool) throws {
+        func add(_ secret: String, to office: inout TestOffice) throws {
+            try office.apply(.add, "oslo") {
+                $0.ifMissing = true
+                $0.tokenSecret = secret
+            }
+        }
+        var office = TestOffice()
+        var restored = office
+        let first = String(repeating: "a", count: 40)
+        let secret = isSameSecret ? first : String(repeating: "b", count: 40)
+        try add(first, to: &office)
+        try office.enroll("oslo-1", first)
+        restored.now = 2000
+        if !returnsFirst { try add(secret, to: &restored) }
+        restored.merge(try office.receipt("oslo"))
+        if returnsFirst || !isSameSecret { try add(secret, to: &restored) }
+        let before = restored.index.inventory
+        try add(secret, to: &restored)
+        #expect(restored.index.inventory == before)
+        try restored.enroll("oslo-2", secret)
+        #expect(restored.nodes == ["oslo": ["oslo-1", "oslo-2"]])
+    }
+
+    @Test func aChangeThatIsRepeatedAfterARestoreWinsOverAReceipt() throws {
+        var office = TestOffice()
+        try office.enroll("oslo-1", try office.apply(.add, "oslo") { $0.labels = ["ring=2"] })
+        try office.setScope(.rollouts, of: "oslo")
+        var restored = office
+        try office.setScope(.all, of: "oslo")
+        try office.apply(.set, "oslo") { $0.labels = ["ring=1", "canary=yes", "region=north"] }
+        var change = SiteChange(.set, "oslo")
+        change.scope = "rollouts"
+        change.labels = ["ring=2"]
+        change.removeLabels = ["canary"]
+        change.ifExists = true
+        restored.now = 2000
+        let results = [try restored.repeatChange(change), try restored.repeatChange(change)]
+        #expect(results == [true, false])
+        restored.merge(try office.receipt("oslo"))
+        #expect(restored.index.directory.scopes["oslo"]?.mode == .rollouts)
+        #expect(restored.site("oslo")?.settings.labels == ["region=north", "ring=2"])
+    }
+
+    @Test func theVersionOfAReceiptChangesExactlyWhenTheReceiptDoes() throws {
+        var office = TestOffice()
+        for name in ["oslo", "bergen"] { try office.open(name) }
+        let id = try #require(office.index.site(named: "oslo")?.key)
+        func configure(_ owner: String, _ office: inout TestOffice) {
+            office.save(office.index.setting(fields: ["config.a": "1"], of: owner, now: office.now))
+        }
+        let steps: [(inout TestOffice) throws -> Void] = [
+            { try $0.apply(.set, "oslo") { $0.labels = ["ring=1"] } },
+            { try $0.apply(.set, "bergen") { $0.labels = ["ring=2"] } },
+            { try $0.setScope(.rollouts, of: "oslo") },
+            { try $0.enroll("oslo-2", try $0.apply(.token, "oslo")) },
+            { try $0.open("bodo") },
+            { configure("all", &$0) }, { configure("label:ring=1", &$0) }, { configure("label:ring=2", &$0) },
+            { configure(id, &$0) },
+            { try $0.apply(.remove, "bergen") },
+        ]
+        for (number, step) in steps.enumerated() {
+            let (receipt, version) = (
+                try office.receipt("oslo"), office.index.receiptVersion(ofSite: id, signers: [])
+            )
+            try step(&office)
+            let isSame = try office.receipt("oslo") == receipt
+            #expect(
+                (office.index.receiptVersion(ofSite: id, signers: []) == version) == isSame, "step \(number)")
+        }
+    }
+
     @Test func aRemovalChangesTheReceiptsOfOneGroup() throws {
         var office = TestOffice()
         let names = (0..<200).map { "shop-\($0)" }
@@ -149,6 +305,29 @@ struct RefusedNodesTests {
             restarted.record(signed, credential: "c", from: "a", now: day)
         }
         #expect(restarted.status(now: day).map(\.awaited) == [true, false])
+    }
+
+    @Test func anAwaitedNodeStaysListedWhileItIsSilent() throws {
+        var list = restored
+        let day: Int64 = 86_400_000
+        list.record(try report("shop"), credential: "c", from: "a", now: 1)
+        list.record(try report("stranger", address: nil), credential: "c", from: "a", now: 1)
+        list.prune(now: day) { _ in false }
+        let saved = try JSONCoding.decode(RefusedNodes.Saved.self, from: try JSONCoding.encode(list.saved))
+        var restarted = RefusedNodes(saved, now: day)
+        restarted.prune(now: 2 * day) { _ in false }
+        #expect(list.status(now: day).map { "\($0.name) \($0.awaited)" } == ["shop true"])
+        #expect(restarted.status(now: day) == list.status(now: day))
+        restarted.prune(now: 31 * day) { _ in false }
+        #expect(RefusedNodes(restarted.saved, now: 31 * day).entries.isEmpty)
+    }
+
+    @Test func aRestoreKeepsTheEpochOfItsFirstStartFor30Days() {
+        var list = restored
+        list.start(inEpoch: 3)
+        list = RefusedNodes(list.saved, now: 1)
+        list.start(inEpoch: 4)
+        #expect([1, 31 * 86_400_000].map { list.restoredEpoch(now: $0) } == [3, nil])
     }
 
     @Test func oneAddressCannotFillTheListAndADismissalLasts() throws {

@@ -127,6 +127,75 @@ class Receipts(RestoreScenario):
         self.assertEqual(self.nodes("oslo"), {"oslo-1": False})
         self.assertEqual(self.hq.command("alarms").stdout, "")
 
+    def test_provisioning_converges_after_a_restore(self):
+        hq = self.head_office()
+        self.back_up()
+
+        def add(name):
+            words = "site", "add", name, "--if-missing", "--token-file", "-", "--label", "region=north", "--json"
+            return json.loads(hq.command(*words, stdin=name * 10).stdout)
+
+        def provision(name):
+            added = add(name)
+            return [added["changed"], json.loads(shops[name].command("join", "-", "--json", stdin=added["token"]).stdout)["changed"]]
+
+        shops = {name: self.join(add(name)["token"], f"{name}-1") for name in ("early", "late")}
+        for shop in shops.values():
+            self.settles(shop)
+        trusted = {name: authority(shop) for name, shop in shops.items()}
+        shops["late"].stop()
+
+        self.lose_and_restore()
+        wait_until(lambda: self.is_admitted(shops["early"]), "the running node returns", 30)
+        for name, shop in shops.items():
+            with self.subTest(name):
+                self.assertEqual(provision(name), [True, False])
+                self.assertFalse(provision(name)[1])
+                self.assertEqual(provision(name), [False, False])
+                self.join(add(name)["token"], f"{name}-2")
+                self.assertEqual(self.nodes(name), {f"{name}-1": True, f"{name}-2": False})
+                self.assertEqual(authority(shop), trusted[name])
+
+    def test_changes_after_a_restore_win_over_a_late_receipt(self):
+        hq = self.head_office()
+        shop = self.enrolled_shop("oslo", "--scope", "rollouts")
+        self.site("set", "oslo", "--label", "canary=yes")
+        self.site("config", "oslo", "--set", "store.capacity=7GiB")
+        self.back_up()
+        self.site("set", "oslo", "--scope", "all", "--label", "a=1")
+        self.site("set", "oslo", "--label", "b=2")
+        self.site("config", "oslo", "--set", "store.capacity=8GiB")
+        self.settles(shop)
+        shop.stop()
+
+        self.lose_and_restore()
+        for words in ("set", "oslo", "--scope", "rollouts"), ("config", "oslo", "--set", "store.capacity=7GiB"):
+            self.assertEqual([self.site(*words)["changed"] for _ in range(2)], [True, False])
+        self.site("set", "oslo", "--remove-label", "canary")
+        shop.start()
+        self.settles(shop)
+        site = self.site("show", "oslo")["sites"][0]
+        self.assertEqual((site["scope"], site["labels"]), ("rollouts", ["a=1", "b=2"]))
+        self.assertEqual([value["value"] for value in site["settings"]["values"]], ['"7GiB"'])
+        self.assertEqual(hq.command("alarms").stdout, "")
+
+    def test_a_new_receipt_is_saved_and_returned_without_a_reload(self):
+        hq = self.head_office()
+        shop, closed = (self.enrolled_shop(name) for name in ("oslo", "closed"))
+        self.release(hq, 1)
+        self.completes(hq, "oslo")
+        self.settles(shop)
+        self.back_up()
+        before, reloads = receipt(shop), shop.log.count("reloaded the configuration")
+        self.site("remove", "closed")
+        wait_until(lambda: receipt(shop) != before, "the receipt has the removal", 30)
+        self.release(hq, 2)
+        self.assertEqual(self.wait("30s"), 0)
+
+        self.lose_and_restore()
+        wait_until(lambda: not self.is_admitted(closed), "the removal returns", 30)
+        self.assertEqual(shop.log.count("reloaded the configuration"), reloads)
+
     def change_receipt(self, node, text):
         node.stop()
         saved = enrollment(node)
@@ -191,6 +260,11 @@ class Receipts(RestoreScenario):
         wait_until(lambda: "late-1 of late" in hq.command("alarms").stdout, "the alarm", 30)
         self.assertIn(b"late-1 is refused", hq.ask("GET", "/?fleet", hq.ci, headers={"Accept": "text/html"}).body)
         self.assert_serves(late, 1)
+        late.stop()
+        hq.stop()
+        hq.start()
+        self.assertEqual((refused(hq), site_of(hq, "late")["state"]), ({"late-1": True}, "problem"))
+        late.start()
 
         remedy = re.search(r"edgenode site (adopt late --node [^,\s]+)", " ".join(hq.command("fleet").stdout.split()))[1]
         self.assertIn(key_of(late), remedy)

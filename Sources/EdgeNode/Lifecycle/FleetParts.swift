@@ -31,6 +31,7 @@ struct FleetParts: FleetNode {
     func reported(withSettings digest: UInt64) { persistent.settings.noteContact(with: digest) }
 
     func profileOffered(_ hash: [UInt8]) { persistent.profiles.offer(hash) }
+    func hasSavedProfile(_ hash: [UInt8]) -> Bool { persistent.profiles.hasSaved(hash) }
 
     func diagnose(_ query: DiagnosticQuery) async -> DiagnosticAnswer {
         await persistent.diagnostics.answer(query)

@@ -10,6 +10,8 @@ import Support
 /// Fetches and applies the node's profile when the head office offers another one.
 package struct ProfileUpdater: Sendable {
     private let offered = Watched<[UInt8]?>(nil)
+    /// The hash of the saved profile, if that needed no reload because at most its receipt had changed.
+    private let savedHash = Watched<[UInt8]?>(nil)
     private let hasVerificationFailed = Watched(false)
     private let isUnreachable = Watched(false)
     private let rejections = Watched<CertificateRejections?>(nil)
@@ -41,6 +43,9 @@ package struct ProfileUpdater: Sendable {
     /// Notes that a report did not reach the head office, perhaps because a distributed proxy has failed.
     package func noteOutage() { isUnreachable.update { $0 = true } }
 
+    /// Whether the profile with this hash is saved, and differs from the active one at most in its receipt.
+    package func hasSaved(_ hash: [UInt8]) -> Bool { savedHash.value == hash }
+
     /// Requests the profile, because that returns the node's receipt to a head office that has lost its record.
     package func noteRefusal() { offered.update { $0 = $0 ?? [] } }
 
@@ -64,28 +69,24 @@ package struct ProfileUpdater: Sendable {
             let hash = offered.update { $0.take() }
             if hash != nil { bypass = ProxyBypass() }
             var failure: String?
-            let enrollment = configuration().enrollment
             let profile = configuration().siteProfile
-            let isCurrent = hash == profile?.hash || hash == profile?.baseHash
+            let isCurrent = hash == savedHash.value ?? profile?.hash || hash == profile?.baseHash
             let isUnverified = hasVerificationFailed.update { exchange(&$0, with: false) }
             do {
                 var isSaved = false
                 if hash == nil, isUnreachable.value, bypass.isDue(every: timeout, at: .now) {
-                    isSaved = await Self.downloadWithoutProxy(for: configuration(), link)
+                    isSaved = await downloadWithoutProxy(for: configuration(), link)
                 }
                 if isCurrent, !isUnverified {
                     backoff.reset()
                 } else if !isSaved {
-                    isSaved = try await Self.download(
+                    isSaved = try await download(
                         for: configuration(), isOffered: hash != nil && !isCurrent, link)
                 }
                 if isSaved {
                     try await reload()
                     try await StateFile.onThread { try configuration().installSiteFiles() }
-                    // Other sites' removals change the receipt too, and change nothing at this node.
-                    var applied = configuration().enrollment
-                    applied?.profile.additions?.receipt = profile?.additions?.receipt
-                    if applied != enrollment { logger.notice("applied the site's new profile") }
+                    logger.notice("applied the site's new profile")
                 }
                 failure = try await StateFile.onThread { configuration().uncertifiedAddressProblem }
                 if failure == nil { failure = rejectionProblem }
@@ -99,7 +100,7 @@ package struct ProfileUpdater: Sendable {
     }
 
     /// Requests the profile without the distributed proxy, because a correction cannot arrive through one that has failed.
-    private static func downloadWithoutProxy(for configuration: NodeConfiguration, _ link: LinkBytes) async
+    private func downloadWithoutProxy(for configuration: NodeConfiguration, _ link: LinkBytes) async
         -> Bool
     {
         guard let plain = try? await StateFile.onThread({ configuration.withoutDistributedProxy() }) else {
@@ -111,7 +112,7 @@ package struct ProfileUpdater: Sendable {
     /// Returns whether it has saved a profile that differs from the active one.
     /// - Parameter isOffered: whether the head office has offered another profile. Otherwise requests to it are
     ///   failing, and the profile is requested only if the cause is a reissued CA.
-    private static func download(
+    private func download(
         for configuration: NodeConfiguration, isOffered: Bool, _ link: LinkBytes
     ) async throws -> Bool {
         guard var enrollment = configuration.enrollment else { return false }
@@ -123,6 +124,7 @@ package struct ProfileUpdater: Sendable {
         if let saved, saved.login == enrollment.login {
             enrollment.certificate = saved.certificate
             enrollment.additionalCertificate = saved.additionalCertificate
+            enrollment.profile.additions?.receipt = saved.profile.additions?.receipt
         }
         var failure: (any Error)?
         var next: SiteEnrollment?
@@ -140,11 +142,18 @@ package struct ProfileUpdater: Sendable {
             }
         }
         if next == nil, let failure { throw failure }
-        guard let refreshed = next, refreshed != configuration.enrollment else { return false }
-        return try await StateFile.onThread {
+        guard let refreshed = next else { return false }
+        // Other sites' removals change the receipt too, and change nothing at this node.
+        var active = configuration.enrollment
+        active?.profile.additions?.receipt = refreshed.profile.additions?.receipt
+        let needsReload = refreshed != active
+        let isSaved = try await StateFile.onThread {
+            if !needsReload, refreshed == saved { return true }
             let data = DataDirectory(configuration.node.dataDirectory)
             // The node may have joined again in the meantime.
             return try refreshed.save(in: data, isRefresh: true)
         }
+        savedHash.update { $0 = isSaved && !needsReload ? refreshed.profile.hash : nil }
+        return isSaved && needsReload
     }
 }

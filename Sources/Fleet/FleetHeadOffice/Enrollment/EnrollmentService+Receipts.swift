@@ -4,11 +4,19 @@ import Support
 
 /// Issues receipts, and merges those that nodes return (docs/reference/backup.md).
 extension EnrollmentService {
+    /// The first start after a recent restore, in seconds since 1970.
+    var restoreTime: Int64? {
+        let nodes = store.refusals.nodes.value
+        return nodes.isRecentlyRestored(now: RefusalStore.now) ? nodes.saved.started.map { $0 / 1000 } : nil
+    }
+
     /// Returns a site's sealed receipt for its profile.
-    func receipt(ofSite id: String, in index: InventoryIndex) -> String? {
-        guard let key = office.nodeKey, let receipt = index.receipt(ofSite: id) else { return nil }
+    func receipt(for profile: SiteProfile, in index: InventoryIndex) -> String? {
+        guard let key = office.nodeKey, let receipt = index.receipt(ofSite: profile.site.id) else {
+            return nil
+        }
         let own = ReceiptKey(of: key, epoch: office.revocationNumber())
-        let keys = Set(office.signers().map(\.description)).sorted().compactMap {
+        let keys = profile.signers.compactMap {
             $0 == "\(key.id)" ? own : index.inventory.receiptKeys?[$0]?.value
         }
         return Base64URL.encode(SealedReceipt(receipt, keys: keys).encoded)
@@ -33,9 +41,9 @@ extension EnrollmentService {
     func open(_ request: ReceiptRequest) -> SiteReceipt? {
         guard let key = office.nodeKey else { return nil }
         // The lost nodes of a head office are revoked after a restore, when some sites have not returned yet.
-        let isRestored = store.refusals.nodes.value.isRecentlyRestored(now: RefusalStore.now)
+        let epoch = store.refusals.nodes.value.restoredEpoch(now: RefusalStore.now)
         let receipt = (try? SealedReceipt(parsing: request.receipt))?
-            .opened(by: key, minimumEpoch: isRestored ? 0 : office.revocationNumber())
+            .opened(by: key, minimumEpoch: epoch ?? office.revocationNumber())
         return receipt?.hasNode(key: "\(request.node)") == true ? receipt : nil
     }
 
@@ -45,7 +53,19 @@ extension EnrollmentService {
         let change = store.read { $0.change(merging: receipt, now: Self.now) }
         guard !change.isEmpty else { return [] }
         let unknown = store.read { $0.unknownMembers(in: change) }
+        let removed = store.read { index in
+            receipt.records.members.filter { id, _ in
+                index.inventory.members[id] == nil && change.members[id]?.removed == true
+            }
+        }
         try await store.merge(change.encoded)
+        if !removed.isEmpty {
+            let names = removed.values.map(\.value.node.name).sorted().joined(separator: ", ")
+            let alarm =
+                "a receipt lists nodes that were removed after it was issued, and they stay removed: \(names); "
+                + "to admit one again, join it with a token from edgenode site token"
+            logger.critical("\(alarm)")
+        }
         let after = store.read { $0 }
         let returned = unknown.filter { after.member(key: $1.value.node.key)?.key == $0 }.map(\.value.value)
         store.refusals.noteReturn(
@@ -64,6 +84,15 @@ extension EnrollmentService {
 }
 
 extension Inventory {
+    /// Adds writes for the values that a change repeats for a site from before a restore.
+    mutating func rewriteFields(of change: SiteChange, in index: InventoryIndex, restored: Int64, now: Int64)
+    {
+        guard [.add, .set, .adopt].contains(change.action), let (id, site) = index.site(named: change.name),
+            site.value.created < restored
+        else { return }
+        merge(index.rewriting(fields: change.fieldNames, of: id, saving: self, restored: restored, now: now))
+    }
+
     /// Lets an adopted node keep the login with which it was refused.
     mutating func readmit(_ node: RefusedNodes.Entry) {
         for (id, member) in members where member.value.node.key == node.key && !member.removed {

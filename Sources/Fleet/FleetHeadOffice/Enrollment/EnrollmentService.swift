@@ -43,8 +43,9 @@ package final class EnrollmentService: Sendable {
 
     let store: InventoryStore
     let office: HeadOffice
-    private let logger: Logger
+    let logger: Logger
     let replicator = Watched<(any InventoryReplicator)?>(nil)
+    private let hashes = ProfileHashCache()
     private let lastAddress = Mutex<(value: Address, expires: ContinuousClock.Instant)?>(nil)
 
     package init(_ store: InventoryStore, office: HeadOffice, logger: Logger) {
@@ -90,11 +91,29 @@ package final class EnrollmentService: Sendable {
         } catch {
             logger.error("failed to save the address of \(member.node.name): \(error)")
         }
-        let profile = try? await profile(ofNode: key)
-        return report.sections == nil ? profile?.baseHash : profile?.hash
+        guard let (base, index) = try? await baseProfile(ofNode: key) else { return nil }
+        guard report.sections != nil else { return base.baseHash }
+        let version = ProfileHashCache.Version(
+            base: base, receipt: index.receiptVersion(ofSite: base.site.id, signers: base.signers),
+            epoch: office.revocationNumber())
+        return hashes.hash(of: version) { completing(base, from: index).hash }
     }
 
     func profile(ofNode key: String) async throws -> SiteProfile {
+        let (base, index) = try await baseProfile(ofNode: key)
+        return completing(base, from: index)
+    }
+
+    private func completing(_ base: SiteProfile, from index: InventoryIndex) -> SiteProfile {
+        var profile = base
+        profile.additions = SiteProfile.Additions()
+        profile.additions?.settings = index.settingsLayers(ofSite: base.site.id, labels: base.site.labels)
+        profile.additions?.receipt = receipt(for: base, in: index)
+        return profile
+    }
+
+    /// Returns a profile without `additions`, and the inventory that it is from.
+    private func baseProfile(ofNode key: String) async throws -> (SiteProfile, InventoryIndex) {
         let url = try await address().url
         await publishReceiptKey()
         return try store.read { index in
@@ -122,10 +141,7 @@ package final class EnrollmentService: Sendable {
             let authority = index.authority(ofSite: id)
             profile.ca = authority?.kind
             profile.certificateVersion = SiteIssuer(authority, profile: profile)?.version
-            profile.additions = SiteProfile.Additions()
-            profile.additions?.settings = index.settingsLayers(ofSite: id, labels: record.labels)
-            profile.additions?.receipt = receipt(ofSite: id, in: index)
-            return profile
+            return (profile, index)
         }
     }
 
@@ -173,6 +189,9 @@ package final class EnrollmentService: Sendable {
             if let refused { records.readmit(refused) }
             try records.addScopes(of: change, to: index, now: now)
             records.merge(try index.settingsChange(after: records, now: now))
+            if let restored = restoreTime {
+                records.rewriteFields(of: change, in: index, restored: restored, now: now)
+            }
             return records
         }
         store.read {

@@ -219,7 +219,11 @@ struct InventoryEdit {
             }
         }
         for member in members {
-            records.members.merge(index.allMembers(.key(member.node.key)).mapValues(\.tombstone)) { $1 }
+            for (id, var entry) in index.allMembers(.key(member.node.key)) where !entry.removed {
+                // The time also ends the earlier enrollments of the key that a receipt brings later.
+                entry.version = max(entry.version, now)
+                records.members[id] = entry.tombstone
+            }
         }
         records.tokens = index.tokens(ofSite: id).mapValues(\.tombstone)
         let used = Set(index.allMembers(.site(id)).values.compactMap(\.value.token))
@@ -290,6 +294,10 @@ struct InventoryEdit {
         }
         switch (earlier.value.scope, scope) {
         case (.site(let old), .site(let new)) where old == new: return secret
+        case (.site(let old), .site(let new))
+        where index.inventory.sites[old]?.value.name == change.name && index.site(id: new) != nil:
+            // The site was added twice, and the token is for the one that has lost.
+            return secret
         case (.imaging(let old, _), .imaging(let new, _)) where old == new: return secret
         default:
             throw CommandFailure(

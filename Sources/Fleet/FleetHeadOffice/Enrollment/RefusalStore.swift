@@ -54,7 +54,12 @@ final class RefusalStore: Sendable {
     func current(in index: InventoryIndex) -> RefusedNodes {
         nodes.update { nodes in
             nodes.prune(now: Self.now) { entry in
-                index.directory.revokedKeys.contains(entry.key)
+                let report = entry.signed.report
+                // A machine that joins with a new token gets a new key.
+                let hasJoined = index.directory.sites[report.site.name]?.nodes.contains {
+                    $0.name == report.name && $0.key != entry.key && $0.enrolled >= entry.last / 1000
+                }
+                return hasJoined == true || index.directory.revokedKeys.contains(entry.key)
                     || !index.members(.credential(entry.credential)).isEmpty
             }
             return nodes

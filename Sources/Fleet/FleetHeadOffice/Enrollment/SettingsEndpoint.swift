@@ -57,9 +57,11 @@ struct SettingsEndpoint {
 
     private func apply(_ change: SettingsChange) async throws -> SettingsListing {
         let (checker, now) = (SettingsChecker(), EnrollmentService.now)
+        let restored = service.restoreTime
         let edit: @Sendable (InventoryIndex) throws -> SettingsEdit = { index in
             try SettingsEdit(
-                change, of: Self.scope(of: change, in: index), in: index, checker: checker, now: now)
+                change, of: Self.scope(of: change, in: index), in: index, checker: checker,
+                restored: restored, now: now)
         }
         // Parsing the settings of thousands of sites must not delay joins. This run fills the checker's cache without
         // the inventory's lock, and the next one reports any error.

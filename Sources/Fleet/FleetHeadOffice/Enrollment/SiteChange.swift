@@ -41,6 +41,20 @@ package struct SiteChange: Codable, Sendable {
 
     package init(_ action: Action, _ name: String) { (self.action, self.name) = (action, name) }
 
+    /// The names of the inventory's fields that this change sets or unsets (docs/internals/store-format.md).
+    var fieldNames: [String] {
+        let labels = (labels ?? []) + (removeLabels ?? [])
+        let hosts = (certificateNames ?? []) + (removeCertificateNames ?? [])
+        let patterns = (allow ?? []) + (removeAllow ?? [])
+        var names = labels.map { label in "site.label.\(label.prefix { $0 != "=" })" }
+        names += hosts.compactMap { HostName($0) }.map { "site.certificate-name.\($0)" }
+        names += patterns.map { "scope.allow.\($0)" }
+        if timeZone != nil { names.append("site.time-zone") }
+        if parent != nil { names.append("site.parent") }
+        if scope != nil { names.append("scope.mode") }
+        return names
+    }
+
     /// Returns `settings` with this change applied. A label replaces earlier ones that have its key.
     func applied(to settings: Inventory.Settings) throws(CommandFailure) -> Inventory.Settings {
         func key(_ label: String) -> String { String(label.prefix { $0 != "=" }) }

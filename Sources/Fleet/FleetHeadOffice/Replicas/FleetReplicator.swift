@@ -40,6 +40,10 @@ actor FleetReplicator: InventoryReplicator {
     private var failoverObstacles: [NodeID: String] = [:]
     private var differences: [NodeID: String] = [:]
     private var mergedInventories: [NodeID: String] = [:]
+    /// Counts the notices of a change from all peers.
+    private var notices = 0
+    /// For each peer, the value of `notices` at the start of the last pull that a notice has caused.
+    private var pulledNotices: [NodeID: Int] = [:]
     /// A peer that has an inventory. A node without one learns from its request that it belongs to a head office.
     private var lastCaller: NodeID?
     /// The last response to each peer that takes several requests to read.
@@ -202,6 +206,14 @@ actor FleetReplicator: InventoryReplicator {
         }
     }
 
+    /// One pull covers all notices that have arrived before it, such as those of concurrent joins.
+    private func pull(notice: Int, from peer: NodeID) async throws {
+        guard notice > pulledNotices[peer] ?? 0 else { return }
+        let latest = notices
+        try await pull(try await summary(of: peer), from: peer)
+        pulledNotices[peer] = latest
+    }
+
     private func pull(_ summary: ReplicaSummary, from peer: NodeID) async throws {
         let inventory = office.value.inventory
         if summary.inventory != mergedInventories[peer],
@@ -325,8 +337,9 @@ actor FleetReplicator: InventoryReplicator {
         case "rollout":
             return try JSONCoding.encode(try await publisher.replica(of: fields.values("name").first ?? ""))
         case "changed":
-            let summary = try await summary(of: peer)
-            try await pulling.locked { @Sendable in try await self.pull(summary, from: peer) }
+            notices += 1
+            try await pulling.locked { @Sendable [notices] in try await self.pull(notice: notices, from: peer)
+            }
             return []
         default: throw CommandFailure(.usage, "unknown part")
         }

@@ -28,6 +28,8 @@ extension FleetService {
 
     /// Runs until the task is cancelled.
     func watchRefusals() async {
+        let epoch = await environment.node.cluster?.savedRevocations()?.number ?? 0
+        refusals.nodes.update { $0.start(inEpoch: epoch) }
         await PeriodicTask.run(clock: clock.monotonic) {
             office.value.inventory.read(refusals.raiseAlarms)
             do { try await refusals.save() } catch {

@@ -14,9 +14,10 @@ struct SettingsEdit {
     private let index: InventoryIndex
     private let now: Int64
 
+    /// - Parameter restored: the time of a recent restore, after which repeated values are written once more.
     init(
         _ change: SettingsChange, of scope: SettingsScope, in index: InventoryIndex, checker: SettingsChecker,
-        now: Int64
+        restored: Int64? = nil, now: Int64
     ) throws(CommandFailure) {
         self.scope = scope
         self.index = index
@@ -25,7 +26,14 @@ struct SettingsEdit {
         let writes = try change.writes(over: old)
         var new = old
         for (key, value) in writes { new[key] = value }
-        records = index.setting(writes, of: scope, now: now)
+        var records = index.setting(writes, of: scope, now: now)
+        if let restored {
+            let names = writes.keys.map { SettingsScope.fieldPrefix + $0 }
+            records.merge(
+                index.rewriting(fields: names, of: scope.owner, saving: records, restored: restored, now: now)
+            )
+        }
+        self.records = records
         sites = index.sites(in: scope)
         reply = SettingsListing(scope: change.subject, settings: new, affectedSites: sites.count)
         reply.changed = !records.isEmpty

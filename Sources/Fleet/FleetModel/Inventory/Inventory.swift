@@ -186,6 +186,13 @@ package struct Inventory: Codable, Sendable, Equatable {
     package var count: Int { Self.tables.reduce(0) { $0 + $1.count(in: self) } }
     package var isEmpty: Bool { count == 0 }
 
+    /// The IDs of the records, and the owners of the fields.
+    var owners: [String] {
+        var records = self
+        records.fields = nil
+        return Self.tables.flatMap { $0.ids(in: records) } + fields.orEmpty.values.map(\.value.owner)
+    }
+
     /// Returns the entries that would change `other` in a merge.
     package func newer(than other: Inventory) -> Inventory {
         var change = Inventory()

@@ -6,6 +6,32 @@ extension InventoryIndex {
         return change
     }
 
+    /// Returns writes of the current values of fields, so that a receipt cannot replace them with values from before
+    /// a restore. Leaves out the fields that `records` changes, and those that were written since the restore.
+    package func rewriting(
+        fields names: [String], of owner: String, saving records: Inventory, restored: Int64, now: Int64
+    ) -> Inventory {
+        var change = Inventory()
+        let saved = entries(saving: records, now: now).fields.orEmpty.values.map(\.value)
+        for name in Set(names).subtracting(saved.filter { $0.owner == owner }.map(\.name)) {
+            let seen = writes[owner]?[name] ?? [:]
+            guard seen.values.allSatisfy({ $0.version < restored }) else { continue }
+            var field = Inventory.Field(owner: owner, name: name, text: seen.winner?.value.text)
+            for type in Inventory.fieldRecords { read(&field, from: type) }
+            change.write(field, replacing: seen, now: now)
+        }
+        if !change.isEmpty, inventory.baselines?[owner] == nil {
+            change.baselines.orEmpty[owner] = inventory.sites[owner]?.baseline
+        }
+        return change
+    }
+
+    private func read<Record: FieldRecord>(_ field: inout Inventory.Field, from _: Record.Type) {
+        guard field.name.hasPrefix(Record.prefix) else { return }
+        let name = String(field.name.dropFirst(Record.prefix.count))
+        field.text = inventory[keyPath: Record.table][field.owner]?.value.fields[name]
+    }
+
     /// Whether a site has one of these versions, and no node of release 0.4.0 is known to have that version.
     package func hasUnconfirmedSite(versions: ClosedRange<Int64>) -> Bool {
         inventory.baselines.orEmpty.contains { id, baseline in

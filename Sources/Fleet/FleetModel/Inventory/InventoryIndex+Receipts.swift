@@ -10,29 +10,49 @@ extension InventoryIndex {
     /// Takes time in proportion to the size of the receipt.
     package func receipt(ofSite id: String) -> SiteReceipt? {
         guard let site = site(id: id) else { return nil }
-        let members = allMembers(.site(id)).filter { !$1.removed }
-        let ids = Set(members.keys).union([id])
-        let owners = ids.union(["all"] + site.settings.labels.map { "label:\($0)" })
+        let owners = receiptOwners(of: site, id: id)
         let writeIDs = owners.flatMap { (writes[$0] ?? [:]).values.flatMap(\.keys) }
         return SiteReceipt(
-            site: id, records: inventory.entries(withIDs: ids.union(writeIDs)),
-            removals: removals.removals(forSite: id, owners: Set(allSites(named: site.name).keys)))
+            site: id, records: inventory.entries(withIDs: Set(owners + writeIDs)),
+            removals: receiptRemovals(of: site, id: id))
+    }
+
+    /// Changes whenever a site's receipt, its settings or the receipt key of one of `signers` does, and is cheaper to
+    /// compute. Only the values of one index in one process are comparable.
+    package func receiptVersion(ofSite id: String, signers: [String]) -> Int? {
+        guard let site = site(id: id) else { return nil }
+        var hasher = Hasher()
+        for owner in receiptOwners(of: site, id: id) + signers {
+            hasher.combine(owner)
+            hasher.combine(changeCounts[owner])
+        }
+        hasher.combine(receiptRemovals(of: site, id: id))
+        return hasher.finalize()
+    }
+
+    private func receiptOwners(of site: Inventory.Site, id: String) -> [String] {
+        let members = allMembers(.site(id)).compactMap { $1.removed ? nil : $0 }
+        return [id, "all"] + members.sorted() + site.settings.labels.map { "label:\($0)" }
+    }
+
+    private func receiptRemovals(of site: Inventory.Site, id: String) -> [Removal] {
+        removals.removals(forSite: id, owners: Set(allSites(named: site.name).keys))
     }
 
     /// Returns the records with which a receipt changes this inventory.
     package func change(merging receipt: SiteReceipt, now: Int64) -> Inventory {
         var change = isNameTaken(for: receipt) ? Inventory() : receipt.records
         replaceOlderWrites(in: &change)
+        for (id, member) in unknownMembers(in: change) where wasRemoved(after: member.value) {
+            change.members[id] = member.tombstone
+        }
         // A node that an operator has readmitted gets its own enrollment back.
         for member in unknownMembers(in: change).values where member.value.token != nil {
             let readmitted = allMembers(.key(member.value.node.key)).filter { $1.value.isReadmitted }
             change.members.merge(readmitted.mapValues(\.tombstone)) { $1 }
         }
-        if !change.sites.isEmpty, inventory.sites[receipt.site] == nil, let other = rival(of: receipt),
-            !members(.site(other)).isEmpty
-        {
-            // The site was only created to readmit nodes.
-            change.sites[other] = inventory.sites[other]?.tombstone
+        if !change.sites.isEmpty, inventory.sites[receipt.site] == nil, let other = rival(of: receipt) {
+            displace(other, by: receipt, in: &change, now: now)
         }
         for removal in receipt.removals { add(removal, to: &change) }
         for id in unknownMembers(in: change).keys {
@@ -45,7 +65,36 @@ extension InventoryIndex {
             restriction[scopeOf: receipt.site] = entry.updated(now: now) { $0 = scope }
             change.merge(merged.entries(saving: restriction, now: now))
         }
-        return change.newer(than: inventory)
+        var newer = change.newer(than: inventory)
+        // Without its baseline, a record would count as an edit by release 0.4.0, and replace later writes.
+        for id in Array(newer.sites.keys) + newer.members.keys {
+            newer.baselines.orEmpty[id] = change.baselines?[id]
+        }
+        return newer
+    }
+
+    /// Whether the key of an enrollment has no access, and was removed later than it was enrolled.
+    private func wasRemoved(after enrollment: Inventory.Member) -> Bool {
+        let node = enrollment.node
+        return member(key: node.key) == nil
+            && allMembers(.key(node.key)).values.contains { $0.removed && $0.version > node.enrolled }
+    }
+
+    /// Gives a returning site the readmitted nodes of another site of its name, and the tokens that both have.
+    private func displace(_ other: String, by receipt: SiteReceipt, in change: inout Inventory, now: Int64) {
+        for hash in receipt.records.members.values.compactMap(\.value.token) {
+            guard let token = inventory.tokens[hash], token.value.scope == .site(id: other) else { continue }
+            change.tokens[hash] = token.updated(now: now) { $0.scope = .site(id: receipt.site) }
+        }
+        guard !members(.site(other)).isEmpty else { return }
+        // The site was only created to readmit nodes.
+        change.sites[other] = inventory.sites[other]?.tombstone
+        let removedKeys = Set(receipt.removals.filter { $0.kind == .member }.map(\.subject))
+        for (id, member) in allMembers(.site(other)) where !member.removed && change.members[id] == nil {
+            guard !removedKeys.contains(member.value.node.key) else { continue }
+            change.members[id] = member.updated(now: now) { $0.site = receipt.site }
+            change.baselines.orEmpty[id] = inventory.baselines?[id]
+        }
     }
 
     /// Returns the enrollments of a change that this inventory lacks.

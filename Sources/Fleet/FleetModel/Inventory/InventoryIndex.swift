@@ -17,6 +17,8 @@ package struct InventoryIndex: Sendable {
     /// The writes that have not been replaced, by owner and field name.
     private(set) var writes: [String: [String: Inventory.Table<Inventory.Field>]] = [:]
     private(set) var removals = RemovalIndex()
+    /// How often the records with an ID, or the fields with that owner, have changed in this index.
+    private(set) var changeCounts: [String: Int] = [:]
 
     package init(_ inventory: Inventory = Inventory()) { merge(inventory) }
 
@@ -40,6 +42,7 @@ package struct InventoryIndex: Sendable {
             writes[write.value.owner, default: [:]][write.value.name, default: [:]][id] =
                 write.removed ? nil : write
         }
+        for owner in change.owners { changeCounts[owner, default: 0] += 1 }
         removals.record(change, replacing: inventory)
         inventory.merge(change)
         let changedSites =

@@ -1,6 +1,7 @@
 /// The operations on a table of the inventory that do not depend on the type of its values.
 protocol InventoryTable {
     func count(in inventory: Inventory) -> Int
+    func ids(in inventory: Inventory) -> [String]
     func copy(from source: Inventory, newerThan other: Inventory, to target: inout Inventory)
     func copy(_ ids: Set<String>, from source: Inventory, to target: inout Inventory)
     func merge(_ source: Inventory, into target: inout Inventory)
@@ -12,6 +13,8 @@ struct StoredTable<Value: Codable & Sendable & Equatable>: InventoryTable {
     init(_ path: WritableKeyPath<Inventory, Inventory.Table<Value>>) { self.path = path }
 
     func count(in inventory: Inventory) -> Int { inventory[keyPath: path].count }
+
+    func ids(in inventory: Inventory) -> [String] { Array(inventory[keyPath: path].keys) }
 
     func copy(from source: Inventory, newerThan other: Inventory, to target: inout Inventory) {
         let known = other[keyPath: path]

@@ -12,13 +12,25 @@ package struct RefusedNodes: Sendable {
         /// True from a restore until the next start.
         package var isRestored = false
         /// The first start after the last restore.
-        var started: Int64?
+        package var started: Int64?
         /// Until when further nodes are awaited.
         var awaitsUntil: Int64?
         var awaited: Set<String> = []
         var dismissed: Set<String> = []
+        /// The number of the cluster's revocation list at `started`.
+        var epoch: UInt64?
+        /// The entries of the awaited nodes, by key.
+        var entries: [String: SavedEntry]?
 
         package init() {}
+    }
+
+    struct SavedEntry: Codable, Sendable, Equatable {
+        /// A `SignedReport` in base64url.
+        let report: String
+        let credential: String
+        let source: String
+        let last: Int64
     }
 
     package struct Entry: Sendable {
@@ -27,7 +39,7 @@ package struct RefusedNodes: Sendable {
         package let credential: String
         let source: String
         package let first: Int64
-        let last: Int64
+        package let last: Int64
 
         package var key: String { "\(signed.node)" }
     }
@@ -44,6 +56,14 @@ package struct RefusedNodes: Sendable {
     package init(_ saved: Saved, now: Int64) {
         self.saved = saved
         processStart = now
+        for (key, entry) in saved.entries.orEmpty where saved.awaited.contains(key) {
+            guard let signed = try? SignedReport(parsing: Base64URL.decode(entry.report) ?? []) else {
+                continue
+            }
+            entries[key] = Entry(
+                signed: signed, credential: entry.credential, source: entry.source, first: entry.last,
+                last: entry.last)
+        }
         guard saved.isRestored else { return }
         self.saved.isRestored = false
         self.saved.started = now
@@ -54,6 +74,14 @@ package struct RefusedNodes: Sendable {
     package func isRecentlyRestored(now: Int64) -> Bool {
         saved.started.map { $0 > now - 720 * Self.hour } ?? false
     }
+
+    /// Records the number of the cluster's revocation list at the first start after a restore.
+    package mutating func start(inEpoch epoch: UInt64) {
+        if saved.started != nil, saved.epoch == nil { saved.epoch = epoch }
+    }
+
+    /// Returns the epoch of a recent restore.
+    package func restoredEpoch(now: Int64) -> UInt64? { isRecentlyRestored(now: now) ? saved.epoch : nil }
 
     /// Returns how long running sites may still need to reach a restored node, or nil if they have had the time.
     /// - Parameter interval: the longest time between two reports of a site.
@@ -86,6 +114,12 @@ package struct RefusedNodes: Sendable {
             signed: signed, credential: credential, source: known?.source ?? source,
             first: known?.first ?? now,
             last: now)
+        // Saving every report would rewrite the file all the time.
+        guard saved.awaited.contains(key), saved.entries?[key].map({ now - $0.last >= Self.hour }) ?? true
+        else { return }
+        saved.entries.orEmpty[key] = SavedEntry(
+            report: Base64URL.encode(signed.bytes), credential: credential, source: known?.source ?? source,
+            last: now)
     }
 
     /// Stops awaiting a node whose receipt is forged, is from another head office, or does not admit it.
@@ -93,17 +127,18 @@ package struct RefusedNodes: Sendable {
         saved.awaited.remove(key)
     }
 
-    /// Drops the nodes that have been silent for an hour, and those that `isSettled` selects.
+    /// Drops the nodes that `isSettled` selects, and those that have been silent for an hour. Silent nodes that are
+    /// awaited stay while the restore is recent.
     package mutating func prune(now: Int64, isSettled: (Entry) -> Bool) {
         for (key, entry) in entries where isSettled(entry) {
             entries[key] = nil
             saved.awaited.remove(key)
         }
-        entries = entries.filter { now - $1.last < Self.hour }
-        guard !isRecentlyRestored(now: now) || saved.awaited.count > Self.limit,
-            now - processStart >= Self.hour
-        else { return }
-        saved.awaited.formIntersection(entries.keys)
+        let kept = isRecentlyRestored(now: now) ? saved.awaited : []
+        entries = entries.filter { now - max($1.last, processStart) < Self.hour || kept.contains($0) }
+        let awaited = saved.awaited.intersection(entries.keys)
+        saved.awaited = awaited
+        saved.entries.orEmpty = saved.entries.orEmpty.filter { awaited.contains($0.key) }
     }
 
     /// Dismisses the nodes of a site, or one by its name or key, and returns how many there were.

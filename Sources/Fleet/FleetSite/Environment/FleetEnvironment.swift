@@ -52,6 +52,8 @@ package protocol FleetNode: Sendable {
 
     /// Receives the hash of this node's current profile from each reply that has one.
     func profileOffered(_ hash: [UInt8])
+    /// Whether the profile with this hash is saved, and differs from the active one at most in its receipt.
+    func hasSavedProfile(_ hash: [UInt8]) -> Bool
     /// Called when the head office has accepted a report that was sent under the settings with this digest.
     func reported(withSettings digest: UInt64)
     /// Called when a parent does not know this node's login.

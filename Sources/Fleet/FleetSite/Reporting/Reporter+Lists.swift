@@ -52,8 +52,15 @@ extension Reporter {
     /// because the hashes never match if the head office's release has added fields.
     private func waitForProfile(in reply: SyncReply) async throws {
         guard let hash = reply.profileHash, !reply.offers.isEmpty else { return }
-        _ = try await environment.wait(within: max(.seconds(10), interval), clock: clock.monotonic) {
+        let isApplied: @Sendable (FleetEnvironment) -> Bool = {
             $0.profileHash == nil || $0.profileHash == hash || $0.baseProfileHash == hash
+                || $0.node.hasSavedProfile(hash)
+        }
+        let deadline = clock.now + max(.seconds(10), interval)
+        // A new receipt is saved without a change of the environment.
+        while clock.now < deadline, !isApplied(environment.value) {
+            _ = try await environment.wait(
+                within: .milliseconds(250), clock: clock.monotonic, until: isApplied)
         }
     }
 
