@@ -185,10 +185,11 @@ package struct SettingsUpdater: Sendable {
     private func apply(_ layers: [SettingsLayer], _ host: Host) async throws {
         let active = host.configuration()
         // Comparing with `active` itself would also find the node's own changes that wait for a restart.
-        let keys = active.applying(profile: layers).reloaded(from: active.applying(active.distributed.layers))
-            .1
-            .needRestart
+        let candidate = active.applying(profile: layers)
+        let keys = candidate.reloaded(from: active.applying(active.distributed.layers)).1.needRestart
         guard !keys.isEmpty else { return try await host.apply(layers) }
+        // A file of the node's own that has become invalid would keep it from starting with any settings.
+        _ = try await StateFile.onThread { try NodeSecrets.read(for: candidate) }
         logger.notice("restarting to apply the head office's settings: \(keys.joined(separator: ", "))")
         needsRestart.update { $0 = true }
     }
