@@ -109,7 +109,7 @@ package struct ProfileUpdater: Sendable {
         return (try? await download(for: plain, isOffered: true, link)) == true
     }
 
-    /// Returns whether it has saved a profile that differs from the active one.
+    /// Returns whether it has saved a profile that differs from the active one in more than the receipt.
     /// - Parameter isOffered: whether the head office has offered another profile. Otherwise requests to it are
     ///   failing, and the profile is requested only if the cause is a reissued CA.
     private func download(
