@@ -32,14 +32,10 @@ def changed(data, added=0):
     data, noise = bytearray(data), random.Random(2)
     for position in range(1000, len(data), 50_000):
         data[position : position + 4] = noise.randbytes(4)
-    return bytes(
-        data[: len(data) // 2] + noise.randbytes(added) + data[len(data) // 2 :]
-    )
+    return bytes(data[: len(data) // 2] + noise.randbytes(added) + data[len(data) // 2 :])
 
 
-def build(
-    data, number, compress=lambda tar: gzip.compress(tar, 6, mtime=0), kind="+gzip"
-):
+def build(data, number, compress=lambda tar: gzip.compress(tar, 6, mtime=0), kind="+gzip"):
     """An image whose only file has the build's number in its path and time."""
     output = io.BytesIO()
     with tarfile.open(fileobj=output, mode="w") as archive:
@@ -57,10 +53,7 @@ def builds(added=0, **options):
 
 def below(parent):
     """The configuration of a node that gets both registries from a parent."""
-    registries = "".join(
-        f'[[registry.upstream]]\nname = "{name}"\n'
-        for name in ("registry.test", "site")
-    )
+    registries = "".join(f'[[registry.upstream]]\nname = "{name}"\n' for name in ("registry.test", "site"))
     return f'[upstream]\nparent = "{parent}"\n{registries}'
 
 
@@ -98,9 +91,7 @@ class Link:
                     near.close()
                     continue
                 for ends in (near, far), (far, near):
-                    threading.Thread(
-                        target=self.forward, args=ends, daemon=True
-                    ).start()
+                    threading.Thread(target=self.forward, args=ends, daemon=True).start()
 
     def forward(self, source, sink):
         with contextlib.suppress(OSError):
@@ -136,9 +127,7 @@ class Balancer(Server):
         super().__init__()
 
     def answer(self, request):
-        headers = (
-            {"Range": request.headers["Range"]} if "Range" in request.headers else {}
-        )
+        headers = {"Range": request.headers["Range"]} if "Range" in request.headers else {}
         try:
             reply = self.node.ask(request.command, request.path, headers=headers)
         except OSError:
@@ -147,11 +136,7 @@ class Balancer(Server):
 
     def about(self, image):
         """Returns the requests for a layer and its delta."""
-        return [
-            path
-            for _, path, _ in self.requests
-            if path.split("?")[0].endswith(image.layer_digest)
-        ]
+        return [path for _, path, _ in self.requests if path.split("?")[0].endswith(image.layer_digest)]
 
 
 class UpdateScenario(ClusterScenario):
@@ -173,21 +158,13 @@ class UpdateScenario(ClusterScenario):
         """Starts a cluster. Each member is its zone, its keys in [cluster], and its other tables."""
         network = free_network()
         nodes = [self.node() for _ in members]
-        for number, (node, (zone, keys, tables)) in enumerate(
-            zip(nodes, members, strict=True), 1
-        ):
-            node.configure(
-                f'[cluster]\nlisten = "{network}.{number}:22891"\n{keys}\n{tables}'
-            )
+        for number, (node, (zone, keys, tables)) in enumerate(zip(nodes, members, strict=True), 1):
+            node.configure(f'[cluster]\nlisten = "{network}.{number}:22891"\n{keys}\n{tables}')
             roles = ["--zone", zone, "--role", "private", "--role", "resolver"]
             if number == 1:
                 node.command("cluster", "init", *roles)
             else:
-                node.command(
-                    "join",
-                    "-",
-                    stdin=nodes[0].command("cluster", "invite", *roles).stdout,
-                )
+                node.command("join", "-", stdin=nodes[0].command("cluster", "invite", *roles).stdout)
         for node in nodes:
             node.start()
         self.wait_for_peers(nodes)
@@ -196,13 +173,9 @@ class UpdateScenario(ClusterScenario):
     def pull(self, node, tag, image, login=None, repository=APP):
         self.expect(node.ask("GET", f"/v2/{repository}/manifests/{tag}", login), 200)
         for digest, blob in image.blobs.items():
-            body = self.expect(
-                node.ask("GET", f"/v2/{repository}/blobs/{digest}", login), 200
-            ).body
+            body = self.expect(node.ask("GET", f"/v2/{repository}/blobs/{digest}", login), 200).body
             self.assertTrue(body == blob, f"{digest} has other bytes")
-        wait_until(
-            lambda: metric(node, "ingests_in_flight") == 0, "the layer is stored"
-        )
+        wait_until(lambda: metric(node, "ingests_in_flight") == 0, "the layer is stored")
 
     def replace_office(self):
         """Moves `self.link` to a new parent with an empty store."""

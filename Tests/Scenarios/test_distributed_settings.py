@@ -24,25 +24,18 @@ OFFICE = "192.0.2.10"
 
 class SettingsScenario(SiteScenario):
     def configure(self, *assignments, unset=()):
-        options = [word for text in assignments for word in ("--set", text)] + [
-            word for key in unset for word in ("--unset", key)
-        ]
+        options = [word for text in assignments for word in ("--set", text)] + [word for key in unset for word in ("--unset", key)]
         self.site("config", "shop", *options)
 
     def shown(self):
         return self.hq.command("site", "show", "shop").stdout
 
     def states(self):
-        return [
-            node["state"]
-            for node in self.site("show", "shop")["sites"][0]["settings"]["nodes"]
-        ]
+        return [node["state"] for node in self.site("show", "shop")["sites"][0]["settings"]["nodes"]]
 
     def reaches(self, state):
         try:
-            wait_until(
-                lambda: self.states() == [state], f"the settings are {state}", 60
-            )
+            wait_until(lambda: self.states() == [state], f"the settings are {state}", 60)
         except AssertionError as error:
             raise AssertionError(f"{error}:\n{self.shown()}\n{self.shop.log}") from None
 
@@ -51,25 +44,13 @@ class SettingsScenario(SiteScenario):
 
     def roll_out(self, image, *options):
         self.expect(self.hq.push("site/till", "1", image, self.hq.ci), 201)
-        self.hq.command(
-            "rollout",
-            "create",
-            "till",
-            "--from",
-            "site/till:1",
-            "--to",
-            "shop",
-            *options,
-        )
+        self.hq.command("rollout", "create", "till", "--from", "site/till:1", "--to", "shop", *options)
 
 
 class Layers(SettingsScenario):
     def test_the_own_file_wins_and_only_a_key_that_needs_it_restarts_the_node(self):
         self.head_office()
-        self.shop = shop = self.enrolled_shop(
-            "shop",
-            more='[store]\ncapacity = "2 GiB"\nhigh_water = 0.7\nlow_water = 0.6\n',
-        )
+        self.shop = shop = self.enrolled_shop("shop", more='[store]\ncapacity = "2 GiB"\nhigh_water = 0.7\nlow_water = 0.6\n')
         self.configure("store.capacity=1GiB", "bandwidth.rate=8 Mbit/s")
         self.reaches("applied")
         self.assertIn("current limit 8 Mbit/s", self.status())
@@ -90,10 +71,7 @@ class Layers(SettingsScenario):
         self.reaches("applied")
         shop.stop()
         file = shop.folder / "cluster.toml"
-        shop.write(
-            file.name,
-            file.read_text().replace("low_water = 0.6\n", "").replace("0.7", "0.95"),
-        )
+        shop.write(file.name, file.read_text().replace("low_water = 0.6\n", "").replace("0.7", "0.95"))
         shop.start()
         # The node keeps its own high_water, which is below this low_water.
         self.configure("store.high_water=0.99", "store.low_water=0.97")
@@ -102,17 +80,11 @@ class Layers(SettingsScenario):
         self.assertIn("low_water = 0.9 ", shop.command("config", "show").stdout)
         shop.stop()
         # Now the confirmed low_water conflicts too, which must not keep the node from starting.
-        shop.write(
-            file.name,
-            file.read_text().replace("high_water = 0.95", "high_water = 0.88"),
-        )
+        shop.write(file.name, file.read_text().replace("high_water = 0.95", "high_water = 0.88"))
         shop.start()
         self.assertIn("current limit 8 Mbit/s", self.status())
         shop.stop()
-        shop.write(
-            file.name,
-            file.read_text().replace("[fleet]\n", "[fleet]\naccept_settings = false\n"),
-        )
+        shop.write(file.name, file.read_text().replace("[fleet]\n", "[fleet]\naccept_settings = false\n"))
         shop.start()
         self.reaches("refused")
         self.assertNotIn("8 Mbit/s", self.status())
@@ -137,28 +109,19 @@ class RolloutLimits(SettingsScenario):
 
     def test_the_limit_does_not_apply_before_the_window(self):
         self.roll_out(Image("a"), "--settings", self.limit, "--window", hours(2, 3))
-        wait_until(
-            lambda: "window" in progress(self.hq, "shop").get("detail", ""),
-            "the node waits for the window",
-        )
+        wait_until(lambda: "window" in progress(self.hq, "shop").get("detail", ""), "the node waits for the window")
         self.assertNotIn("distributed settings have changed", self.shop.log)
 
     def test_a_failed_download_lifts_the_limit_and_pauses(self):
-        self.roll_out(
-            Image("a", random.Random(1).randbytes(2_000_000)), "--settings", self.limit
-        )
+        self.roll_out(Image("a", random.Random(1).randbytes(2_000_000)), "--settings", self.limit)
         first_traffic(self.shop)
         self.assertIn("800 kbit/s", self.status())
         self.hq.stop()
-        wait_until(
-            lambda: "revision 1: failed" in self.shop.log, "the download has failed"
-        )
+        wait_until(lambda: "revision 1: failed" in self.shop.log, "the download has failed")
         wait_until(lambda: "800 kbit/s" not in self.status(), "the limit is lifted")
         before = self.shop.log.count("distributed settings have changed")
         time.sleep(3)
-        self.assertLess(
-            self.shop.log.count("distributed settings have changed") - before, 12
-        )
+        self.assertLess(self.shop.log.count("distributed settings have changed") - before, 12)
 
 
 @needs_root
@@ -177,10 +140,7 @@ class RoutedScenario(SettingsScenario):
 class GoingBack(RoutedScenario):
     def assert_went_back(self, reason):
         self.reaches("reverted")
-        wait_until(
-            lambda: "went back" in str(site_of(self.hq, "shop")),
-            "the fleet shows the problem",
-        )
+        wait_until(lambda: "went back" in str(site_of(self.hq, "shop")), "the fleet shows the problem")
         self.assertRegex(self.shop.log, f"went back to the previous settings.*{reason}")
         self.assertIn("went back to the previous settings", self.status())
         self.assertNotIn("proxy =", self.shop.command("config", "show").stdout)
@@ -189,26 +149,17 @@ class GoingBack(RoutedScenario):
         self.shop = self.join(self.token, "shop-1")
         self.configure("bandwidth.rate=80 Mbit/s")
         self.reaches("applied")
-        self.configure(
-            f"upstream.proxy=http://127.0.0.1:{free_port()}", "bandwidth.rate=90 Mbit/s"
-        )
+        self.configure(f"upstream.proxy=http://127.0.0.1:{free_port()}", "bandwidth.rate=90 Mbit/s")
         self.assert_went_back("cannot reach the head office")
         self.assertIn("current limit 80 Mbit/s", self.status())
         image = Image("a")
         self.roll_out(image)
         self.hq.command("rollout", "wait", "till", "--timeout", "60s")
-        self.assertEqual(
-            self.expect(self.shop.ask("GET", "/v2/site/till/manifests/1"), 200).headers[
-                "Docker-Content-Digest"
-            ],
-            image.digest,
-        )
+        self.assertEqual(self.expect(self.shop.ask("GET", "/v2/site/till/manifests/1"), 200).headers["Docker-Content-Digest"], image.digest)
         self.configure(unset=["upstream.proxy"])
         self.reaches("applied")
         self.assertIn("current limit 90 Mbit/s", self.status())
-        wait_until(
-            lambda: site_of(self.hq, "shop")["state"] == "ok", "the problem is gone"
-        )
+        wait_until(lambda: site_of(self.hq, "shop")["state"] == "ok", "the problem is gone")
 
     def test_a_kill_during_the_trial_ends_it(self):
         # This proxy accepts connections and never answers.
@@ -222,9 +173,7 @@ class GoingBack(RoutedScenario):
         self.assert_went_back("the node stopped before")
 
     def test_settings_from_the_join_are_given_up_after_the_timeout(self):
-        self.configure(
-            f"upstream.proxy=http://127.0.0.1:{free_port()}", "log.requests=true"
-        )
+        self.configure(f"upstream.proxy=http://127.0.0.1:{free_port()}", "log.requests=true")
         self.shop = self.join(self.token, "shop-1")
         self.assert_went_back("no report reached the head office within 5s")
         self.assertEqual(self.shop.log.count("node identity"), 2)
@@ -262,14 +211,8 @@ class Recovery(RoutedScenario):
         saved = self.serve(Tunnel(self.hq))
         self.shop = self.join(self.token, "shop-1", "--proxy", saved.url)
         proxy = self.use_proxy()
-        self.assertIn(
-            "overridden by upstream.proxy", self.shop.command("config", "show").stdout
-        )
-        self.assertFalse(
-            json.loads(self.shop.command("join", self.token, "--json").stdout)[
-                "changed"
-            ]
-        )
+        self.assertIn("overridden by upstream.proxy", self.shop.command("config", "show").stdout)
+        self.assertFalse(json.loads(self.shop.command("join", self.token, "--json").stdout)["changed"])
         before = proxy.count
         self.roll_out(Image("a", random.Random(1).randbytes(500_000)))
         self.hq.command("rollout", "wait", "till", "--timeout", "60s")
@@ -283,32 +226,21 @@ class Recovery(RoutedScenario):
         self.shop = self.join(self.token, "shop-1")
         self.use_proxy("bandwidth.rate=80 Mbit/s").budget = 0
         self.shop.command("join", self.add_site("depot"))
-        self.assertNotIn(
-            "the head office (", self.shop.command("config", "show").stdout
-        )
+        self.assertNotIn("the head office (", self.shop.command("config", "show").stdout)
         self.assertNotIn("80 Mbit/s", self.status())
-        wait_until(
-            lambda: "last_seen_seconds" in site_of(self.hq, "depot"), "the node reports"
-        )
+        wait_until(lambda: "last_seen_seconds" in site_of(self.hq, "depot"), "the node reports")
 
     def test_join_warns_about_first_settings_that_fail(self):
         self.configure(f"upstream.proxy=http://127.0.0.1:{free_port()}")
         self.shop = self.machine("shop-1")
         self.shop.start()
-        self.assertIn(
-            "runs without the head office's latest settings",
-            self.shop.command("join", self.token).stderr,
-        )
+        self.assertIn("runs without the head office's latest settings", self.shop.command("join", self.token).stderr)
         self.reaches("reverted")
 
     def test_a_failed_start_keeps_the_proxy(self):
         self.shop = shop = self.machine("shop-1")
         secret = shop.write("secret", "token")
-        shop.write(
-            "cluster.toml",
-            (shop.folder / "cluster.toml").read_text()
-            + f'[[registry.upstream]]\nname = "a.test"\ntoken_file = "{secret}"\n',
-        )
+        shop.write("cluster.toml", (shop.folder / "cluster.toml").read_text() + f'[[registry.upstream]]\nname = "a.test"\ntoken_file = "{secret}"\n')
         shop.command("join", self.token)
         shop.start()
         proxy = self.use_proxy("bandwidth.rate=80 Mbit/s")
@@ -353,11 +285,7 @@ class Recovery(RoutedScenario):
         proxy.delay = 1
         self.configure(f"upstream.proxy={proxy.url}")
         wait_until(lambda: proxy.count, "the trial has begun")
-        subprocess.run(
-            ["dd", "if=/dev/zero", f"of={disk}/filler", "bs=1M"],
-            capture_output=True,
-            check=False,
-        )
+        subprocess.run(["dd", "if=/dev/zero", f"of={disk}/filler", "bs=1M"], capture_output=True, check=False)
         proxy.delay = 0
         self.reaches("applied")
         wait_until(lambda: "failed to save the state" in shop.log, "the node warns")
@@ -385,11 +313,7 @@ class OlderHeadOffice(SettingsScenario):
     def test_settings_begin_with_its_upgrade_and_survive_its_downgrade(self):
         self.head_office()
         self.shop = self.enrolled_shop("shop")
-        self.roll_out(
-            Image("a"),
-            "--settings",
-            self.hq.write("limit.toml", '[bandwidth]\nrate = "90 Mbit/s"\n'),
-        )
+        self.roll_out(Image("a"), "--settings", self.hq.write("limit.toml", '[bandwidth]\nrate = "90 Mbit/s"\n'))
         self.hq.command("rollout", "wait", "till", "--timeout", "60s")
         self.assertIn("current limit 90 Mbit/s", self.status())
         self.run_head_office(PROGRAM)
