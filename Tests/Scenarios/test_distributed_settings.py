@@ -104,8 +104,8 @@ class Layers(SettingsScenario):
 class RolloutLimits(SettingsScenario):
     def setUp(self):
         self.head_office()
-        self.shop = self.enrolled_shop("shop", more='[store]\ncapacity = "64 MiB"\n')
-        self.limit = self.hq.write("limit.toml", '[bandwidth]\nrate = "800 kbit/s"\n')
+        self.shop = self.enrolled_shop("shop")
+        self.limit = self.hq.write("limit.toml", '[bandwidth]\nrate = "4 Mbit/s"\n')
 
     def test_the_limit_does_not_apply_before_the_window(self):
         self.roll_out(Image("a"), "--settings", self.limit, "--window", hours(2, 3))
@@ -113,12 +113,12 @@ class RolloutLimits(SettingsScenario):
         self.assertNotIn("distributed settings have changed", self.shop.log)
 
     def test_a_failed_download_lifts_the_limit_and_pauses(self):
-        self.roll_out(Image("a", random.Random(1).randbytes(2_000_000)), "--settings", self.limit)
+        self.roll_out(Image("a", random.Random(1).randbytes(20_000_000)), "--settings", self.limit)
         first_traffic(self.shop)
-        self.assertIn("800 kbit/s", self.status())
+        self.assertIn("limit 4 Mbit/s", self.status())
         self.hq.stop()
-        wait_until(lambda: "revision 1: failed" in self.shop.log, "the download has failed")
-        wait_until(lambda: "800 kbit/s" not in self.status(), "the limit is lifted")
+        wait_until(lambda: "revision 1: failed" in self.shop.log, "the download has failed", 90)
+        wait_until(lambda: "limit 4 Mbit/s" not in self.status(), "the limit is lifted")
         before = self.shop.log.count("distributed settings have changed")
         time.sleep(3)
         self.assertLess(self.shop.log.count("distributed settings have changed") - before, 12)
