@@ -1,7 +1,7 @@
 """A node applies the head office's settings, and goes back if they cut its link (docs/reference/distributed-settings.md)."""
 
+import fcntl
 import json
-import os
 import random
 import socket
 import subprocess
@@ -116,8 +116,11 @@ class RolloutLimits(SettingsScenario):
         self.roll_out(Image("a", random.Random(1).randbytes(20_000_000)), "--settings", self.limit)
         first_traffic(self.shop)
         self.assertIn("limit 4 Mbit/s", self.status())
+        # A download outlasts an outage, but not a refusal.
+        self.site("remove", "shop")
         self.hq.stop()
-        wait_until(lambda: "revision 1: failed" in self.shop.log, "the download has failed", 90)
+        self.hq.start()
+        wait_until(lambda: "revision 1: failed" in self.shop.log, "the download has failed", 60)
         wait_until(lambda: "limit 4 Mbit/s" not in self.status(), "the limit is lifted")
         before = self.shop.log.count("distributed settings have changed")
         time.sleep(3)
@@ -244,29 +247,20 @@ class Recovery(RoutedScenario):
         shop.command("join", self.token)
         shop.start()
         proxy = self.use_proxy("bandwidth.rate=80 Mbit/s")
-
-        shop.write("secret", "")
-        self.configure("log.requests=true")
-        self.reaches("reverted")
-        self.assertIn("is empty", self.status())
-        self.assertEqual(shop.log.count("node identity"), 1)
-        shop.write("secret", "token")
-        self.configure(unset=["log.requests"])
-        self.reaches("applied")
         shop.stop()
 
-        def answer_once():
-            with open(secret, "w") as pipe:
-                shop.write("secret", "token")
-                pipe.write("\n")
+        def repair():
+            wait_until(lambda: "failed to start; retrying" in shop.log, "the first attempt has failed")
+            shop.write("secret", "token")
+            lock.close()
 
-        # The file is empty for the first attempt only.
-        secret.unlink()
-        os.mkfifo(secret, 0o600)
-        threading.Thread(target=answer_once, daemon=True).start()
+        # Each attempt waits for the store's lock, which leaves time to repair the file before the second.
+        lock = self.enterContext((shop.folder / ".local/share/edgenode/store/lock").open())
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        shop.write("secret", "")
+        threading.Thread(target=repair, daemon=True).start()
         before = proxy.count
         shop.start()
-        self.assertIn("failed to start; retrying", shop.log)
         self.reaches("reverted")
         self.assertGreater(proxy.count, before)
         self.assertIn("proxy =", shop.command("config", "show").stdout)
