@@ -27,6 +27,8 @@ struct SettingsEditTests {
                 "log.level has no effect where label b=1 takes precedence: shop"
             ])
         #expect(try office.configure(.label("c=1"), set: ["log.level=debug"]).warnings.count == 1)
+        let restart = try office.configure(.all, set: ["store.memory=64MiB"]).warnings
+        #expect(restart.first?.contains("restart at once to apply store.memory") == true)
     }
 
     @Test mutating func rulesAddUp() throws {

@@ -43,17 +43,19 @@ struct DoctorCommand: AsyncParsableCommand {
         var findings: [Finding] = []
         var reason = "no running node was found"
         if let running = try? runFile.get() {
+            var reply: AdminProtocol.DoctorReply?
             do {
-                let reply = try await ask(NodeClient(running))
-                return try show(
-                    reply.findings + versionFindings(running)
-                        + Self.proxyFindings(shell: configuration.upstream.systemProxies, node: reply.proxies)
-                )
+                reply = try await ask(NodeClient(running))
             } catch is NodeClient.Unreachable {
                 // A crash leaves the run file behind.
             } catch {
                 reason = "the running node cannot run the checks (\(error))"
                 findings = versionFindings(running)
+            }
+            if let reply {
+                let proxies = Self.proxyFindings(
+                    shell: configuration.upstream.systemProxies, node: reply.proxies)
+                return try show(reply.findings + versionFindings(running) + proxies)
             }
         }
         Terminal.printError(

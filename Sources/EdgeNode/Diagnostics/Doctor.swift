@@ -117,7 +117,9 @@ struct Doctor: Sendable {
         if let fleet = try? await client.fleet() {
             findings += FleetChecks.findings(fleet, cluster.configuration)
         }
-        findings += status.alarms.map { .bad("alarm", $0, "see the node's log") }
+        findings += status.alarms.map {
+            .bad("alarm", $0, "see the node's log; once that is resolved, run edgenode alarms --seen")
+        }
         // An older node does not support this call.
         if let damage = try? await client.checkIndex() {
             findings += damage.map { .bad("index", $0, "the index is being repaired; check the disk") }

@@ -91,4 +91,13 @@ extension SettingsLayer {
         }
         return warnings
     }
+
+    /// Returns the keys for which a node without settings of its own restarts when its layers change.
+    package static func keysNeedingRestart(from old: [SettingsLayer], to new: [SettingsLayer]) -> [String] {
+        guard let source = try? ConfigurationSource.ofAnySite(""),
+            let before = try? source.parse(DistributedLayers(profile: old)).configuration,
+            let after = try? source.parse(DistributedLayers(profile: new)).configuration
+        else { return [] }
+        return after.reloaded(from: before).1.needRestart
+    }
 }

@@ -1,4 +1,5 @@
 import FleetModel
+import NodeConfig
 import Support
 
 /// Checks a change of settings against the other scopes of every site that it affects, and computes the records to save.
@@ -44,7 +45,7 @@ struct SettingsEdit {
         guard !reply.changes.isEmpty else { return }
         try checkTotalSize(growth: SettingsChecker.size(of: new) - SettingsChecker.size(of: old))
         let warnings = try checkCombinations(checker)
-        reply.warnings = warnings + precedenceWarnings()
+        reply.warnings = warnings + precedenceWarnings() + restartWarnings()
         if case .label(let label) = scope, sites.isEmpty, !new.isEmpty {
             reply.warnings.append("no site has the label \(label) yet; see edgenode site list")
         }
@@ -89,6 +90,16 @@ struct SettingsEdit {
                     layers(of: scopes), former: { scopes.layers(index.settings(of:)) }, of: subject))
         }
         return Array(warnings.sorted().prefix(20))
+    }
+
+    private func restartWarnings() -> [String] {
+        let scopes = scope == .all ? [scope] : [.all, scope]
+        let keys = SettingsLayer.keysNeedingRestart(
+            from: scopes.layers(index.settings(of:)), to: layers(of: scopes))
+        guard !keys.isEmpty, !sites.isEmpty else { return [] }
+        return [
+            "the nodes restart at once to apply \(keys.joined(separator: ", ")), and refuse connections for a moment"
+        ]
     }
 
     /// Names the new values that another scope replaces, and those that replace the value of another label.

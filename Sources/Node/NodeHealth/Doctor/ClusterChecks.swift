@@ -86,7 +86,9 @@ package struct ClusterChecks {
                         mode.admissionRemedy)
                     : .good("certificate", until))
         }
-        if access(folder.rootKey, F_OK) == 0, !folder.isGenerated {
+        // `setup --add-node` needs the key on the nodes of a head office.
+        let isHeadOffice = credentials.roles.isSuperset(of: [.rollout, .issuer])
+        if access(folder.rootKey, F_OK) == 0, !folder.isGenerated, !isHeadOffice {
             findings.append(
                 .warning(
                     "root key", "\(folder.rootKey) is on this machine",
@@ -148,7 +150,8 @@ package struct ClusterChecks {
             return [
                 .bad(
                     "members", "no peer has been discovered yet",
-                    "add the address of a running node to cluster.seeds, and allow UDP and TCP in the firewall"
+                    "start the other nodes; if one is running, allow UDP and TCP in the firewall, and outside an enrolled "
+                        + "site add its address to cluster.seeds"
                 )
             ]
         }
