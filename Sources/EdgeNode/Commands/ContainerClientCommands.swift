@@ -24,7 +24,9 @@ extension ContainerClientCommand {
         settings.replacesFiles = choice.replace
         settings.fallsBack = !choice.noFallback
         settings.followsSite = choice.into != nil && choice.nodes.url.isEmpty
-        if let root = choice.into { try ClientScript(Self.client, settings).run(below: root, json: choice.json) }
+        if let root = choice.into {
+            try ClientScript(Self.client, settings).run(below: root, json: choice.json)
+        }
         let files = try settings.files(for: Self.client) + settings.ownHosts(for: Self.client)
         // Print daemon.json alone, so that the output can be redirected to that file.
         let shown = Self.client == .docker ? Array(files.prefix(1)) : files
@@ -57,7 +59,9 @@ extension ClientScript {
         sigemptyset(&none)
         pthread_sigmask(SIG_SETMASK, &none, nil)
         signal(SIGPIPE, SIG_DFL)
-        let words = (["sh", "-s", "--"] + (json ? ["--json", root] : [root])).map { (word: String) in strdup(word) }
+        let words = (["sh", "-s", "--"] + (json ? ["--json", root] : [root])).map { (word: String) in
+            strdup(word)
+        }
         execv("/bin/sh", words + [nil])
         throw Self.failure
     }
