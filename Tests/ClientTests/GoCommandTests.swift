@@ -8,7 +8,14 @@ struct GoCommandTests {
         "downloads, gets, lists and installs: online, with the upstream gone, and after a restart without it",
         arguments: Project.isSoak ? GoClient.releases : ["1.27.3"])
     func daily(release: String) async throws {
-        try await withSite(.modules) { site in
+        // The upstream hashes each zip at its first lookup, one at a time, which can exceed the tests' short timeouts.
+        var plan = SitePlan.modules
+        plan.node = { upstream in
+            var node = try Node.Plan(upstream: upstream, proxy: "modules")
+            node.settings = [:]
+            return node
+        }
+        try await withSite(plan) { site in
             try await work(site, release, versions: "v0.3.0 v0.39.0 v0.45.0")
             try await site.stopUpstream()
             // Those that can be had.
