@@ -110,7 +110,7 @@ class OneNode(UpdateScenario):
         self.pull(shop, "v1", image)
 
         shop.configure(settings + below(url))
-        self.assertIn("has not applied the changes to upstream.parent", shop.command("doctor", check=False).stdout)
+        self.assertIn("has not applied the changes to upstream,", shop.command("doctor", check=False).stdout)
         shop.command("reload")
         self.assertRegex(shop.command("doctor", check=False).stdout, "(?s)trusted CA.*edgenode tls trust")
         shop.command("tls", "trust", url, "--fingerprint", fingerprint)
