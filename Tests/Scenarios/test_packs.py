@@ -173,7 +173,9 @@ class Images(PackScenario):
         self.relay.take()
         self.create(source="site/other:1")
         self.wait()
-        self.assertEqual(self.relay.take()[1], [])
+        # BlobLinker confirms stored blobs in the background, and sends a HEAD request if it is ahead of the pack.
+        self.assertEqual([path for method, path, _ in self.relay.requests if self.relay.is_object(path) and method != "HEAD"], [])
+        self.assertNotIn(image.layer, self.relay.packs[-1][1])
 
     def test_a_large_layer_has_its_own_request(self):
         self.office()
