@@ -308,6 +308,8 @@ class Trust(ShopScenario):
 
         def served():
             self.first.command("tls", "init")
+            # Each run rewrites the certificate, and the node loads it by itself only once it has stopped changing.
+            self.first.command("reload")
             return self.till.run("curl -fsSk https://localhost:4898/client-config/ca.crt").replace(earlier, "")
 
         return wait_until(served, "the CA is reissued")
