@@ -18,10 +18,14 @@ static inline long edgenode_common_prefix16(const void *one, const void *other) 
     return __builtin_ctz(~_mm_movemask_epi8(equal));
 #else
     _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the first byte must be the lowest");
-    unsigned long long a[2], b[2];
-    __builtin_memcpy(a, one, 16);
-    __builtin_memcpy(b, other, 16);
-    unsigned long long low = a[0] ^ b[0], high = a[1] ^ b[1];
-    return low ? __builtin_ctzll(low) / 8 : high ? 8 + __builtin_ctzll(high) / 8 : 16;
+    typedef unsigned char bytes16 __attribute__((vector_size(16)));
+    typedef unsigned short pairs8 __attribute__((vector_size(16)));
+    typedef unsigned char bytes8 __attribute__((vector_size(8)));
+    bytes16 a, b;
+    __builtin_memcpy(&a, one, 16);
+    __builtin_memcpy(&b, other, 16);
+    // NEON has no movemask. A narrowing shift (SHRN) leaves four bits for each byte instead.
+    unsigned long long unequal = (unsigned long long)__builtin_convertvector((pairs8)(a != b) >> 4, bytes8);
+    return unequal ? __builtin_ctzll(unequal) / 4 : 16;
 #endif
 }
