@@ -1,3 +1,6 @@
+# `site` runs a node on each machine. `head-office` runs the head office of a fleet; see `headOffice` below.
+mode: site
+
 # The image built by `make image`, or its name in your registry.
 image: localhost/edgenode:0.4.0
 # Pull secrets for that image, such as [{name: corp}]. They also count as pullSecrets.

@@ -21,6 +21,7 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL], add: {{ toJson (last .) }}}
 {{- end }}
+{{- if ne (toString .Values.mode) "head-office" }}
 {{- $name := printf "%s-cleanup" .Release.Name }}
 {{- $labels := dict "app.kubernetes.io/name" "edgenode-cleanup" "app.kubernetes.io/instance" .Release.Name }}
 apiVersion: v1
@@ -108,3 +109,4 @@ spec:
         - name: cleanup
           args: [kubernetes, cleanup, --release={{ .Release.Name }}]
           {{- include "edgenode.cleanupContainer" (list . 65532 list) | nindent 10 }}
+{{- end }}

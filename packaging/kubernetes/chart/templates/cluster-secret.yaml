@@ -1,3 +1,4 @@
+{{- if ne (toString .Values.mode) "head-office" }}
 # The first pod fills this Secret, and every pod joins the cluster with it.
 apiVersion: v1
 kind: Secret
@@ -25,3 +26,4 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ .Release.Name }}}
 subjects:
   - {kind: ServiceAccount, name: {{ .Release.Name }}, namespace: {{ .Release.Namespace }}}
+{{- end }}

@@ -1,3 +1,4 @@
+{{- if ne (toString .Values.mode) "head-office" }}
 {{- include "edgenode.defaults" . }}
 {{- $files := include "edgenode.files" . }}
 {{- /* A first installation must not wait for Secrets or volumes that are created after it. */}}
@@ -44,3 +45,4 @@ spec:
           - {path: {{ $path }}, fieldRef: {fieldPath: "metadata.annotations['{{ $key }}']"}}
           {{- end }}
     {{- include "edgenode.volumes" . | nindent 4 }}
+{{- end }}

@@ -1,4 +1,5 @@
-{{- include "edgenode.defaults" . -}}
+{{- if ne (toString .Values.mode) "head-office" }}
+{{- include "edgenode.defaults" . }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -6,3 +7,4 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{ include "edgenode.labels" . }}
 data: {{- include "edgenode.files" . | nindent 2 }}
+{{- end }}

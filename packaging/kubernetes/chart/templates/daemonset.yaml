@@ -1,4 +1,5 @@
-{{- include "edgenode.defaults" . -}}
+{{- if ne (toString .Values.mode) "head-office" }}
+{{- include "edgenode.defaults" . }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -112,3 +113,4 @@ spec:
               - {key: {{ $key }}, path: {{ $path }}}
               {{- end }}
         {{- include "edgenode.volumes" . | nindent 8 }}
+{{- end }}

@@ -1,3 +1,4 @@
+{{- if ne (toString .Values.mode) "head-office" }}
 {{- /* Lets [keep] read exactly the pull secrets that the values name. */}}
 {{- include "edgenode.defaults" . }}
 {{- if .Values.keepRunningImages }}
@@ -31,5 +32,6 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $role }}}
 subjects:
   - {kind: ServiceAccount, name: {{ $.Release.Name | quote }}, namespace: {{ $.Release.Namespace | quote }}}
+{{- end }}
 {{- end }}
 {{- end }}

@@ -1,3 +1,4 @@
+{{- if ne (toString .Values.mode) "head-office" }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -24,4 +25,5 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ .Release.Namespace }}-{{ .Release.Name }}}
 subjects:
   - {kind: ServiceAccount, name: {{ .Release.Name }}, namespace: {{ .Release.Namespace }}}
+{{- end }}
 {{- end }}

@@ -1,4 +1,5 @@
-{{- include "edgenode.defaults" . -}}
+{{- if ne (toString .Values.mode) "head-office" }}
+{{- include "edgenode.defaults" . }}
 # Routes each pod to the edgenode on its own host.
 apiVersion: v1
 kind: Service
@@ -28,4 +29,5 @@ spec:
   ipFamilyPolicy: PreferDualStack
   # The port's name differs from the first Service's, so that the ServiceMonitor scrapes each pod once.
   ports: [{name: mirror, port: {{ .Values.port }}, targetPort: http, nodePort: {{ .Values.nodePort }}}]
+{{- end }}
 {{- end }}
