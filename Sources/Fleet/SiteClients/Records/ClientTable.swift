@@ -49,9 +49,14 @@ struct ClientTable: Sendable {
         return count > 0 || stored.observed[rollout] == revision.fingerprint ? count : nil
     }
 
+    /// Returns each platform once for every client that uses it.
+    func usedPlatforms(at now: Int64) -> [String] {
+        stored.clients.values.flatMap { $0.platforms.current(at: now) }
+    }
+
     /// Returns the platforms other than `own` that the most clients use.
     func platforms(besides own: String?, at now: Int64) -> [String] {
-        let names = stored.clients.values.flatMap { $0.platforms.current(at: now) }.filter { $0 != own }
+        let names = usedPlatforms(at: now).filter { $0 != own }
         let counts = Dictionary(names.map { ($0, 1) }, uniquingKeysWith: +)
         return counts.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.prefix(Self.platformLimit).map(\.key)
     }

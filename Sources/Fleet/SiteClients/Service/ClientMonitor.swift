@@ -112,9 +112,13 @@ package final class ClientMonitor: Sendable {
 
     // MARK: platforms
 
-    /// The platforms of this node's own clients, besides the node's.
+    /// The platforms of this node's own clients. They may include the node's, which a neighbor may not share.
     package var clientPlatforms: [String] {
-        table.withLock { $0.platforms(besides: ClientPlatforms.name(of: .ofThisMachine), at: now) }
+        let own = ClientPlatforms.name(of: .ofThisMachine)
+        return table.withLock { table in
+            table.platforms(besides: own, at: now)
+                + table.usedPlatforms(at: now).filter { $0 == own }.prefix(1)
+        }
     }
 
     /// Records the `clientPlatforms` of another node of the site, whose clients come here when it fails.

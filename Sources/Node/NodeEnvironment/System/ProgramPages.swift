@@ -8,7 +8,8 @@ package enum ProgramPages {
     package static func relinquish() {
         guard let maps = try? TextFile("/proc/self/maps") else { return }
         for line in String(decoding: maps.bytes, as: UTF8.self).split(separator: "\n") {
-            // File-backed code pages are never modified, so discarding them loses nothing.
+            // Discarding file-backed code pages loses only text relocations. Debian 12's libisal for arm64 has
+            // some, but only in its erasure codes, which are never called.
             guard line.contains(" r-xp "), line.contains("/"), let range = line.split(separator: " ").first
             else { continue }
             let ends = range.split(separator: "-").compactMap { UInt($0, radix: 16) }
