@@ -3,6 +3,9 @@ set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 cache=$root/.cache
+# shellcheck disable=SC2034
+build_libraries=(libc6-dev libisal-dev liblz4-dev libpsl-dev libsodium-dev libsqlite3-dev libssl-dev libstdc++-12-dev
+    libtomlplusplus-dev libyaml-dev libzstd-dev)
 
 say() { printf '%s\n' "$*" >&2; }
 

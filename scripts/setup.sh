@@ -3,9 +3,7 @@
 # its Debian package needs, and with "check" what the unit tests need. Quick when nothing is missing.
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
-need_packages "building edgenode" \
-    ca-certificates git libc6-dev libisal-dev liblz4-dev libpsl-dev libsodium-dev libsqlite3-dev libssl-dev \
-    libstdc++-12-dev libtomlplusplus-dev libyaml-dev libzstd-dev make pkg-config
+need_packages "building edgenode" ca-certificates git make pkg-config "${build_libraries[@]}"
 
 [ "${1:-}" != packaging ] || need_packages "building the Debian package" binutils dpkg-dev python3 tzdata
 [ "${1:-}" != check ] || need_packages "the unit tests" curl openssl pigz python3 zstd

@@ -1,0 +1,29 @@
+#!/usr/bin/env bash
+# build.sh [SWIFT-BUILD-ARGUMENT...]: cross-builds the release program for Debian 12 on arm64, and prints its path.
+# shellcheck source=../../scripts/common.sh
+source "$(dirname "${BASH_SOURCE[0]}")/../../scripts/common.sh"
+cd "$root" || exit
+
+packaging/arm64/setup.sh
+base=$cache/arm64
+scratch=.build-arm64
+[ $# -gt 0 ] || set -- --product edgenode
+
+# Runs a command of Debian sid, which has no network and can write only to the checkout.
+in_toolchain() {
+    bwrap --unshare-net --unshare-pid --die-with-parent --clearenv --proc /proc --dev /dev --tmpfs /tmp \
+        --ro-bind "$base/toolchain/usr" /usr --ro-bind "$base/toolchain/etc" /etc \
+        --symlink usr/bin /bin --symlink usr/lib /lib --symlink usr/lib64 /lib64 \
+        --ro-bind "$base/sysroot" /sysroot --ro-bind "$base/runtime/usr/libexec/swift/lib" /runtime \
+        --bind "$root" "$root" --chdir "$root" --setenv HOME "$root/$scratch/home" \
+        --setenv PATH /usr/libexec/swift/bin:/usr/bin --setenv EDGENODE_BUILD "$(scripts/version.sh build)" "$@"
+}
+
+# This machine's Swift downloads the dependencies, with its Git settings and proxy.
+swift package --scratch-path "$scratch" resolve >&2
+in_toolchain clang -target aarch64-linux-gnu --sysroot /sysroot -O2 -fPIC -fvisibility=hidden -Wall -Werror \
+    -c packaging/arm64/compat.c -o "$scratch/compat.o"
+in_toolchain swift build -c release --scratch-path "$scratch" --swift-sdks-path packaging/arm64 --swift-sdk arm64 \
+    --static-swift-stdlib --pkg-config-path /sysroot/usr/lib/aarch64-linux-gnu/pkgconfig --disable-index-store \
+    -debug-info-format none --disable-automatic-resolution -Xlinker "$root/$scratch/compat.o" "$@" >&2
+echo "$root/$scratch/release/edgenode"
