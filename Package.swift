@@ -386,6 +386,7 @@ let topLevel: [Target] = [
 
 // Helpers that use `@testable import` are test targets, so that release builds leave them out.
 let testSupport: [Target] = [
+    program("EncoderDigests", ["Support", "Deflate"], optimized),
     library("GossipSimulation", ["Support", "Gossip", "ChunkStore", "PeerExchange"], optimized),
     program("GossipTrace", ["GossipSimulation"]),
     program(

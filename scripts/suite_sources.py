@@ -5,8 +5,8 @@ import re
 import subprocess
 from pathlib import Path
 
-# Only the scenarios get these paths of older builds, because a node refuses unknown EDGENODE_* variables.
-OLDER_BUILDS = ("EDGENODE_PREVIOUS", "EDGENODE_LEGACY")
+# Only the scenarios get these paths of other builds, because a node refuses unknown EDGENODE_* variables.
+OTHER_BUILDS = ("EDGENODE_PREVIOUS", "EDGENODE_LEGACY", "EDGENODE_ARM64")
 # A Debian package, and the prefix of a `make install`, to test instead of those that the scenarios make.
 INSTALLATIONS = ("TEST_PACKAGE", "TEST_PREFIX")
 
@@ -18,7 +18,7 @@ def output_lines(command: list[str], environment: dict[str, str]) -> list[str]:
 class SwiftBundle:
     def __init__(self, path: str) -> None:
         self.program = [path, "--testing-library", "swift-testing"]
-        self.environment = {name: value for name, value in os.environ.items() if name not in OLDER_BUILDS}
+        self.environment = {name: value for name, value in os.environ.items() if name not in OTHER_BUILDS}
         # Swift Testing otherwise unwinds the stack at every `throw`, which takes most of the time of the simulations.
         self.environment["SWT_SWIFT_ERROR_BACKTRACING_ENABLED"] = "0"
 
@@ -38,7 +38,7 @@ class Scenarios:
         self.directory = os.path.abspath(directory)
         self.program = ["/usr/bin/python3", "-B", "-P", "-u", str(Path(__file__).with_name("scenario_worker.py"))]
         self.environment = {"PATH": "/usr/bin:/bin", "PYTHONPATH": self.directory, "EDGENODE": os.path.abspath(node)}
-        paths = [*OLDER_BUILDS, *INSTALLATIONS, "SCREENSHOTS"]
+        paths = [*OTHER_BUILDS, *INSTALLATIONS, "SCREENSHOTS"]
         self.environment |= {name: os.path.abspath(path) for name in paths if (path := os.environ.get(name))}
         if os.environ.get("EDGENODE_SOAK") == "1":
             self.environment["EDGENODE_SOAK"] = "1"

@@ -1,0 +1,1 @@
+../StoreTestSupport/SplitMix.swift
