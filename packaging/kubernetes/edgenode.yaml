@@ -34,7 +34,6 @@ data:
     "cluster" = {"join_token_file" = "/run/secrets/join/token"}
     "keep" = {"kubernetes" = true}
     "node" = {"listen" = ["[::]:4890"]}
-    "store" = {"minimum_free" = "10%"}
   defaults.toml: |-
     [cluster]
     kubernetes_secret = "edgenode-cluster"
@@ -46,13 +45,14 @@ data:
     [registry]
     # imagePullPolicy: Always must see the latest push.
     fresh_for = "0s"
-    containerd_hosts = "/etc/containerd/certs.d"
+    # The sidecar's copy of /var/lib/rancher/k3s/agent/etc/containerd/certs.d, which the node's user may not be allowed to read.
+    containerd_hosts = "/run/containerd-report/hosts"
   
     [store]
-    # By default, the kubelet removes images and evicts pods when less than 15% of the disk is free.
+    # By default, the kubelet removes images when less than 15% of the disk is free. It evicts pods below minimum_free.
     reserved_free = "20%"
     guaranteed_size = "10%"
-    minimum_free = "16%"
+    minimum_free = "10%"
   
     [keep]
     reuse_credentials = true
@@ -141,7 +141,7 @@ spec:
         app.kubernetes.io/name: edgenode
       annotations:
         # A configuration change triggers a rolling restart.
-        checksum/configuration: 485d478f5cfda0db237e49f71e70acc507abb1e49af265f979646ca5846f3f58
+        checksum/configuration: 2273a824bfe29bcc1447136e55e1d810559acaac79df56c1099fb4dcc2a9332f
         kubectl.kubernetes.io/default-container: edgenode
         prometheus.io/port: "4890"
         prometheus.io/scrape: "true"
@@ -182,6 +182,8 @@ spec:
           env:
             - name: SSL_CERT_DIR
               value: /run/host-ca
+            - name: CONTAINERD_REPORT
+              value: /run/containerd-report/report.json
             - name: POD_IP
               valueFrom:
                 fieldRef:
@@ -220,9 +222,46 @@ spec:
             - {name: data, mountPath: /var/lib/edgenode}
             - {name: configuration, mountPath: /etc/edgenode, readOnly: true}
             - {name: join, mountPath: /run/secrets/join, readOnly: true}
-            - {name: containerd-config, mountPath: "/etc/containerd", readOnly: true}
-            - {name: containerd-hosts, mountPath: "/etc/containerd/certs.d", readOnly: true}
+            - {name: containerd-report, mountPath: /run/containerd-report, readOnly: true}
             - {name: host-ca, mountPath: /run/host-ca, readOnly: true}
+        - name: containerd
+          image: localhost/edgenode:0.4.0
+          imagePullPolicy: IfNotPresent
+          terminationMessagePolicy: FallbackToLogsOnError
+          args:
+            - kubernetes
+            - watch-containerd
+            - --config-dir=/var/lib/rancher/k3s/agent/etc/containerd
+            - --hosts-dir=/var/lib/rancher/k3s/agent/etc/containerd/certs.d
+            - --mirror=http://127.0.0.1:4890
+            - --mirror=http://$(HOST_IP):30489
+          env:
+            - {name: HOST_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
+          # The pod is not ready until containerd can use the node. Later problems do not take it out of service.
+          startupProbe:
+            exec: {command: [edgenode, kubernetes, check-containerd]}
+            periodSeconds: 3
+            timeoutSeconds: 10
+            failureThreshold: 100000000
+          resources:
+            requests: {cpu: 5m, memory: 16Mi}
+            limits: {memory: 128Mi}
+          securityContext:
+            runAsUser: 0
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL], add: [CHOWN, DAC_OVERRIDE]}
+          volumeMounts:
+            - mountPath: /var/lib/rancher/k3s/agent/etc/containerd
+              name: containerd-config
+              readOnly: false
+            - mountPath: /etc/ssl/certs
+              name: containerd-extra-1
+              readOnly: true
+            - mountPath: /etc/rancher/k3s
+              name: containerd-extra-2
+              readOnly: true
+            - {name: containerd-report, mountPath: /run/containerd-report}
       volumes:
         - name: configuration
           configMap:
@@ -236,8 +275,12 @@ spec:
         - name: join
           secret: {secretName: edgenode-join, optional: true, defaultMode: 0440}
         - name: containerd-config
-          hostPath: {path: "/etc/containerd", type: DirectoryOrCreate}
-        - name: containerd-hosts
-          hostPath: {path: "/etc/containerd/certs.d", type: DirectoryOrCreate}
+          hostPath: {path: "/var/lib/rancher/k3s/agent/etc/containerd"}
+        - name: containerd-extra-1
+          hostPath: {path: "/etc/ssl/certs"}
+        - name: containerd-extra-2
+          hostPath: {path: "/etc/rancher/k3s"}
+        - name: containerd-report
+          emptyDir: {medium: Memory}
         - name: host-ca
-          hostPath: {path: "/etc/ssl/certs", type: DirectoryOrCreate}
+          hostPath: {path: "/etc/ssl/certs"}

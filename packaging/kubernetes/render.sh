@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the contents of edgenode.yaml: a privileged namespace and the chart rendered with the values for K3s.
+# Prints the contents of edgenode.yaml: a privileged namespace and the chart rendered with distribution=k3s.
 set -euo pipefail
 cat <<'NAMESPACE'
 # For kubectl apply. Generated from the Helm chart by packaging/kubernetes/render.sh; use the chart to change settings.
@@ -12,4 +12,4 @@ metadata:
     pod-security.kubernetes.io/enforce: privileged
 NAMESPACE
 "${HELM:-helm}" template edgenode "$(dirname "${BASH_SOURCE[0]}")/chart" --namespace edgenode --no-hooks \
-    --set containerd.configure=false --set config.store.minimum_free=10% | sed '/^# Source: /d'
+    --set distribution=k3s | sed '/^# Source: /d'

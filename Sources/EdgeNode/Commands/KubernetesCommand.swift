@@ -18,7 +18,10 @@ struct KubernetesCommand: ParsableCommand {
             EXAMPLE
               edgenode kubernetes configure-containerd --mirror http://127.0.0.1:4890
             """,
-        subcommands: [Configure.self, Restore.self, RemoveRootKey.self, Cleanup.self])
+        subcommands: [
+            Watch.self, Check.self,
+            Configure.self, Restore.self, RemoveRootKey.self, Cleanup.self,
+        ])
 
     struct HostsOptions: ParsableArguments {
         @Option(help: ArgumentHelp("containerd's registry config_path.", valueName: "directory"))
@@ -70,7 +73,7 @@ struct KubernetesCommand: ParsableCommand {
             if result.problems.isEmpty { Terminal.show("containerd is configured to pull through edgenode") }
         }
 
-        private static func certificates(in path: String) throws -> [UInt8] {
+        static func certificates(in path: String) throws -> [UInt8] {
             let text: String
             do { text = try TextFile(path).text } catch { throw CommandFailure(error) }
             let certificates = Certificate.all(pem: text)

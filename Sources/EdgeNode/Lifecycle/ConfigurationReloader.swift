@@ -245,6 +245,17 @@ final class ConfigurationReloader: Sendable {
                     FileWatcher.Mark()
                 })
         }
+        // The chart's sidecar starts together with the node, and may have written its files since they were read.
+        if let directory = parts.configuration.registry.containerdHostsDirectory {
+            let configuration = parts.configuration
+            let state = try? await NodeSecrets.threads.get().run {
+                (marks: FileWatcher.marks(of: [directory]), current: configuration.withContainerdHosts())
+            }
+            if let state {
+                let isSame = state.current.registry.containerdHosts == configuration.registry.containerdHosts
+                _ = files.changed(isSame ? state.marks : [directory: FileWatcher.Mark()])
+            }
+        }
         await PeriodicTask.run(every: Self.pollInterval) {
             let configuration = parts.configuration
             let (certificates, directory) = (configuration.certificateFiles, configuration.tlsDirectory)

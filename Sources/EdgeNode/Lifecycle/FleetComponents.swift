@@ -1,4 +1,3 @@
-import ContainerdConfig
 import FleetHeadOffice
 import FleetModel
 import FleetPack
@@ -40,11 +39,7 @@ struct FleetComponents: Sendable {
             try await content.setUses(names, by: owner)
         }
         enrollmentProblem = serving.configuration.enrollmentFailure?.description
-        let containerd = ContainerdReport.current
-        let pauseImage =
-            containerd?.sandboxImage.map(KeepPlan.PauseImage.named)
-            ?? (containerd?.problems.isEmpty == true ? .runtimeDefault : .unknown)
-        let keeper = ImageKeeper(pins: pins, file: folder.keptImages, pauseImage: pauseImage, logger: logger)
+        let keeper = ImageKeeper(pins: pins, file: folder.keptImages, pauseImage: .unknown, logger: logger)
         let clients = ClientMonitor(
             directory: folder.fleet, serving.configuration, key: "\(key.id)", logger: logger)
         parts = FleetParts(key: key, keeper: keeper, pins: pins, clients: clients, persistent: persistent)
@@ -113,6 +108,7 @@ struct FleetComponents: Sendable {
         prefetcher.content = serving.content(for: keeper, secrets: secrets)
         // The files are read at every interval.
         let logged = Mutex(Set<String>())
+        await keeper.waitForContainerd(logger: logger)
         await keeper.run(settings, prefetcher: prefetcher, pullSecrets: secrets) {
             [content = prefetcher.content] in
             try await settings.images(names, content: content) { warning in

@@ -164,10 +164,11 @@ final class NodeStatusSource: StatusSource {
 
     /// Returns nil unless the node's pod configures containerd.
     private func containerdCheck() async -> NodeStatus.Check? {
-        guard let report = ContainerdReport.current else { return nil }
+        guard let path = ContainerdReport.path else { return nil }
         return try? await StateFile.onThread {
-            let problem = report.currentProblem().map { "containerd: \($0)" }
-            let summary = problem == nil ? "configured to pull through edgenode" : "not fully configured"
+            let problem = ContainerdReport.currentProblem(in: path).map { "containerd: \($0)" }
+            let state = problem?.hasPrefix("containerd: unknown") == true ? "unknown" : "not fully configured"
+            let summary = problem == nil ? "configured to pull through edgenode" : state
             return NodeStatus.Check(name: "containerd", summary: summary, problem: problem)
         }
     }

@@ -2,44 +2,72 @@ import Glibc
 import NodeConfig
 import Support
 
-/// The image settings of containerd's CRI plugin, from `config.toml` and the files that it imports.
+/// The image settings of containerd's CRI plugin, from its configuration file and the files that it imports.
 struct DaemonConfig {
     private static let fileLimit = 256
 
     let path: String
+    /// The files that were read, in order.
+    private(set) var files: [String] = []
+    /// Whether k0s generates the file from its drop-in files.
+    private(set) var isManagedByK0s = false
     private(set) var version = 1
     /// The entries of `config_path`, in the order in which containerd searches them.
     private(set) var hostsDirectories: [String] = []
     private(set) var sandboxImage: String?
     /// Whether there are registry settings that containerd rejects together with `config_path`.
-    private var hasLegacySettings = false
+    private(set) var hasLegacySettings = false
     private var isCRIDisabled = false
     /// Whether containerd 2.1 pulls without its transfer service, which takes all of `config_path` as one directory.
     private var pullsLocally = false
     /// The last file with a CRI section, if it lacks `config_path`. containerd 1.x uses only that file's section.
     private var overridingFile: String?
 
-    /// - Throws: `CommandFailure` if a file is missing, unreadable or not TOML.
+    /// Returns the configuration file in `directory`. k0s, MicroK8s and Talos name it `containerd.toml`.
+    static func file(in directory: String) -> String {
+        let candidates = [directory + "/config.toml", directory + "/containerd.toml"]
+        return candidates.first(where: HostFiles.exists) ?? candidates[0]
+    }
+
+    /// - Throws: `CommandFailure`, with a remedy, if a file is missing, unreadable or not TOML.
     init(directory: String) throws {
-        path = directory + "/config.toml"
-        var (pending, seen) = ([path], Set<String>())
+        path = Self.file(in: directory)
+        var pending = [path]
+        var seen = Set<String>()
         while !pending.isEmpty {
             let file = pending.removeFirst()
             guard seen.insert(HostFiles.resolved(file)).inserted else { continue }
             guard seen.count <= Self.fileLimit else {
                 throw CommandFailure(.badData, "\(path) imports more than \(Self.fileLimit) files")
             }
-            let root: TOMLNode?
-            do { root = try HostFiles.read(file).map(TOMLNode.init(bytes:)) } catch {
-                throw CommandFailure(.badData, "\(file): \(error)")
+            let root = try load(file)
+            files.append(file)
+            merge(root, from: file)
+            for pattern in root["imports"]?.stringValues ?? [] {
+                // k0s merges its drop-in files into this file, whose directory also has containerd's socket.
+                let isMerged = isManagedByK0s && pattern.hasSuffix("/containerd-cri.toml")
+                pending += Self.expand(isMerged ? "containerd.d/*.toml" : pattern, in: file)
             }
-            guard let root else { throw CommandFailure(.noInput, "\(file) was not found") }
-            guard root.members["version"]?.stringValue == nil else {
-                throw CommandFailure(.badData, "\(file): version must be a number without quotes")
-            }
-            merge(root.members, from: file)
-            pending += (root.members["imports"]?.stringValues ?? []).flatMap { Self.expand($0, in: file) }
         }
+    }
+
+    private mutating func load(_ file: String) throws -> [String: TOMLNode] {
+        let root: TOMLNode?
+        do {
+            let bytes = try HostFiles.read(file)
+            if file == path { isManagedByK0s = bytes.map(K0sDropIn.isManaged) ?? false }
+            root = try bytes.map(TOMLNode.init(bytes:))
+        } catch {
+            throw CommandFailure(.badData, "\(file): \(error); fix the file and restart containerd")
+        }
+        guard let root else {
+            let remedy = file == path ? Self.otherRuntimeAdvice : HostFiles.mountAdvice
+            throw CommandFailure(.noInput, "\(file) was not found; \(remedy)")
+        }
+        guard root.members["version"]?.stringValue == nil else {
+            throw CommandFailure(.badData, "\(file): version must be a number without quotes")
+        }
+        return root.members
     }
 
     /// Returns why containerd does not read `directory`, with the remedy.
@@ -53,29 +81,30 @@ struct DaemonConfig {
                 + (hasLegacySettings
                     ? "move registry.mirrors and registry.configs.*.tls to hosts.toml files, " : "")
                 + "set config_path = \"\(directory)\" in [plugins.\"\(Self.plugin(version))\".registry], "
-                + "then restart containerd and this pod"
+                + "then restart containerd"
         }
         if !hostsDirectories.map(HostFiles.resolved).contains(HostFiles.resolved(directory)) {
             return "config_path in \(path) does not include \(directory), so pulls bypass edgenode; "
                 + "set the chart value containerd.hostsDir to \(hostsDirectories[0])"
         }
-        if version < 3, let overridingFile {
+        if version < 3, !isManagedByK0s, let overridingFile {
             return
                 "containerd 1.x ignores config_path, because \(overridingFile) replaces the CRI plugin's settings; "
-                + "set config_path in that file too, then restart containerd and this pod"
+                + "set config_path in that file too, then restart containerd"
         }
         if hostsDirectories.count > 1, !pullsLocally {
             return "config_path in \(path) lists several directories, which containerd 2.1 ignores; "
-                + "set it to \"\(directory)\" alone, then restart containerd and this pod"
+                + "set it to \"\(directory)\" alone, then restart containerd"
         }
         return nil
     }
 
-    static let otherRuntimeAdvice =
-        "set the chart values containerd.configDir and containerd.hostsDir to the runtime's directories, "
+    private static let otherRuntimeAdvice =
+        "set the chart value distribution (k3s, rke2, k0s, microk8s or talos), "
+        + "or set containerd.configDir and containerd.hostsDir to the runtime's directories, "
         + "or set containerd.configure to false and use edgenode client-config"
 
-    private static func plugin(_ version: Int) -> String {
+    static func plugin(_ version: Int) -> String {
         version >= 3 ? "io.containerd.cri.v1.images" : version == 2 ? "io.containerd.grpc.v1.cri" : "cri"
     }
 

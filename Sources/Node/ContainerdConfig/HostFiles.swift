@@ -5,6 +5,9 @@ import Support
 
 /// Reads and replaces files that belong to the machine's administrator. All methods block.
 enum HostFiles {
+    /// The remedy for a file that may exist on the host, outside the pod's mounts.
+    static let mountAdvice = "add its directory on the host to the chart value containerd.extraDirs"
+
     /// Returns nil if the file does not exist. A dangling link is an error, because its target may exist on the host.
     static func read(_ path: String) throws -> [UInt8]? {
         var status = stat()
@@ -24,6 +27,22 @@ enum HostFiles {
             !exists || fchown(file.descriptor, status.st_uid, status.st_gid) == 0
         else { throw failure("write", path, code == 0 ? errno : code) }
         try file.commit()
+    }
+
+    /// Writes a file unless it has these contents.
+    /// - Returns: whether it wrote.
+    @discardableResult
+    static func update(_ path: String, to bytes: [UInt8]) throws -> Bool {
+        guard (try? read(path)) != bytes else { return false }
+        try write(bytes, to: path)
+        return true
+    }
+
+    /// Returns nil if the file does not exist.
+    static func modificationTime(_ path: String) -> Date? {
+        var status = stat()
+        guard stat(path, &status) == 0 else { return nil }
+        return Date(timeIntervalSince1970: Double(status.st_mtim.tv_sec) + Double(status.st_mtim.tv_nsec) / 1e9)
     }
 
     static func remove(_ path: String) throws {

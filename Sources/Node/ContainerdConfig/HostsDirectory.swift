@@ -6,10 +6,11 @@ import Support
 /// containerd uses only the first directory that exists for a registry: its own, then `_default`, then those in the
 /// later entries of `config_path`. In that directory, a `hosts.toml` replaces the certificate files.
 package struct HostsDirectory {
+    static let dockerDirectory = "/etc/docker/certs.d"
     private static let fallback = "_default"
     private static let createdComment = "# edgenode created this directory."
 
-    private let path: String
+    let path: String
     private let log: (String) -> Void
     private var caCopy: String { path + "/edgenode-ca.crt" }
 
@@ -19,7 +20,7 @@ package struct HostsDirectory {
         self.log = log
     }
 
-    /// Puts the mirrors first for all registries. A file that cannot be changed safely is left as it is and reported.
+    /// Puts the mirrors first for all registries, also if containerd does not read the directory yet.
     /// - Parameter ca: the PEM certificates with which containerd verifies the mirrors.
     package func configure(_ mirrors: [MirrorEndpoint], ca: [UInt8]?, configDirectory: String)
         -> ContainerdReport
@@ -27,15 +28,27 @@ package struct HostsDirectory {
         var report = ContainerdReport(hostsDirectory: path)
         var config: DaemonConfig?
         do { config = try DaemonConfig(directory: configDirectory) } catch {
-            report.problems.append(
-                "cannot tell whether config_path is set: \(error); fix the file and restart containerd and this pod, or "
-                    + DaemonConfig.otherRuntimeAdvice)
+            report.problems.append("cannot tell whether config_path is set: \(error)")
         }
         report.sandboxImage = config?.sandboxImage
+        let problems = update(mirrors, ca: ca, config: config)
+        if let problem = config?.problem(using: path) { report.problems.append(problem) }
+        report.problems += problems
+        return report
+    }
+
+    /// Adds the mirrors to the files that lack them. A file that cannot be changed safely is left as it is.
+    /// - Parameter willWrite: is called before each change of a file, and throws to prevent it.
+    /// - Returns: the problems, each with its remedy.
+    func update(
+        _ mirrors: [MirrorEndpoint], ca: [UInt8]?, config: DaemonConfig?,
+        willWrite: (String) throws -> Void = { _ in }
+    ) -> [String] {
+        var problems: [String] = []
         var usable: [MirrorEndpoint] = []
         for mirror in mirrors where !usable.contains(mirror) {
             if mirror.isIPv6, config?.version ?? 1 < 3 {
-                report.problems.append(
+                problems.append(
                     "the mirror \(mirror.origin) is not used, because containerd 1.x cannot parse an IPv6 address in "
                         + "hosts.toml; use containerd 2 with a version 3 configuration (containerd config migrate)"
                 )
@@ -45,23 +58,26 @@ package struct HostsDirectory {
         }
         do {
             try HostFiles.createDirectory(path)
-            if let problem = config?.problem(using: path) { report.problems.append(problem) }
             // containerd fails every pull while a CA file is missing, so it gets a copy that outlives the pod.
-            if let ca { try HostFiles.write(ca, to: caCopy) }
-            let sources = try certificateSources(config?.hostsDirectories ?? [], problems: &report.problems)
+            if let ca, (try? HostFiles.read(caCopy)) != ca {
+                try willWrite(caCopy)
+                try HostFiles.write(ca, to: caCopy)
+            }
+            let caFile = ca.map { _ in caCopy }
+            let sources = try certificateSources(config?.hostsDirectories ?? [], problems: &problems)
             // `_default` is last, because it hides the directories that are not converted yet.
             for name in sources.keys.sorted().filter({ $0 != Self.fallback }) + [Self.fallback] {
                 guard let source = sources[name] else { continue }
-                do { try add(usable, to: name, certificatesIn: source, caFile: ca.map { _ in caCopy }) } catch
-                {
-                    report.problems.append(
-                        "cannot add the mirrors to \(file(name)): \(error); fix it and restart this pod")
+                do {
+                    try add(usable, to: name, certificatesIn: source, caFile: caFile, willWrite: willWrite)
+                } catch {
+                    problems.append("cannot add the mirrors to \(file(name)): \(error)")
                 }
             }
         } catch {
-            report.problems.append("\(error); fix it and restart this pod")
+            problems.append("\(error)")
         }
-        return report
+        return problems
     }
 
     /// Removes the managed blocks, and the files that `client-config` wrote for `mirrors`.
@@ -78,13 +94,31 @@ package struct HostsDirectory {
         return failures
     }
 
-    /// The files that are known to lack the block. The node's user cannot read all files.
-    var unmanagedFiles: [String] {
-        guard let names = try? HostFiles.subdirectories(of: path) else { return [] }
-        return Set(names + [Self.fallback]).sorted().map(file).filter { file in
-            guard let hosts = try? HostsFile(HostFiles.read(file) ?? []) else { return false }
-            return hosts.block == nil && !hosts.original.starts(with: "# \(file)\n".utf8)
+    /// Whether a file has the block, which stays until the chart is uninstalled.
+    var hasBlocks: Bool { ((try? HostFiles.subdirectories(of: path)) ?? []).contains(where: hasBlock) }
+
+    /// Whether the registries without a directory of their own have the mirrors.
+    var coversOtherRegistries: Bool { hasBlock(Self.fallback) }
+
+    /// Returns the problem if files lack the block or cannot be read.
+    func missingMirrors() -> String? {
+        let names: [String]
+        do { names = try HostFiles.subdirectories(of: path) } catch { return "unknown: \(error)" }
+        var files: [String] = []
+        for file in Set(names + [Self.fallback]).sorted().map(file) {
+            do {
+                let hosts = try HostsFile(HostFiles.read(file) ?? [])
+                if hosts.block == nil, !hosts.original.starts(with: "# \(file)\n".utf8) { files.append(file) }
+            } catch {
+                return "unknown: \(file): \(error)"
+            }
         }
+        guard !files.isEmpty else { return nil }
+        return "some pulls bypass edgenode, because its mirrors are missing from \(files.joined(separator: ", "))"
+    }
+
+    private func hasBlock(_ name: String) -> Bool {
+        (try? HostsFile(HostFiles.read(file(name)) ?? []))?.block != nil
     }
 
     private func file(_ name: String) -> String { "\(path)/\(name)/hosts.toml" }
@@ -101,7 +135,7 @@ package struct HostsDirectory {
             if block.contains(Self.createdComment) { created.insert(name) }
         }
         guard sources[Self.fallback] == nil || created.contains(Self.fallback) else { return sources }
-        let docker = "/etc/docker/certs.d"
+        let docker = Self.dockerDirectory
         // Without a config_path, nerdctl still searches both directories.
         let later =
             searchPath.isEmpty && path == "/etc/containerd/certs.d"
@@ -109,7 +143,7 @@ package struct HostsDirectory {
         var hidden: [String] = []
         for root in later {
             guard HostFiles.exists(root) else {
-                // The chart mounts only Docker's directory, so any other may exist on the host.
+                // Callers make sure that they see Docker's directory. Any other may exist on the host.
                 if root != docker { hidden.append(root) }
                 continue
             }
@@ -129,14 +163,15 @@ package struct HostsDirectory {
             try remove([], from: Self.fallback)
             problems.append(
                 "most pulls bypass edgenode, because \(file(Self.fallback)) would hide \(hidden.joined(separator: ", ")); "
-                    + "move those settings to \(path), make it the only config_path, and restart containerd and this pod"
+                    + "move those settings to \(path), make it the only config_path, and restart containerd"
             )
         }
         return sources
     }
 
     private func add(
-        _ mirrors: [MirrorEndpoint], to name: String, certificatesIn source: String, caFile: String?
+        _ mirrors: [MirrorEndpoint], to name: String, certificatesIn source: String, caFile: String?,
+        willWrite: (String) throws -> Void
     ) throws {
         let directory = "\(path)/\(name)"
         let current = try HostFiles.read(file(name)) ?? []
@@ -149,6 +184,7 @@ package struct HostsDirectory {
             comments: isNew || hosts.block?.contains(Self.createdComment) == true ? [Self.createdComment] : []
         )
         guard bytes != current else { return }
+        try willWrite(file(name))
         if isNew {
             // An empty directory that a crash left behind would hide other settings.
             let staging = path + "/.edgenode-new"
@@ -158,6 +194,8 @@ package struct HostsDirectory {
                 throw CommandFailure(.cannotCreate, ErrorMessage.system(errno))
             }
         } else {
+            // A distribution may have rewritten the file meanwhile. The next pass sees its version.
+            guard try HostFiles.read(file(name)) ?? [] == current else { return }
             try HostFiles.write(bytes, to: file(name))
         }
         log("added the mirrors to \(file(name))")

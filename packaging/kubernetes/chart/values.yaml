@@ -32,15 +32,20 @@ scheme: HTTP
 # The NodePort through which a machine pulls while its own pod is down. 0 disables it.
 nodePort: 30489
 
+# kubeadm, k3s, rke2, k0s, microk8s or talos. It selects containerd's directories and the disk space to leave free.
+distribution: kubeadm
+
 containerd:
-  # Set to false to mount none of containerd's directories, for example with CRI-O or a read-only /etc.
+  # Set to false to mount none of containerd's directories, for example with CRI-O.
   enabled: true
   # Set to false to write the mirror settings yourself.
   configure: true
-  # The host directory that contains config.toml.
-  configDir: /etc/containerd
-  # The registry config_path in that file.
-  hostsDir: /etc/containerd/certs.d
+  # The host directory that contains config.toml or containerd.toml. The default depends on `distribution`.
+  configDir: ""
+  # The registry config_path in that file. The default depends on `distribution`.
+  hostsDir: ""
+  # Other host directories that containerd's settings refer to: imported files, registry CAs, or /etc/docker/certs.d.
+  extraDirs: []
   # With scheme HTTPS: the key in `secret` of the CA with which containerd verifies the NodePort.
   caKey: ""
   # The host directory with the CA bundle that containerd trusts, or "" for none. The bundle must not be a link to

@@ -85,6 +85,9 @@ package actor ImageKeeper {
         _ = await (watching, completing, reading)
     }
 
+    /// Takes effect in the next round.
+    package func setPauseImage(_ image: KeepPlan.PauseImage) { plan.pauseImage = image }
+
     /// Makes all images due.
     package func credentialsChanged() {
         plan.hasNewCredentials = true

@@ -18,7 +18,7 @@ package struct KeepPlan {
         var backoff = Backoff(initial: .seconds(2), maximum: .seconds(60))
     }
 
-    let pauseImage: PauseImage
+    var pauseImage: PauseImage
     var holds = KeptImages()
     /// Makes all names due in the next round, so that new credentials are also verified for stored images.
     var hasNewCredentials = false

@@ -12,7 +12,10 @@ plaintext_registry_credentials = true
 [registry]
 # imagePullPolicy: Always must see the latest push.
 fresh_for = "0s"
-{{- if .Values.containerd.enabled }}
+{{- if .Values.containerd.configure }}
+# The sidecar's copy of {{ .Values.containerd.hostsDir }}, which the node's user may not be allowed to read.
+containerd_hosts = "/run/containerd-report/hosts"
+{{- else if .Values.containerd.enabled }}
 containerd_hosts = {{ quote .Values.containerd.hostsDir }}
 {{- end }}
 
@@ -20,10 +23,10 @@ containerd_hosts = {{ quote .Values.containerd.hostsDir }}
 {{- if .Values.dedicatedVolume }}
 reserved_free = "5%"
 {{- else }}
-# By default, the kubelet removes images and evicts pods when less than 15% of the disk is free.
+# By default, the kubelet removes images when less than 15% of the disk is free. It evicts pods below minimum_free.
 reserved_free = "20%"
 guaranteed_size = "10%"
-minimum_free = "16%"
+minimum_free = {{ (include "edgenode.distribution" . | fromYaml).minimumFree | quote }}
 {{- end }}
 {{- if .Values.keepRunningImages }}
 

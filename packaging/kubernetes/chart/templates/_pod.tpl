@@ -49,15 +49,11 @@ securityContext:
 {{- if .Values.secret }}
 - {name: secret, mountPath: /run/secrets/edgenode, readOnly: true}
 {{- end }}
-{{- if .Values.containerd.enabled }}
+{{- if .Values.containerd.configure }}
+- {name: containerd-report, mountPath: /run/containerd-report, readOnly: true}
+{{- else if .Values.containerd.enabled }}
 - {name: containerd-config, mountPath: {{ quote .Values.containerd.configDir }}, readOnly: true}
 - {name: containerd-hosts, mountPath: {{ quote .Values.containerd.hostsDir }}, readOnly: true}
-{{- end }}
-{{- if .Values.containerd.configure }}
-{{- if ne (clean .Values.containerd.hostsDir) "/etc/docker/certs.d" }}
-- {name: docker-certs, mountPath: /etc/docker/certs.d, readOnly: true}
-{{- end }}
-- {name: containerd-report, mountPath: /run/containerd-report, readOnly: true}
 {{- end }}
 {{- if and .Values.containerd.enabled .Values.containerd.caDir }}
 - {name: host-ca, mountPath: /run/host-ca, readOnly: true}
@@ -76,21 +72,23 @@ securityContext:
 - name: secret
   secret: {secretName: {{ toYaml . }}, defaultMode: 0440}
 {{- end }}
-{{- if .Values.containerd.enabled }}
-- name: containerd-config
-  hostPath: {path: {{ quote .Values.containerd.configDir }}, type: DirectoryOrCreate}
-- name: containerd-hosts
-  hostPath: {path: {{ quote .Values.containerd.hostsDir }}, type: DirectoryOrCreate}
-{{- end }}
+{{- /* These have no type, so that a missing directory cannot block the pod. Talos's kubelet does not even see them. */}}
 {{- if .Values.containerd.configure }}
-- name: docker-certs
-  hostPath: {path: /etc/docker/certs.d, type: DirectoryOrCreate}
+{{- range include "edgenode.sidecarMounts" . | fromYamlArray }}
+- name: {{ .name }}
+  hostPath: {path: {{ quote .mountPath }}}
+{{- end }}
 - name: containerd-report
   emptyDir: {medium: Memory}
+{{- else if .Values.containerd.enabled }}
+- name: containerd-config
+  hostPath: {path: {{ quote .Values.containerd.configDir }}}
+- name: containerd-hosts
+  hostPath: {path: {{ quote .Values.containerd.hostsDir }}}
 {{- end }}
 {{- if and .Values.containerd.enabled .Values.containerd.caDir }}
 - name: host-ca
-  hostPath: {path: {{ quote .Values.containerd.caDir }}, type: DirectoryOrCreate}
+  hostPath: {path: {{ quote .Values.containerd.caDir }}}
 {{- end }}
 {{- with .Values.extraVolumes }}{{ toYaml . | nindent 0 }}{{ end }}
 {{- end }}

@@ -4,15 +4,25 @@ non-empty default that an earlier chart lacks is repeated here. Include this bef
 */}}
 {{- define "edgenode.defaults" }}
 {{- include "edgenode.fill" (list .Values (dict
+  "distribution" "kubeadm"
   "nodePort" 30489
   "priorityClassName" "system-node-critical"
   "pullSecrets" list
   "config" dict
-  "containerd" (dict "enabled" true "configure" true "caDir" "/etc/ssl/certs" "configDir" "/etc/containerd" "hostsDir" "/etc/containerd/certs.d")
+  "containerd" (dict "enabled" true "configure" true "caDir" "/etc/ssl/certs")
   "serviceMonitor" dict
   "prometheusRule" dict
   "dashboard" (dict "labels" (dict "grafana_dashboard" "1")))) }}
 {{- if not .Values.containerd.enabled }}{{ $_ := set .Values.containerd "configure" false }}{{ end }}
+{{- $containerd := .Values.containerd }}
+{{- /* These were the defaults of 0.4.0, which --reuse-values passes on as if the user had set them. */}}
+{{- if eq ($containerd.configDir | default "") "/etc/containerd" }}
+  {{- $_ := set $containerd "configDir" "" }}
+  {{- if eq ($containerd.hostsDir | default "") "/etc/containerd/certs.d" }}{{ $_ := set $containerd "hostsDir" "" }}{{ end }}
+{{- end }}
+{{- range $key, $default := pick (include "edgenode.distribution" . | fromYaml) "configDir" "hostsDir" }}
+  {{- $_ := set $containerd $key (index $containerd $key | default $default) }}
+{{- end }}
 {{- end }}
 
 {{/* Takes (list TARGET DEFAULTS). Unlike `merge`, it preserves false, 0 and "" in the target. */}}

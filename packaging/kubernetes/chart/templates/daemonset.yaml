@@ -44,42 +44,6 @@ spec:
             capabilities: {drop: [ALL], add: [CHOWN, DAC_READ_SEARCH]}
           volumeMounts:
             - {name: data, mountPath: /var/lib/edgenode}
-        {{- if .Values.containerd.configure }}
-        - name: containerd
-          image: {{ .Values.image }}
-          imagePullPolicy: IfNotPresent
-          args:
-            - kubernetes
-            - configure-containerd
-            - --config-dir={{ .Values.containerd.configDir }}
-            - --hosts-dir={{ .Values.containerd.hostsDir }}
-            - --mirror={{ lower .Values.scheme }}://127.0.0.1:{{ .Values.port }}
-            {{- if .Values.nodePort }}
-            - --mirror={{ lower .Values.scheme }}://$(HOST_IP):{{ .Values.nodePort }}
-            {{- end }}
-            {{- with .Values.containerd.caKey }}
-            {{- if or (not $.Values.secret) (ne $.Values.scheme "HTTPS") }}{{ fail "containerd.caKey needs the values secret and scheme=HTTPS" }}{{ end }}
-            - --ca=/run/secrets/edgenode/{{ . }}
-            {{- end }}
-            - --report=/run/containerd-report/report.json
-          env:
-            - {name: HOST_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
-          securityContext:
-            runAsUser: 0
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL], add: [CHOWN, DAC_OVERRIDE]}
-          volumeMounts:
-            - {name: containerd-config, mountPath: {{ quote .Values.containerd.configDir }}, readOnly: true}
-            - {name: containerd-hosts, mountPath: {{ quote .Values.containerd.hostsDir }}}
-            {{- if ne (clean .Values.containerd.hostsDir) "/etc/docker/certs.d" }}
-            - {name: docker-certs, mountPath: /etc/docker/certs.d, readOnly: true}
-            {{- end }}
-            - {name: containerd-report, mountPath: /run/containerd-report}
-            {{- if .Values.containerd.caKey }}
-            - {name: secret, mountPath: /run/secrets/edgenode, readOnly: true}
-            {{- end }}
-        {{- end }}
       containers:
         - name: edgenode
           {{- include "edgenode.container" . | nindent 10 }}
@@ -104,6 +68,9 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/edgenode}
             {{- include "edgenode.mounts" . | nindent 12 }}
+        {{- if .Values.containerd.configure }}
+        {{- include "edgenode.sidecar" . | nindent 8 }}
+        {{- end }}
       volumes:
         - name: configuration
           configMap:

@@ -1,0 +1,184 @@
+import Glibc
+import Support
+
+/// The chart's sidecar: it keeps the mirrors in containerd's files and reports to the node (docs/reference/containerd.md).
+/// All methods block.
+package final class ContainerdWatcher {
+    package struct Settings: Sendable {
+        package var configDirectory: String
+        package var hostsDirectory: String
+        package var mirrors: [MirrorEndpoint]
+        /// The volume that is shared with the node.
+        package var sharedDirectory: String
+
+        package init(
+            configDirectory: String, hostsDirectory: String, mirrors: [MirrorEndpoint], sharedDirectory: String
+        ) {
+            self.configDirectory = configDirectory
+            self.hostsDirectory = hostsDirectory
+            self.mirrors = mirrors
+            self.sharedDirectory = sharedDirectory
+        }
+    }
+
+    private let settings: Settings
+    private let hosts: HostsDirectory
+    private let dropIn: K0sDropIn
+    private let lock: DirectoryLock
+    private let ca: () throws -> [UInt8]?
+    private let log: (String) -> Void
+    private let wasWritable: Bool
+    private var limiter = RepairLimiter()
+    private var isInService: Bool
+    private var published: ContainerdReport?
+    /// The files outside the hosts directory that the last pass depended on.
+    private var inputs: [String] = []
+    /// Whether the last pass had to postpone a change.
+    package private(set) var hasPostponedWork = false
+
+    /// - Parameter ca: returns the PEM certificates with which containerd verifies the mirrors.
+    package init(_ settings: Settings, ca: @escaping () throws -> [UInt8]?, log: @escaping (String) -> Void) {
+        self.settings = settings
+        self.ca = ca
+        self.log = log
+        hosts = HostsDirectory(settings.hostsDirectory, log: log)
+        dropIn = K0sDropIn(configDirectory: settings.configDirectory)
+        lock = DirectoryLock(settings.hostsDirectory)
+        wasWritable = access(settings.hostsDirectory, W_OK) == 0
+        // Blocks are first written when containerd can use them, so they show that an earlier pod was in service.
+        let earlier = try? ContainerdReport.read(Self.reportFile(in: settings.sharedDirectory))
+        isInService = earlier?.isInService ?? hosts.hasBlocks
+    }
+
+    package static func reportFile(in sharedDirectory: String) -> String { sharedDirectory + "/report.json" }
+
+    /// The paths whose change calls for a pass.
+    package var watchedPaths: [String] {
+        let directories = ((try? HostFiles.subdirectories(of: hosts.path)) ?? []).map { "\(hosts.path)/\($0)" }
+        return [settings.configDirectory, DaemonConfig.file(in: settings.configDirectory), hosts.path] + inputs
+            + directories.flatMap { [$0, $0 + "/hosts.toml"] }
+    }
+
+    /// Whether the hosts directory is a mount whose source was deleted or renamed. Only a new container gets a new mount.
+    package var hasLostMount: Bool {
+        var status = stat()
+        guard wasWritable else { return false }
+        if stat(hosts.path, &status) == 0 {
+            return status.st_nlink == 0 || access(hosts.path, W_OK) != 0 && errno == EROFS
+        }
+        return mkdir(hosts.path, 0o755) != 0 && errno == EROFS
+    }
+
+    /// Tells the node that the report is still current.
+    package func renewReport() {
+        if published != nil { utimes(Self.reportFile(in: settings.sharedDirectory), nil) }
+    }
+
+    /// Checks and repairs the host's files, and publishes the result. It writes nothing if nothing has changed.
+    package func pass() {
+        var report = ContainerdReport(hostsDirectory: hosts.path)
+        hasPostponedWork = false
+        inputs = []
+        do {
+            let config = try DaemonConfig(directory: settings.configDirectory)
+            inputs = config.files + config.files.map { String($0[..<($0.lastIndex(of: "/") ?? $0.endIndex)]) }
+            report.sandboxImage = config.sandboxImage
+            report.hidesSandboxImage = config.isManagedByK0s && config.sandboxImage == nil
+            report.problems += repair(config)
+            // Further steps that need containerd's configuration go here.
+        } catch {
+            report.problems.append("cannot tell whether config_path is set: \(error)")
+        }
+        report.problems += shareHosts()
+        report.isInService = isInService
+        publish(report)
+    }
+
+    /// Undoes the changes to the host.
+    /// - Returns: the failures.
+    package func restore() throws -> [String] {
+        let failures = try hosts.restore(settings.mirrors)
+        // The administrator's own registry directories need config_path too.
+        if HostFiles.exists(dropIn.path), ((try? HostFiles.names(in: hosts.path)) ?? []).isEmpty {
+            try HostFiles.remove(dropIn.path)
+            log("removed \(dropIn.path)")
+        }
+        return failures
+    }
+
+    /// Returns the problems.
+    private func repair(_ original: DaemonConfig) -> [String] {
+        var config = original
+        let certificates: [UInt8]?
+        do {
+            certificates = try ca()
+            if config.isManagedByK0s || config.hostsDirectories.contains(where: { !HostFiles.exists($0) }) {
+                try HostFiles.createDirectory(hosts.path)
+            }
+            if try dropIn.install(hostsDirectory: hosts.path, config: config, willWrite: willWrite) {
+                log("set config_path in \(dropIn.path)")
+                config = try DaemonConfig(directory: settings.configDirectory)
+            }
+        } catch {
+            return ["\(error)"]
+        }
+        var obstacle = config.problem(using: hosts.path)
+        if !isInService, obstacle == nil, dropIn.isPending(config) {
+            obstacle = "k0s has not applied the config_path in \(dropIn.path) yet; if this lasts, restart k0s"
+        }
+        let docker = HostsDirectory.dockerDirectory
+        if config.hostsDirectories.contains(docker), docker != hosts.path, !HostFiles.exists(docker) {
+            // The certificates in it would be hidden, or dropped from the files that list them.
+            return [obstacle ?? "config_path in \(config.path) lists \(docker); \(HostFiles.mountAdvice)"]
+        }
+        if let obstacle, !isInService { return [obstacle] }
+        // Takes the lock even if nothing has to change, so that a later sidecar waits for this one.
+        _ = lock.acquire()
+        let problems = hosts.update(settings.mirrors, ca: certificates, config: config, willWrite: willWrite)
+        if hosts.coversOtherRegistries { isInService = true }
+        return [obstacle].compactMap(\.self) + problems
+    }
+
+    private func willWrite(_ file: String) throws {
+        guard lock.acquire() else {
+            hasPostponedWork = true
+            throw CommandFailure(.unavailable, "another edgenode pod still manages \(hosts.path)")
+        }
+        guard limiter.admit(file, at: .now) else {
+            hasPostponedWork = true
+            throw CommandFailure(
+                .unavailable,
+                "the file needs repair again and again, so it is repaired only once a minute; "
+                    + "make sure that it is writable, and stop the program that rewrites it")
+        }
+    }
+
+    /// Returns the problems.
+    private func shareHosts() -> [String] {
+        guard HostFiles.exists(hosts.path) else { return [] }
+        do {
+            let copy = try HostsCopy(of: hosts.path, mirrors: settings.mirrors)
+            inputs += copy.caFiles
+            try copy.write(to: settings.sharedDirectory + "/hosts")
+            return copy.problems
+        } catch {
+            return ["cannot pass containerd's registry settings to the node: \(error)"]
+        }
+    }
+
+    private func publish(_ report: ContainerdReport) {
+        guard report != published else { return }
+        for problem in report.problems where published?.problems.contains(problem) != true {
+            log("\(isInService ? "warning" : "not ready"): \(problem)")
+        }
+        if report.problems.isEmpty { log("containerd is configured to pull through edgenode") }
+        do {
+            try report.write(to: Self.reportFile(in: settings.sharedDirectory))
+            published = report
+        } catch {
+            // The old report expires, because it is no longer renewed.
+            published = nil
+            log("warning: \(error)")
+        }
+    }
+}
