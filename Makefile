@@ -7,8 +7,14 @@ only ?=
 options ?=
 repository ?=
 tag ?=
+arch ?=
 
-.PHONY: help demo run check test soak bench docs format lint lint-scripts lint-swift build install deb image chart \
+# The architecture to cross-build for, if it is not this machine's.
+cross := $(if $(arch),$(filter-out $(shell dpkg --print-architecture),$(arch)))
+$(if $(filter-out arm64,$(cross)),$(error cannot cross-build for $(arch); use arch=arm64, or build on a machine of that architecture))
+program := .build$(if $(cross),-arm64)/release/edgenode
+
+.PHONY: help demo run check test soak bench docs format lint lint-scripts lint-swift build arm64 install deb image chart \
 	multiarch-image push-image checksums check-tag clean
 
 help: ## Show this list
@@ -54,22 +60,25 @@ build: ## Build the release binary, .build/release/edgenode
 	@scripts/setup.sh
 	@packaging/build-program.sh
 
+arm64: ## Cross-build the release binary for Debian 12 on arm64, .build-arm64/release/edgenode
+	@scripts/setup.sh
+	@packaging/arm64/build.sh
+
 install: ## Install the binary, systemd unit, man page and completions (prefix=/usr/local); before sudo, run make build
 	@DESTDIR="$(DESTDIR)" packaging/install.sh "$(prefix)"
 
-deb: ## Build a package for Debian and Ubuntu in dist/
+deb: $(cross) ## Build a package for Debian and Ubuntu in dist/ (arch=arm64 cross-builds)
 	@scripts/setup.sh packaging
-	@packaging/build-deb.sh $(options)
+	@packaging/build-deb.sh $(if $(cross),--binary $(program)) $(options)
 
-image: ## Build a container image for this machine's architecture in dist/ (options=--git adds git and ssh)
+image: $(cross) ## Build a container image in dist/ (arch=arm64 cross-builds, options=--git adds git and ssh)
 	@scripts/setup.sh packaging
-	@packaging/build-program.sh >/dev/null
-	@packaging/build-image.py --binary .build/release/edgenode $(options)
+	@packaging/build-image.py $(if $(cross),--binary $(program)) $(options)
 
 chart: ## Package the Helm chart in dist/ (repository=REGISTRY/NAME sets its default image)
 	@packaging/release.sh chart '$(repository)'
 
-multiarch-image: ## Combine the images in dist/ into one multi-architecture image
+multiarch-image: ## Build one image for amd64 and arm64, from the archives in dist/ and those that it lacks
 	@packaging/release.sh multiarch-image
 
 push-image: ## Push the multi-architecture image with skopeo (repository=REGISTRY/NAME)

@@ -4,7 +4,7 @@
 #   packaging/build-deb.sh [--binary FILE] [--output DIRECTORY] [--fast] [--local]
 #
 # Without --binary the program is built first, with the Swift libraries inside. --fast compresses little. --local takes a
-# program that needs the Swift libraries of this machine. The package's path is printed.
+# program that needs the Swift libraries of this machine. The package is for the program's architecture. Its path is printed.
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -31,7 +31,7 @@ done
 [ -n "$binary" ] || binary=$("$here/build-program.sh")
 [ -x "$binary" ] || fail "$binary is not an executable file"
 # Such a package would install everywhere and start nowhere else.
-[ -n "$is_local" ] || ! ldd "$binary" | grep -q libswiftCore ||
+[ -n "$is_local" ] || ! readelf --dynamic "$binary" 2>/dev/null | grep -q libswiftCore ||
     fail "$binary needs the Swift libraries of this machine; build it with make build, or pass --local"
 
 work=$(mktemp -d)
@@ -39,12 +39,14 @@ trap 'rm -rf "$work"' EXIT
 tree=$work/tree
 umask 022
 
-version=$("$binary" version | cut -d ' ' -f 2)
-store_format=$("$binary" package store-format)
-architecture=$(dpkg --print-architecture)
+system=$("$here/target.sh" "$binary")
+read -r architecture sysroot <<<"$system"
+program=(${sysroot:+qemu-aarch64 -L "$sysroot"} "$binary")
+version=$("${program[@]}" version | cut -d ' ' -f 2)
+store_format=$("${program[@]}" package store-format)
 
 "$here/install-files.sh" "$binary" /usr "$tree"
-strip --strip-unneeded --remove-section=.comment --remove-section=.note "$tree/usr/bin/edgenode"
+"${sysroot:+aarch64-linux-gnu-}strip" --strip-unneeded --remove-section=.comment --remove-section=.note "$tree/usr/bin/edgenode"
 install -D -m 644 "$here/debian/copyright" "$tree/usr/share/doc/edgenode/copyright"
 printf 'edgenode (%s) unstable; urgency=medium\n\n  * See the Git history.\n\n -- edgenode maintainers <maintainers@localhost>  %s\n' \
     "$version" "$(date -R -u -d "@${SOURCE_DATE_EPOCH:-$(date +%s)}")" |
@@ -53,7 +55,15 @@ printf 'edgenode (%s) unstable; urgency=medium\n\n  * See the Git history.\n\n -
 # Which packages the program's libraries come from; those inside of it are none of them.
 mkdir "$work/debian"
 printf 'Source: edgenode\n\nPackage: edgenode\nArchitecture: any\n' >"$work/debian/control"
-depends=$(cd "$work" && dpkg-shlibdeps --ignore-missing-info -O "$tree/usr/bin/edgenode" 2>"$work/shlibdeps.log" |
+shlibdeps=(dpkg-shlibdeps)
+if [ -n "$sysroot" ]; then
+    # dpkg-shlibdeps looks up a library that is not installed among the packages that are being built.
+    for file in "$sysroot"/var/lib/dpkg/info/*.{shlibs,symbols}; do
+        install -D "$file" "$work/debian/$(basename "${file%.*}")/DEBIAN/${file##*.}"
+    done
+    shlibdeps=(env DEB_HOST_ARCH=arm64 dpkg-shlibdeps "-l$sysroot/usr/lib/aarch64-linux-gnu")
+fi
+depends=$(cd "$work" && "${shlibdeps[@]}" --ignore-missing-info -O "$tree/usr/bin/edgenode" 2>"$work/shlibdeps.log" |
     sed -n 's/^shlibs:Depends=//p') || { cat "$work/shlibdeps.log" >&2; fail "dpkg-shlibdeps could not find the packages of the shared libraries"; }
 [ -n "$depends" ] || fail "dpkg-shlibdeps found no dependencies"
 

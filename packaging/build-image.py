@@ -4,7 +4,8 @@
     packaging/build-image.py [--binary FILE] [--output FOLDER] [--fast] [--git]
 
 Without --binary the program is built first. --fast compresses little. The image holds the program, the libraries that it loads, certificate
-authorities and time zones, all as they are on this machine, for whose processor it is. It has no shell and runs as a user
+authorities and time zones, all as they are on this machine. For a cross-built program, all but the authorities come from the
+arm64 sysroot. It has no shell and runs as a user
 without rights. The same files make the same image, to the last byte. --git builds the variant that also has git, ssh
 and the shell that git needs.
 
@@ -28,8 +29,6 @@ import time
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 USER = 65532
 DATA = "/var/lib/edgenode"
-# OCI names that differ from the kernel's.
-PROCESSORS = {"x86_64": "amd64", "aarch64": "arm64"}
 AUTHORITIES = "/etc/ssl/certs/ca-certificates.crt"
 ZONES = "/usr/share/zoneinfo"
 
@@ -90,10 +89,15 @@ def pack(entries):
     return target.getvalue()
 
 
-def libraries(program):
+def emulator(sysroot: str) -> list[str]:
+    return ["qemu-aarch64", "-L", sysroot] if sysroot else []
+
+
+def libraries(program, sysroot):
     """What the program loads, by the path at which the image has it."""
     found = {}
-    for line in run("ldd", program).splitlines():
+    ldd = [*emulator(sysroot), "-E", "LD_TRACE_LOADED_OBJECTS=1"] if sysroot else ["ldd"]
+    for line in run(*ldd, program).splitlines():
         match = re.match(r"\s*(?:(\S+) => )?(/\S+) \(0x", line)
         if match:
             found[match[1] or match[2]] = match[2]
@@ -104,62 +108,65 @@ def libraries(program):
     # Where the loader looks by itself; a toolchain's folder it knows from the program alone.
     standard = os.path.dirname(found["libc.so.6"])
     return {
-        name if name.startswith("/") else f"{standard}/{name}": os.path.realpath(path) for name, path in found.items()
+        name if name.startswith("/") else f"{standard}/{name}": os.path.realpath(sysroot + path)
+        for name, path in found.items()
     }
 
 
-def note_packages(tree, files):
+def note_packages(tree, files, sysroot):
     """Names the Debian packages that files come from, as scanners for known faults look them up, with their licences."""
     # dpkg knows a file by the name under which it was installed, mostly from before /lib became a link.
+    files = [file.removeprefix(sysroot) for file in files]
     paths = {path for file in files for path in (file, re.sub("^/usr", "", file))}
-    owners = subprocess.run(["dpkg-query", "-S", *paths], capture_output=True, text=True).stdout
+    query = ["dpkg-query", f"--admindir={sysroot}/var/lib/dpkg"]
+    owners = subprocess.run([*query, "-S", *paths], capture_output=True, text=True).stdout
     names = {line.split(": ")[0].split(",")[0] for line in owners.splitlines()}
     for package in sorted(names):
         name = package.split(":")[0]
-        tree.add(f"/var/lib/dpkg/status.d/{name}", run("dpkg-query", "-s", package).encode() + b"\n")
-        tree.copy(f"/usr/share/doc/{name}/copyright")
+        tree.add(f"/var/lib/dpkg/status.d/{name}", run(*query, "-s", package).encode() + b"\n")
+        tree.copy(f"{sysroot}/usr/share/doc/{name}/copyright", f"/usr/share/doc/{name}/copyright")
     # The copyright files refer to these texts.
     for name in os.listdir("/usr/share/common-licenses"):
         tree.copy(f"/usr/share/common-licenses/{name}")
 
 
-def add_git(tree: Tree) -> dict[str, str]:
+def add_git(tree: Tree, sysroot: str) -> dict[str, str]:
     """Adds the programs that git needs for https, ssh and file URLs, and returns their files and libraries."""
-    helpers = run("git", "--exec-path")
-    programs = {path: path for path in ("/usr/bin/git", "/usr/bin/ssh", f"{helpers}/git-remote-https")}
-    programs["/bin/sh"] = "/bin/dash"
+    helpers = "/usr/lib/git-core" if sysroot else run("git", "--exec-path")
+    programs = {path: sysroot + path for path in ("/usr/bin/git", "/usr/bin/ssh", f"{helpers}/git-remote-https")}
+    programs["/bin/sh"] = sysroot + "/bin/dash"
     found = dict(programs)
     for source in programs.values():
         if not os.path.exists(source):
             fail(f"{source} is missing; install the Debian packages git and openssh-client")
-        found.update(libraries(source))
+        found.update(libraries(source, sysroot))
     for name in ("git", "git-upload-pack"):
         tree.add(f"{helpers}/{name}", link="/usr/bin/git")
     return {path: os.path.realpath(source) for path, source in found.items()}
 
 
-def file_tree(program, moment, with_git=False):
+def file_tree(program, sysroot, moment, with_git=False):
     tree = Tree(moment)
     with tempfile.TemporaryDirectory() as folder:
         stripped = folder + "/edgenode"
-        run("strip", "--strip-unneeded", "--remove-section=.comment", "-o", stripped, program)
+        run("aarch64-linux-gnu-strip" if sysroot else "strip", "--strip-unneeded", "--remove-section=.comment", "-o", stripped, program)
         tree.copy(stripped, "/usr/bin/edgenode", 0o755)
-    found = libraries(program) | (add_git(tree) if with_git else {})
+    found = libraries(program, sysroot) | (add_git(tree, sysroot) if with_git else {})
     for path, source in found.items():
         tree.copy(source, path, 0o755)
-    for file in (AUTHORITIES, "/etc/os-release"):
-        tree.copy(file)
-    for folder, folders, files in os.walk(ZONES):
+    tree.copy(AUTHORITIES)
+    tree.copy(sysroot + "/etc/os-release", "/etc/os-release")
+    for folder, folders, files in os.walk(sysroot + ZONES):
         # The same zones in two other forms.
         folders[:] = [name for name in folders if name not in ("posix", "right")]
         for path in (f"{folder}/{name}" for name in files):
             # One of them leads to this machine's own zone.
             if os.path.islink(path) and not os.readlink(path).startswith("/"):
-                tree.add(path, link=os.readlink(path))
+                tree.add(path.removeprefix(sysroot), link=os.readlink(path))
             elif not os.path.islink(path):
-                tree.copy(path)
+                tree.copy(path, path.removeprefix(sysroot))
     if os.path.exists("/usr/bin/dpkg-query"):
-        note_packages(tree, [*found.values(), ZONES + "/UTC", "/usr/share/ca-certificates"])
+        note_packages(tree, [*found.values(), ZONES + "/UTC", "/usr/share/ca-certificates"], sysroot)
     tree.copy(ROOT + "/THIRD-PARTY-NOTICES.md", "/usr/share/doc/edgenode/THIRD-PARTY-NOTICES.md")
     tree.add("/etc/passwd", f"root:x:0:0::/:/none\nedgenode:x:{USER}:{USER}::{DATA}:/none\n".encode())
     tree.add("/etc/group", f"root:x:0:\nedgenode:x:{USER}:\n".encode())
@@ -273,15 +280,16 @@ def main():
     variant = "-git" if options.git else ""
 
     program = options.binary or run(ROOT + "/packaging/build-program.sh")
-    processor = PROCESSORS.get(os.uname().machine, os.uname().machine)
-    name, _, version = run(program, "version").partition(" ")
+    processor, _, sysroot = run(ROOT + "/packaging/target.sh", program).partition(" ")
+    sysroot = sysroot and os.path.realpath(sysroot)
+    name, _, version = run(*emulator(sysroot), program, "version").partition(" ")
     if name != "edgenode":
         fail(f"{program} is not an edgenode binary")
     revision = subprocess.run(["git", "-C", ROOT, "rev-parse", "HEAD"], capture_output=True, text=True).stdout.strip()
     moment = source_date()
     created = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(moment))
 
-    layer = file_tree(program, moment, options.git).archive()
+    layer = file_tree(program, sysroot, moment, options.git).archive()
     # A tag may have no +. The second one is what the manifests for Kubernetes name.
     tags = sorted({f"localhost/edgenode:{tag}{variant}" for tag in (version.replace("+", "-"), version.split("+")[0])})
     files = image(settings(processor, version, revision, created, layer), layer, tags, 1 if options.fast else 6)

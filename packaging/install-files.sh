@@ -7,6 +7,8 @@ project=$(dirname "$here")
 program=$1 prefix=${2%/} root=${3:-}
 target=$root$prefix
 umask 022
+system=$("$here/target.sh" "$program")
+read -r architecture sysroot <<<"$system"
 
 install -D -m 755 "$program" "$target/bin/edgenode"
 ln -sf edgenode "$target/bin/docker-credential-edgenode"
@@ -21,7 +23,7 @@ zsh=site-functions
 [ "$prefix" != /usr ] || zsh=vendor-completions
 completions() {
     install -d "$(dirname "$target/share/$2")"
-    "$program" --generate-completion-script "$1" >"$target/share/$2"
+    ${sysroot:+qemu-aarch64 -L "$sysroot"} "$program" --generate-completion-script "$1" >"$target/share/$2"
 }
 completions bash bash-completion/completions/edgenode
 completions zsh "zsh/$zsh/_edgenode"
@@ -33,6 +35,8 @@ install -d "$target/lib/systemd/system" "$target/lib/sysusers.d"
 for unit in edgenode.service edgenode-run@.service; do
     sed "s|/usr/bin/edgenode|$prefix/bin/edgenode|" "$here/$unit" >"$target/lib/systemd/system/$unit"
 done
+# Debian's ISA-L for arm64 has text relocations, so the loader must make its code writable for a moment.
+[ "$architecture" != arm64 ] || sed -i '/^MemoryDenyWriteExecute=/d' "$target/lib/systemd/system/edgenode.service"
 install -m 644 "$here/edgenode.sysusers" "$target/lib/sysusers.d/edgenode.conf"
 if [ "$prefix" = /usr ]; then
     install -D -m 755 "$here/upgrade.sh" "$target/lib/edgenode/upgrade"

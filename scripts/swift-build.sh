@@ -59,7 +59,7 @@ prepare_pch() {
 # run. These variables change from one make command to the next.
 swift_build() {
     env -u MAKEFLAGS -u MFLAGS -u MAKELEVEL -u MAKEOVERRIDES -u MAKE_TERMOUT -u MAKE_TERMERR -u SHLVL -u OLDPWD -u _ \
-        -u only -u config -u sections -u quick -u options -u prefix -u DESTDIR -u EDGENODE_SOAK \
+        -u only -u config -u sections -u quick -u options -u arch -u prefix -u DESTDIR -u EDGENODE_SOAK \
         swift build "${flags[@]}" "$@"
 }
 

@@ -13,12 +13,15 @@ from pathlib import Path
 ROOT = Path(__file__).parents[2]
 NOTICES = "share/doc/edgenode/THIRD-PARTY-NOTICES.md"
 STUB = 'int puts(const char *); int main(void) { puts("edgenode 1.2.3"); }'
-# Runs build-image.py as if on a machine of the architecture in the first argument.
+# Runs build-image.py with the label of the architecture in the first argument, so that no sysroot is needed.
 BUILD_IMAGE = """
-import os, runpy, sys
-machine = sys.argv.pop(1)
-os.uname = lambda: os.uname_result(("Linux", "", "", "", machine))
-runpy.run_path(sys.argv.pop(1), run_name="__main__")
+import importlib, sys
+architecture = sys.argv.pop(1)
+sys.path.insert(0, sys.argv.pop(1))
+builder = importlib.import_module("build-image")
+run = builder.run
+builder.run = lambda *words: architecture if str(words[0]).endswith("/target.sh") else run(*words)
+builder.main()
 """
 
 
@@ -34,12 +37,10 @@ class PackagingTests(unittest.TestCase):
         cls.stub = cls.directory / "edgenode"
         compiler = shutil.which("clang") or "cc"
         subprocess.run([compiler, "-x", "c", "-o", cls.stub, "-"], input=STUB, text=True, check=True)
-        for machine in ("x86_64", "aarch64"):
+        for architecture in ("amd64", "arm64"):
             options = ["--fast", "--binary", cls.stub, "--output", cls.directory]
-            script = ROOT / "packaging/build-image.py"
-            subprocess.run(
-                [sys.executable, "-c", BUILD_IMAGE, machine, script, *options], stdout=subprocess.DEVNULL, check=True
-            )
+            words = [sys.executable, "-B", "-c", BUILD_IMAGE, architecture, ROOT / "packaging", *options]
+            subprocess.run(words, stdout=subprocess.DEVNULL, check=True)
         cls.images = [cls.directory / f"edgenode-image_1.2.3_{name}.tar" for name in ("amd64", "arm64")]
 
     def merge(self, *archives: Path) -> tuple[subprocess.CompletedProcess[str], Path]:
