@@ -48,8 +48,7 @@ prepare_pch() {
     [ -x "$clang" ] || return 1
     if [ -e "$pch" ] && is_current "$pch_directory" "$(pch_inputs "$clang" 2>&1)"; then return; fi
     mkdir -p "$pch_directory"
-    printf '#include <%s>\n' algorithm array atomic functional iterator limits memory optional string_view tuple \
-        type_traits utility variant >"$pch_directory/standard.h"
+    cp scripts/standard-headers.h "$pch_directory/standard.h"
     "$clang" -target "$triple" "$optimization" -std="$cxx_standard" -fblocks -fPIC -fpch-instantiate-templates \
         -MD -MT headers -MF "$pch.d" -x c++-header "$pch_directory/standard.h" -o "$pch" || return 1
     pch_inputs "$clang" >"$pch_directory/.stamp" 2>&1 || true

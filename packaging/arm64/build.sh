@@ -21,9 +21,12 @@ in_toolchain() {
 
 # This machine's Swift downloads the dependencies, with its Git settings and proxy.
 swift package --scratch-path "$scratch" resolve >&2
-in_toolchain clang -target aarch64-linux-gnu --sysroot /sysroot -O2 -fPIC -fvisibility=hidden -Wall -Werror \
-    -c packaging/arm64/compat.c -o "$scratch/compat.o"
+clang=(clang -target aarch64-unknown-linux-gnu --sysroot /sysroot -O2 -fPIC)
+in_toolchain "${clang[@]}" -fvisibility=hidden -Wall -Werror -c packaging/arm64/compat.c -o "$scratch/compat.o"
+in_toolchain "${clang[@]}" -std=c++17 -fblocks -fpch-instantiate-templates -x c++-header scripts/standard-headers.h \
+    -o "$scratch/standard.pch"
 in_toolchain swift build -c release --scratch-path "$scratch" --swift-sdks-path packaging/arm64 --swift-sdk arm64 \
     --static-swift-stdlib --pkg-config-path /sysroot/usr/lib/aarch64-linux-gnu/pkgconfig --disable-index-store \
-    -debug-info-format none --disable-automatic-resolution -Xlinker "$root/$scratch/compat.o" "$@" >&2
+    -debug-info-format none --disable-automatic-resolution -Xlinker "$root/$scratch/compat.o" \
+    -Xcxx -include-pch -Xcxx "$root/$scratch/standard.pch" "$@" >&2
 echo "$root/$scratch/release/edgenode"
