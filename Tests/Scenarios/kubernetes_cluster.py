@@ -70,6 +70,9 @@ def is_ready(resource):
 class Worker(Host):
     """A machine with containerd, a kubelet and kube-proxy."""
 
+    # See kubernetes_distributions.py.
+    distribution = None
+
     def __init__(self, control, number, debian):
         super().__init__(control.directory, f"node{number}", f"10.56.0.{10 + number}", debian)
         self.control, self.number, self.subnet, self.boots = control, number, f"10.244.{number}.0/24", 0
@@ -88,12 +91,23 @@ class Worker(Host):
         self.run("\n".join(f"file=$(mktemp -p /run); echo {value} >$file; mount --bind $file /proc/sys/{key}" for key, value in KERNEL_SETTINGS.items()))
         if self.boots == 1:
             self.configure()
-        self.start("containerd", "containerd")
-        poll(lambda: self.attempt("ctr version").returncode == 0, "containerd serves")
+        if self.distribution:
+            self.distribution.mount()
+            self.distribution.generate()
+        self.start_containerd()
         self.start("kubelet", f"kubelet --kubeconfig=kubeconfig --config=/etc/kubelet.json --node-ip={self.address}")
         self.start("proxy", """
             kube-proxy --kubeconfig=kubeconfig --cluster-cidr=10.244.0.0/16 --proxy-mode=nftables --oom-score-adj=0
             --conntrack-max-per-core=0 --conntrack-tcp-timeout-close-wait=0 --conntrack-tcp-timeout-established=0""")
+
+    def start_containerd(self):
+        config = self.distribution.config if self.distribution else "/etc/containerd/config.toml"
+        self.start("containerd", f"sh -c 'echo $$ >/run/containerd.pid; exec containerd --config={config}'")
+        poll(lambda: self.attempt("ctr version").returncode == 0, "containerd serves")
+
+    def stop_containerd(self):
+        """The containers keep running."""
+        self.run("pid=$(cat /run/containerd.pid); kill $pid; while [ -e /proc/$pid/exe ]; do sleep 0.1; done")
 
     def configure(self):
         self.run("rm -rf /etc/containerd /etc/cni")
