@@ -21,7 +21,7 @@ in_toolchain() {
 
 # This machine's Swift downloads the dependencies, with its Git settings and proxy.
 swift package --scratch-path "$scratch" resolve >&2
-clang=(clang -target aarch64-unknown-linux-gnu --sysroot /sysroot -O2 -fPIC)
+clang=(clang -target aarch64-unknown-linux-gnu --sysroot /sysroot -O2)
 in_toolchain "${clang[@]}" -fvisibility=hidden -Wall -Werror -c packaging/arm64/compat.c -o "$scratch/compat.o"
 in_toolchain "${clang[@]}" -std=c++17 -fblocks -fpch-instantiate-templates -x c++-header scripts/standard-headers.h \
     -o "$scratch/standard.pch"
