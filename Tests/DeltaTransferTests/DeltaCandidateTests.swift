@@ -84,7 +84,7 @@ struct DeltaCandidateTests {
     }
 
     @Test(arguments: [
-        WholeLayerReason.baseUnavailable, .noSpace, .busy, .sourceHasNoDeltas, .noBase, .failed,
+        WholeLayerReason.baseUnavailable, .noSpace, .busy, .sourceHasNoDeltas, .noBase, .noMemory, .failed,
     ])
     func passesOnARefusal(reason: WholeLayerReason) async {
         await #expect(throws: reason) { try await request(Sender([.refused(reason)], isPrivate: true)) }

@@ -13,7 +13,7 @@ extension DeltaService {
     {
         guard sender.isEnabled else { return 0 }
         var total: Int64 = 0
-        for layer in layers.sorted(by: { $0.size > $1.size }).prefix(DeltaContext.decoderCount) {
+        for layer in layers.sorted(by: { $0.size > $1.size }).prefix(context.limits.jobs) {
             guard layer.size >= TargetLayer.smallest, let repository = RepositoryKey(layer.name.text)?.value
             else { continue }
             let target = TargetLayer(name: LayerName(repository, layer.digest), size: layer.size)

@@ -21,12 +21,13 @@ package final class DeltaService: LayerDeltas {
 
     /// - Parameter directory: the cache, which is created when it is first needed.
     package init(
-        directory: String, settings: DeltaSettings, cores: Int, store: ChunkStore, peers: (any PeerClient)?,
+        directory: String, settings: DeltaSettings, limits: DeltaLimits, store: ChunkStore,
+        peers: (any PeerClient)?,
         metrics: DeltaMetrics, logger: Logger, bandwidth: BandwidthLimiter? = nil,
         clock: any MonotonicClock = ContinuousClock()
     ) {
         context = DeltaContext(
-            directory: directory, settings: settings, cores: cores, store: store, peers: peers,
+            directory: directory, settings: settings, limits: limits, store: store, peers: peers,
             metrics: metrics, logger: logger, bandwidth: bandwidth, clock: clock)
         sender = DeltaSender(context)
     }

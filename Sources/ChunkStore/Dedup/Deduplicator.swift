@@ -121,7 +121,10 @@ final class Deduplicator: Sendable {
         }
         let plan: ChunkPlan
         do {
-            plan = try await thread.run { try Chunkers.plan(source, shouldStop: { !pace(0) }) }
+            let limit = environment.configuration.memory.chunkPlanBytes
+            plan = try await thread.run {
+                try Chunkers.plan(source, byteLimit: limit, shouldStop: { !pace(0) })
+            }
         } catch let refusal as ChunkingError {
             return .refused(refusal)
         }

@@ -132,7 +132,7 @@ extension StoreConfiguration {
         }
     }
 
-    /// Limits for the memory caches.
+    /// Limits for the memory caches and for chunking.
     public struct MemoryLimits: Sendable {
         /// The size of the compact table of all names, in bytes. Each name takes about 100.
         public var nameBytes: Int
@@ -143,6 +143,8 @@ extension StoreConfiguration {
         /// The size of the small object cache, in bytes.
         public var objectBytes: Int
         public var openFiles: Int
+        /// The largest `ChunkPlan`, in bytes. A blob that needs a larger one is neither indexed nor deduplicated.
+        package var chunkPlanBytes = Int.max
 
         public init(
             nameBytes: Int = 64 << 20, references: Int = 8192, objectBytes: Int = 8 << 20,

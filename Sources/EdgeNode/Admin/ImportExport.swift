@@ -4,7 +4,6 @@ import DeltaTransfer
 import GoProxyCore
 import Gossip
 import Logging
-import NIOCore
 import NodeConfig
 import NodeEnvironment
 import PullThrough
@@ -57,7 +56,7 @@ package struct ImportExport: Sendable {
         let deltas = DeltaService(
             directory: DataDirectory(configuration.node.dataDirectory).deltas,
             settings: configuration.deltaSettings,
-            cores: System.coreCount, store: store, peers: nil, metrics: metrics.deltas, logger: logger)
+            limits: .ofThisMachine, store: store, peers: nil, metrics: metrics.deltas, logger: logger)
         return try ImportExport(
             configuration, store: store, sums: sums, unverified: nil, deltas: deltas, key: key, audit: audit,
             logger: logger)

@@ -1,5 +1,7 @@
 import CHeap
+import DeltaTransfer
 import NIOCore
+import NodeEnvironment
 import Support
 
 /// Settings of glibc's allocator for a long-running node.
@@ -9,13 +11,27 @@ enum HeapTuning {
     /// memory that they outgrow stays resident.
     static func apply() {
         mallopt(M_MMAP_THRESHOLD, 3 << 20)
-        mallopt(M_TRIM_THRESHOLD, 32 << 20)
         // Each arena keeps free memory of its own, and the default is eight arenas per processor.
-        mallopt(M_ARENA_MAX, Int32(max(2, System.coreCount)))
+        let memory = MachineMemory.limit
+        mallopt(M_TRIM_THRESHOLD, Int32(min(32 << 20, memory / 64)))
+        mallopt(M_ARENA_MAX, Int32(max(2, min(System.coreCount, Int(memory / (256 << 20))))))
+    }
+
+    /// Returns whether the process can allocate this many more bytes, if necessary after returning free memory.
+    static func hasRoom(for bytes: Int64) -> Bool {
+        if MachineMemory.headroom >= bytes { return true }
+        malloc_trim(0)
+        return MachineMemory.headroom >= bytes
     }
 
     /// Periodically returns free memory to the kernel, until the task is canceled.
     static func trimPeriodically() async {
         await PeriodicTask.run(every: .seconds(5), starting: .afterInterval) { malloc_trim(0) }
+    }
+}
+
+extension DeltaLimits {
+    static var ofThisMachine: DeltaLimits {
+        DeltaLimits(cores: System.coreCount, memory: MachineMemory.limit) { HeapTuning.hasRoom(for: $0) }
     }
 }

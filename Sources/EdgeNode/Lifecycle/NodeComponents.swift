@@ -15,7 +15,6 @@ import Gossip
 import HTTPFront
 import Hosting
 import Logging
-import NIOCore
 import NodeCluster
 import NodeConfig
 import NodeEnvironment
@@ -103,7 +102,7 @@ final class NodeComponents: Sendable {
         let audit: any AuditLog = auditFile ?? NoAuditLog()
         let peers = cluster.map { NetworkPeerClient($0.network, store: store) }
         let deltas = DeltaService(
-            directory: folder.deltas, settings: configuration.deltaSettings, cores: System.coreCount,
+            directory: folder.deltas, settings: configuration.deltaSettings, limits: .ofThisMachine,
             store: store,
             peers: peers, metrics: metrics.deltas, logger: output.logger("deltas"), bandwidth: bandwidth)
         let bucketCache =

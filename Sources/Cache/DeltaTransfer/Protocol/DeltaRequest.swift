@@ -83,7 +83,7 @@ package enum DeltaStatus: Hashable, Sendable {
 
     /// A refusal is encoded as its index in this list.
     private static let refusals: [WholeLayerReason] = [
-        .failed, .baseUnavailable, .noSpace, .busy, .sourceHasNoDeltas, .noBase,
+        .failed, .baseUnavailable, .noSpace, .busy, .sourceHasNoDeltas, .noBase, .noMemory,
     ]
 
     /// The bases of the delta; nil until the sender has chosen them.

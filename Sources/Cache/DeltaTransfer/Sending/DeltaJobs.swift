@@ -16,7 +16,7 @@ final class DeltaJobs: Sendable {
     private struct State {
         var jobs: [String: Job] = [:]
         /// Has an entry for each job.
-        var queue = EncoderQueue()
+        var queue: EncoderQueue
     }
 
     /// The delta of a small layer counts as small if its bases have at most this many bytes.
@@ -24,11 +24,12 @@ final class DeltaJobs: Sendable {
 
     let bases: PreparedBases
     private let context: DeltaContext
-    private let state = Mutex(State())
+    private let state: Mutex<State>
     private let failures = Mutex(ExpiringCache<String, WholeLayerReason>(limit: 256))
 
     init(_ context: DeltaContext) {
         self.context = context
+        state = Mutex(State(queue: EncoderQueue(encoders: context.limits.jobs)))
         bases = PreparedBases(context)
     }
 

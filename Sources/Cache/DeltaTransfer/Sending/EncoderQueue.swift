@@ -39,13 +39,15 @@ struct EncoderQueue: Sendable {
     static let limit = 4096
     /// Further places for urgent deltas.
     static let urgentReserve = 256
-    /// For each size class. It bounds the memory of all deltas that are being computed.
-    private static let encoders = 2
     private static let anonymousLimit = 40
     private static let addressLimit = 16
 
+    /// For each size class. It bounds the memory of all deltas that are being computed.
+    private let encoders: Int
     private var entries: [Entry] = []
     private var arrivals = 0
+
+    init(encoders: Int = 2) { self.encoders = encoders }
 
     /// Gives a delta a place, or renews the one that it has.
     /// - Returns: false if the queue or the requester's share of it is full.
@@ -98,7 +100,7 @@ struct EncoderQueue: Sendable {
     mutating func startNext() -> String? {
         for isSmall in [true, false] {
             let running = entries.filter { $0.isRunning && $0.isSmall == isSmall }
-            guard running.count < Self.encoders else { continue }
+            guard running.count < encoders else { continue }
             let takesAnonymous = !running.contains(where: \.isAnonymous)
             let waiting = entries.indices.filter { index in
                 let entry = entries[index]

@@ -21,8 +21,6 @@ package struct DeltaSettings: Sendable, Equatable {
 
 /// What the sending and the receiving side of a node share.
 final class DeltaContext: Sendable {
-    static let decoderCount = 2
-
     let store: ChunkStore
     let peers: (any PeerClient)?
     let cache: DeltaCache
@@ -31,11 +29,12 @@ final class DeltaContext: Sendable {
     let logger: Logger
     let clock: any MonotonicClock
     let settings: Mutex<DeltaSettings>
+    let limits: DeltaLimits
     /// These bound the memory of the deltas that are being applied. A decoder stays occupied while its link is slow or
     /// down, so clients have their own, for large and for small layers.
-    let decoders = AsyncSemaphore(DeltaContext.decoderCount)
-    private let clientDecoders = AsyncSemaphore(DeltaContext.decoderCount)
-    private let smallDecoders = AsyncSemaphore(DeltaContext.decoderCount)
+    let decoders: AsyncSemaphore
+    private let clientDecoders: AsyncSemaphore
+    private let smallDecoders: AsyncSemaphore
     /// The layers for which a delta failed. They are fetched whole for a while.
     let failures = Mutex(ExpiringCache<Digest, Void>(limit: 1024))
     let wholeLayers = WholeLayerLog()
@@ -43,12 +42,12 @@ final class DeltaContext: Sendable {
     let endedDownloads = Watched(0)
     private let links = Mutex(ExpiringCache<String, SenderLink>(limit: 256))
     private let bandwidth: BandwidthLimiter?
-    private let threads: Int
     /// The threads for urgent and for other work, created on first use.
     private let pools = Mutex<[Bool: BlockingPool]>([:])
 
     init(
-        directory: String, settings: DeltaSettings, cores: Int, store: ChunkStore, peers: (any PeerClient)?,
+        directory: String, settings: DeltaSettings, limits: DeltaLimits, store: ChunkStore,
+        peers: (any PeerClient)?,
         metrics: DeltaMetrics, logger: Logger, bandwidth: BandwidthLimiter?, clock: any MonotonicClock
     ) {
         self.bandwidth = bandwidth
@@ -60,7 +59,10 @@ final class DeltaContext: Sendable {
         cache = DeltaCache(directory: directory, store: store)
         finder = BaseFinder(store: store, peers: peers)
         self.settings = Mutex(settings)
-        threads = max(1, min(cores, DeltaResources.threadLimit))
+        self.limits = limits
+        decoders = AsyncSemaphore(limits.jobs)
+        clientDecoders = AsyncSemaphore(limits.jobs)
+        smallDecoders = AsyncSemaphore(limits.jobs)
     }
 
     /// Whether a client waits for the current task's download.
@@ -98,11 +100,14 @@ final class DeltaContext: Sendable {
         await cache.prepare()
         let pool = try pools.withLock { pools in
             let running =
-                try pools[isUrgent] ?? BlockingPool(name: "deltas", threads: threads, yields: !isUrgent)
+                try pools[isUrgent]
+                ?? BlockingPool(name: "deltas", threads: limits.threads, yields: !isUrgent)
             pools[isUrgent] = running
             return running
         }
-        return DeltaResources(pool: pool, threads: threads, space: cache.scratchSpace(for: subject))
+        return DeltaResources(
+            pool: pool, threads: limits.threads, space: cache.scratchSpace(for: subject),
+            memory: limits.memory)
     }
 
     /// Opens a stored layer. The caller must have checked that its use is allowed.
@@ -118,7 +123,8 @@ final class DeltaContext: Sendable {
     func count(_ reason: WholeLayerReason, _ layer: LayerName) {
         metrics.whole.add(reason)
         wholeLayers.record(reason, for: layer)
-        let isNotable = [.failed, .noSpace, .busy, .baseUnavailable, .unknownEncoder].contains(reason)
+        let isNotable = [.failed, .noSpace, .noMemory, .busy, .baseUnavailable, .unknownEncoder].contains(
+            reason)
         logger.log(
             level: isNotable ? .notice : .debug,
             "\(layer) is transferred without a delta",
@@ -146,6 +152,7 @@ extension WholeLayerReason {
         switch error {
         case let reason as WholeLayerReason: self = reason
         case DeltaError.noSpace, StoreError.noSpace: self = .noSpace
+        case DeltaError.noMemory: self = .noMemory
         case DeltaError.newerFormat: self = .sourceHasNoDeltas
         default: self = .failed
         }

@@ -63,6 +63,7 @@ public enum WholeLayerReason: Int, MetricLabel, Error {
     case busy
     case failed
     case disabled
+    case noMemory
 }
 
 public final class DeltaMetrics: MetricGroup {

@@ -11,6 +11,8 @@ package struct ChunkPlan: Sendable {
     package var segments: [Recipe.Segment]
     /// Set for a compressed blob, whose cuts are ranges of its expanded bytes.
     var layer: CompressionParameters?
+    /// The approximate memory that the plan and its recipe take, in bytes.
+    var byteCount = 0
 
     /// Returns the bytes that the ranges in `cuts` refer to.
     func content(of source: some BlobSource) -> any BlobSource {
@@ -47,10 +49,10 @@ package protocol Chunker: Sendable {
 /// Selects the chunker for a blob's format.
 package enum Chunkers {
     /// Returns the chunker for `format`, or nil if chunking that format finds no duplicates.
-    package static func chunker(for format: BlobFormat) -> (any Chunker)? {
+    package static func chunker(for format: BlobFormat, byteLimit: Int = .max) -> (any Chunker)? {
         switch format {
         case .zip: ZipChunker()
-        case .gzip: LayerChunker()
+        case .gzip: LayerChunker(byteLimit: byteLimit)
         case .uncompressed: ContentChunker()
         case .compressed: nil
         }
@@ -58,26 +60,42 @@ package enum Chunkers {
 
     /// Detects the blob's format and plans its chunks.
     ///
+    /// - Parameter byteLimit: the most memory that the plan may take. It grows with the blob's files and chunks.
     /// - Throws: `ChunkingError`, or errors from `source`.
     package static func plan(
-        _ source: some BlobSource, shouldStop: () -> Bool = { false }
+        _ source: some BlobSource, byteLimit: Int = .max, shouldStop: () -> Bool = { false }
     ) throws -> ChunkPlan {
         let head = try source.read(0..<min(source.size, Int64(BlobFormat.probeLength)))
         if head.starts(with: BlobFormat.zstdMagic) { throw ChunkingError.irreproducible(.zstd) }
         let format = BlobFormat(head: head)
-        guard let chunker = chunker(for: format) else { throw ChunkingError.notWorthwhile(format) }
-        return try chunker.plan(source, shouldStop: shouldStop)
+        guard let chunker = chunker(for: format, byteLimit: byteLimit) else {
+            throw ChunkingError.notWorthwhile(format)
+        }
+        let plan = try chunker.plan(source, shouldStop: shouldStop)
+        guard plan.byteCount <= byteLimit else { throw ChunkingError.exceedsMemory }
+        return plan
     }
+}
+
+extension ChunkingError {
+    static let exceedsMemory = ChunkingError.odd("it has too many files or chunks for this node's memory")
 }
 
 /// Builds a plan front to back.
 struct ChunkPlanBuilder {
+    /// The approximate memory of a chunk or a zip entry, with its name.
+    private static let elementSize = 256
+
     private(set) var cuts: [Range<Int64>] = []
     private(set) var entries: [ZipEntryHeader] = []
     private(set) var segments: [Recipe.Segment] = []
+    private var storedCount = 0
+
+    var byteCount: Int { storedCount + Self.elementSize * (cuts.count + entries.count) }
 
     mutating func store(_ bytes: [UInt8]) {
         guard !bytes.isEmpty else { return }
+        storedCount += bytes.count
         guard case .stored(var stored)? = segments.last else { return segments.append(.stored(bytes)) }
         // Remove the segment first so that its array grows in place: layers have runs of thousands of
         // headers.
@@ -109,6 +127,8 @@ struct ChunkPlanBuilder {
     mutating func directory() { segments.append(.zipDirectory) }
 
     func plan(_ format: BlobFormat, size: Int64) -> ChunkPlan {
-        ChunkPlan(format: format, size: size, cuts: cuts, entries: entries, segments: segments)
+        ChunkPlan(
+            format: format, size: size, cuts: cuts, entries: entries, segments: segments, byteCount: byteCount
+        )
     }
 }

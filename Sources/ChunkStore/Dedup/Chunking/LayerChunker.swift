@@ -12,7 +12,10 @@ package struct LayerChunker: Chunker {
     /// Longer extended headers are also chunked like a file.
     private static let longestExtension: Int64 = 16 << 10
 
-    package init() {}
+    private let byteLimit: Int
+
+    /// - Parameter byteLimit: the most memory that the plan may take. Each file adds its header and padding.
+    package init(byteLimit: Int = .max) { self.byteLimit = byteLimit }
 
     package func plan(_ source: some BlobSource, shouldStop: () -> Bool) throws -> ChunkPlan {
         let beginning = try source.read(0..<min(source.size, Int64(GzipHeader.longest)))
@@ -47,6 +50,7 @@ package struct LayerChunker: Chunker {
         // The start of the current run of non-header blocks.
         var gap: Int64 = 0
         while position < size {
+            guard parts.builder.byteCount <= byteLimit else { throw ChunkingError.exceedsMemory }
             let end = min(position + block, size)
             let bytes = try uncompressed.read(position..<end)
             guard let header = TarHeader(bytes) else {

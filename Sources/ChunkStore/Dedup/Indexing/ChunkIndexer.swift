@@ -213,7 +213,8 @@ final class ChunkIndexer: Sendable {
         var recipe: Recipe?
         do {
             if row.staysWhole { throw ChunkingError.told }
-            let plan = try Chunkers.plan(source, shouldStop: { !pace(0) })
+            let plan = try Chunkers.plan(
+                source, byteLimit: environment.configuration.memory.chunkPlanBytes, shouldStop: { !pace(0) })
             let content = plan.content(of: source)
             for cut in plan.cuts {
                 chunks.append((ChunkID(of: try content.read(cut)), cut))

@@ -37,6 +37,8 @@ package struct WholeLayers: Codable, Sendable, Equatable {
     private static let remedies = [
         "no_space":
             "the disk of this node or of its parent has no room for temporary files; enlarge it, or delete or unpin content there",
+        "no_memory":
+            "this node or its parent has too little free memory for the deltas; raise its memory limit, or add memory",
         "unknown_encoder": "the layers' compression cannot be reproduced; build the images with gzip",
         "base_unavailable":
             "the parent no longer has the previous release; keep it there until sites have updated",

@@ -14,6 +14,8 @@ package struct DeltaDecoder {
 
     /// The most uncompressed bytes that may wait for their pieces.
     private static let backlogLimit = 48 << 20
+    /// The memory that a zstd compressor takes at once for its tables. Its window fills gradually.
+    private static let compressorSize = 24 << 20
 
     private let header: DeltaHeader
     private let resources: DeltaResources
@@ -23,6 +25,7 @@ package struct DeltaDecoder {
     private var packs: OrderedJobs<[UInt8]>
     private let zstd = SerialCompressor()
     private var lastPackIsSerial = false
+    private var hasCompressor = false
     private var hasEndFrame = false
     /// The number of bytes that further frames may expand to.
     private var budget: Int64
@@ -81,10 +84,17 @@ package struct DeltaDecoder {
             frames.start(weight: 1 + max(length, frame.payload.count, pieces.reduce(0) { $0 + $1.size })) {
                 [reader, diffs, resources, ticket = reading.ticket()] in
                 let bytes = try await ticket.run {
-                    try await resources.pool.run { try diffs.read(reader, limit: length) }
+                    try await resources.pool.run {
+                        // The sections of one diff are in memory beside the result.
+                        try resources.memory.require(length + 2 * min(length, Diff.lengthLimit))
+                        return try diffs.read(reader, limit: length)
+                    }
                 }
                 if pieces.count == 1, case .copy = pieces[0] { return .uncompressed(bytes) }
-                return .uncompressed(try await resources.pool.run { try pieces.apply(to: bytes, from: 0) })
+                return try await resources.pool.run {
+                    try resources.memory.require(length)
+                    return .uncompressed(try pieces.apply(to: bytes, from: 0))
+                }
             }
         }
     }
@@ -103,13 +113,18 @@ package struct DeltaDecoder {
             buffer.removeFirst(surplus)
             consumed -= surplus
             guard buffer.count + bytes.count <= Self.backlogLimit else { throw DeltaError.tooLarge }
+            try resources.memory.require(buffer.count + bytes.count)
             buffer += bytes
         case .pieces(let pieces):
             try spend(on: pieces)
             let (start, end) = (max(0, consumed - DeflateRun.historyLimit), consumed + pieces.length)
             guard end <= buffer.count else { throw WireError.truncated }
+            let isSerial = pieces.contains(where: \.isSerial)
+            let tables = isSerial && !hasCompressor ? Self.compressorSize : 0
+            try resources.memory.require(2 * (end - start) + tables)
+            hasCompressor = hasCompressor || isSerial
             let bytes = Array(buffer[start..<min(buffer.count, end + DeflateRun.lookaheadLimit)])
-            lastPackIsSerial = pieces.contains(where: \.isSerial)
+            lastPackIsSerial = isSerial
             packs.start(weight: pieces.reduce(1 + bytes.count) { $0 + $1.size }) {
                 [history = consumed - start, zstd, resources] in
                 try await resources.pool.run {

@@ -17,6 +17,9 @@ package struct DeltaEncoder: Sendable {
     /// Frames on their way to the writer, which reports that it has taken them.
     private typealias Batch = (frames: [DeltaFrame], written: OneShot<Void>)
 
+    /// The most memory that the index of the bases and the buffers of the target take at the start.
+    private static let startSize: Int64 = 64 << 20
+
     private let digest: Digest
     private let target: any BlobSource
     private let bases: [BaseLayer]
@@ -43,12 +46,14 @@ package struct DeltaEncoder: Sendable {
         guard target.size <= DeltaHeader.sizeLimit, bases.count <= format.baseLimit else {
             throw DeltaError.tooLarge
         }
+        let inputSize = bases.reduce(target.size) { $0 + $1.blob.size }
+        try resources.memory.require(Int(min(Self.startSize, 8 * inputSize)))
         async let checksums = resources.run { try blockChecksums(isCancelled: $0) }
         let firstWindow = format >= .v2 && effort == .normal ? 1 << 20 : effort.windowSize
         let reader = try await resources.run {
             TargetReader(
                 try RecipeUnpacker(digest, target, format: format, recipe: recipe, isCancelled: $0),
-                blobSize: target.size, windowSizes: firstWindow...effort.windowSize)
+                blobSize: target.size, windowSizes: firstWindow...effort.windowSize, resources.memory)
         }
         // The target is read while the bases are expanded and indexed.
         let (encoder, batches) = (OneShot<WindowEncoder?>(), AsyncStream<Batch>.makeStream())
@@ -119,7 +124,8 @@ package struct DeltaEncoder: Sendable {
         for (number, layer) in bases.enumerated() {
             // Two at a time, because each open decompressor takes memory.
             running += bases.prefix(number + 2).dropFirst(running.count).map { layer in
-                let expansion = layer.expansion(format, isOpaque: isOpaque, in: resources.space)
+                let expansion = layer.expansion(
+                    format, isOpaque: isOpaque, in: resources.space, resources.memory)
                 return Task { try await resources.run { try expansion.expand(isCancelled: $0) } }
             }
             do {
@@ -131,7 +137,8 @@ package struct DeltaEncoder: Sendable {
                 }
                 expanded.append((layer.digest, base))
             } catch {
-                if error is CancellationError || error as? DeltaError == .noSpace && expanded.isEmpty {
+                let cause = error as? DeltaError
+                if error is CancellationError || cause == .noMemory || cause == .noSpace && expanded.isEmpty {
                     throw error
                 }
             }

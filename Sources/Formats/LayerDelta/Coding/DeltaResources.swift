@@ -1,17 +1,20 @@
 import Support
 
-/// The threads and the temporary space with which deltas are computed and applied.
+/// The threads, the memory and the temporary space with which deltas are computed and applied.
 package struct DeltaResources: Sendable {
     /// The most threads to use. Each needs about 50 MB.
     package static let threadLimit = 4
 
     private var choosePool: @Sendable () -> BlockingPool
     package let space: ScratchSpace
+    let memory: MemoryGuard
     /// The number of jobs that one delta has in progress.
     let width: Int
 
-    package init(pool: BlockingPool, threads: Int, space: ScratchSpace) {
-        (width, self.space) = (threads + 1, space)
+    package init(pool: BlockingPool, threads: Int, space: ScratchSpace, memory: MemoryGuard = .unlimited) {
+        width = threads + 1
+        self.space = space
+        self.memory = memory
         choosePool = { pool }
     }
 

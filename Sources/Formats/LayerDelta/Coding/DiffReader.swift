@@ -17,7 +17,9 @@ final class DiffReader: Sendable {
 
     init(_ header: DeltaHeader, bases layers: [BaseLayer], _ resources: DeltaResources) {
         (format, space) = (header.format, resources.space)
-        let bases = layers.map { $0.expansion(header.format, isOpaque: header.isOpaque, in: resources.space) }
+        let bases = layers.map {
+            $0.expansion(header.format, isOpaque: header.isOpaque, in: resources.space, resources.memory)
+        }
         self.bases = bases
         state = Mutex(State(areas: bases.map { _ in [] }))
         expanding = Task {

@@ -4,6 +4,9 @@ import Synchronization
 
 /// Turns the steps of a `TargetReader` into frames, several at a time.
 final class WindowEncoder: Sendable {
+    /// The most memory that comparing and compressing one diff takes.
+    private static let workSize = 48 << 20
+
     private let index: BaseIndex
     /// The fingerprints of the inner streams of the bases.
     private let known: Set<UInt64>
@@ -28,7 +31,13 @@ final class WindowEncoder: Sendable {
     func frames(for step: TargetReader.Step, _ ticket: SerialStage.Ticket, _ resources: DeltaResources)
         async throws -> [DeltaFrame]
     {
-        let compared = try await resources.pool.run { Result { try self.compare(step.window) } }
+        let compared = try await resources.pool.run {
+            Result {
+                let size = step.window.size
+                try resources.memory.require(size + min(12 * size, Self.workSize))
+                return try self.compare(step.window)
+            }
+        }
         let (pieces, diffs) = try await ticket.run {
             let (pieces, diffs) = try compared.get()
             return (pieces, try await resources.pool.run { try diffs.map(self.pack) })

@@ -31,11 +31,19 @@ final class BaseExpansion: Sendable {
     let isOpaque: Bool
     private let layer: BaseLayer
     private let space: ScratchSpace
+    private let memory: MemoryGuard
     private let state = Mutex(State())
     private let failure = OneShot<any Error>()
 
-    init(_ layer: BaseLayer, _ format: DeltaFormat, isOpaque: Bool, in space: ScratchSpace) {
-        (self.layer, self.format, self.isOpaque, self.space) = (layer, format, isOpaque, space)
+    init(
+        _ layer: BaseLayer, _ format: DeltaFormat, isOpaque: Bool, in space: ScratchSpace,
+        _ memory: MemoryGuard
+    ) {
+        self.layer = layer
+        self.format = format
+        self.isOpaque = isOpaque
+        self.space = space
+        self.memory = memory
     }
 
     var hasFailed: Bool { failure.current != nil }
@@ -63,7 +71,7 @@ final class BaseExpansion: Sendable {
         guard let read = state.read else {
             state.base.areas = [try ScratchFile(in: space), try ScratchFile(in: space)]
             state.read = try layer.reader(format, isOpaque: isOpaque)
-            state.scanner = InnerStreamScanner(windowSize: 1 << 20, blobSize: layer.blob.size)
+            state.scanner = InnerStreamScanner(windowSize: 1 << 20, blobSize: layer.blob.size, memory)
             return
         }
         guard let window = try state.scanner?.next(read) else {

@@ -40,14 +40,16 @@ package struct BaseLayer: Sendable {
         return stated > blob.size / 2 ? stated : typical
     }
 
-    func expansion(_ format: DeltaFormat, isOpaque: Bool, in space: ScratchSpace) -> BaseExpansion {
+    func expansion(_ format: DeltaFormat, isOpaque: Bool, in space: ScratchSpace, _ memory: MemoryGuard)
+        -> BaseExpansion
+    {
         shared.expansion.withLock { known in
             if let known, known.format == format, known.isOpaque == isOpaque, !known.hasFailed {
                 return known
             }
             // A copy of `self` would be a reference cycle.
             let layer = BaseLayer(digest, blob: blob, uncompressed: uncompressed, lease: lease)
-            let expansion = BaseExpansion(layer, format, isOpaque: isOpaque, in: space)
+            let expansion = BaseExpansion(layer, format, isOpaque: isOpaque, in: space, memory)
             known = expansion
             return expansion
         }

@@ -27,6 +27,8 @@ struct InnerStreamScanner: ~Copyable {
     private static let shortestStream = 32
     /// The bytes after a signature that may belong to a header.
     private static let headerLimit = 4096
+    /// The growth of a stream between two questions to the `MemoryGuard`.
+    private static let memoryStep = 1 << 20
 
     var windowSize: Int
     /// The bytes that may still be decompressed. It also bounds the work on data that only looks like streams.
@@ -34,10 +36,13 @@ struct InnerStreamScanner: ~Copyable {
     private var buffer: [UInt8] = []
     private var isAtEnd = false
     private var inflater = Inflater()
+    private let memory: MemoryGuard
 
     /// - Parameter blobSize: the compressed size of the layer.
-    init(windowSize: Int, blobSize: Int64) {
-        (self.windowSize, budget) = (windowSize, GzipSource.mostGrown(blobSize) / 4)
+    init(windowSize: Int, blobSize: Int64, _ memory: MemoryGuard) {
+        self.windowSize = windowSize
+        self.memory = memory
+        budget = GzipSource.mostGrown(blobSize) / 4
     }
 
     /// Returns the next window, or nil at the end.
@@ -59,6 +64,7 @@ struct InnerStreamScanner: ~Copyable {
             expanded += stream.bytes.count
         }
         guard position > 0 else { return nil }
+        try memory.require(position + expanded)
         window.bytes = Array(buffer[..<position])
         buffer.removeFirst(position)
         return window
@@ -131,8 +137,14 @@ struct InnerStreamScanner: ~Copyable {
     private mutating func inflate(at start: Int, _ read: () throws -> [UInt8]?) throws -> Stream? {
         inflater.restart()
         var (bytes, offset, status) = ([UInt8](), start, Inflater.Status.needsInput)
+        var granted = Self.memoryStep
         defer { budget -= Int64(bytes.count + offset - start) }
         while case .needsInput = status, offset - start < Self.packedLimit, budget > 0 {
+            if case let size = bytes.count + offset - start, size >= granted {
+                // A growing array is copied.
+                try memory.require(size)
+                granted = size + Self.memoryStep
+            }
             try fill(to: offset + 4096, read)
             let input = offset..<max(offset, min(buffer.count, offset + 4096))
             guard !input.isEmpty else { return nil }

@@ -27,10 +27,13 @@ final class TargetReader: @unchecked Sendable {
     private var (described, emitted) = (Int64(0), Int64(0))
 
     /// - Parameter windowSizes: the windows double in size from the lower bound, so that the first frame is early.
-    init(_ unpacker: consuming RecipeUnpacker, blobSize: Int64, windowSizes: ClosedRange<Int>) {
+    init(
+        _ unpacker: consuming RecipeUnpacker, blobSize: Int64, windowSizes: ClosedRange<Int>,
+        _ memory: MemoryGuard
+    ) {
         (isOpaque, windowLimit) = (unpacker.isOpaque, windowSizes.upperBound)
         self.unpacker = unpacker
-        scanner = InnerStreamScanner(windowSize: windowSizes.lowerBound, blobSize: blobSize)
+        scanner = InnerStreamScanner(windowSize: windowSizes.lowerBound, blobSize: blobSize, memory)
     }
 
     /// The new recipe, once `next` has returned nil.

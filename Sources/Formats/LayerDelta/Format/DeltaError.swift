@@ -9,6 +9,7 @@ package enum DeltaError: Error, Equatable, CustomStringConvertible {
     /// The delta, or the data that it expands to, exceeds a limit of the format.
     case tooLarge
     case noSpace
+    case noMemory
     case failed(String)
 
     package var description: String {
@@ -18,6 +19,7 @@ package enum DeltaError: Error, Equatable, CustomStringConvertible {
         case .mismatch(let offset): "the rebuilt layer differs from the original at byte \(offset)"
         case .tooLarge: "the delta exceeds a size limit"
         case .noSpace: "not enough free disk space for temporary files"
+        case .noMemory: "not enough memory for the delta; raise the node's memory limit"
         case .failed(let reason): reason
         }
     }

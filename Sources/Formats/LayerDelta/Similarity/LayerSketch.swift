@@ -13,7 +13,7 @@ package struct LayerSketch: Sendable {
     package static func of(_ layer: BaseLayer, _ resources: DeltaResources) async throws -> LayerSketch {
         try await resources.run { isCancelled in
             let read = try layer.reader(.newest, isOpaque: false)
-            var scanner = InnerStreamScanner(windowSize: 1 << 20, blobSize: layer.blob.size)
+            var scanner = InnerStreamScanner(windowSize: 1 << 20, blobSize: layer.blob.size, resources.memory)
             var sampler = Sampler()
             while let window = try scanner.next(read) {
                 if isCancelled() { throw CancellationError() }

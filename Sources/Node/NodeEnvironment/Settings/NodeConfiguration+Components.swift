@@ -41,6 +41,8 @@ extension NodeConfiguration {
         configuration.maintenance.scrubRate = store.scrubRate
         configuration.memory = ChunkStore.MemoryLimits(bytes: cacheBytes - answerBytes)
         configuration.memory.skippedPrefixes = [PinnedSums.prefix]
+        // Indexing and deduplication take a few times the plan's size.
+        configuration.memory.chunkPlanBytes = Int(MachineMemory.limit / 16)
         configuration.memory.openFiles = OpenFilesLimit.blobs
         return configuration
     }
