@@ -273,6 +273,12 @@ let fleet: [Target] = [
             "NodeEnvironment", "NodeCluster", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix", "NIOSSL",
         ], compact),
     library(
+        "HeadOfficeChart",
+        [
+            "Support", "AutoTLS", "Certificates", "FleetModel", "FleetHeadOffice", "NodeConfig",
+            "NodeEnvironment", "NodeCluster", "StatusReport", "Workloads",
+        ]),
+    library(
         "HeadOfficeSetup",
         [
             "Support", "HTTPFront", "Gossip", "PullThrough", "AutoTLS", "Certificates", "FleetModel",
@@ -368,6 +374,7 @@ let topLevel: [Target] = [
         "EdgeNode",
         [
             "FleetUpgrade",
+            "HeadOfficeChart",
             "HeadOfficeSetup",
             "SiteClients",
             "ContainerdConfig", "ContentAdmin", "FleetModel", "FleetHeadOffice", "Workloads", "Support",

@@ -136,24 +136,30 @@ def connect(host, interface, other):
 
 
 class Cluster:
+    controllers = "root-ca-cert-publisher,serviceaccount,ttl-after-finished"
+
     def __init__(self, cleanup):
         """Starts the control plane and the registries. They end with `cleanup`, an ExitStack."""
         self.cleanup, self.workers, self.token = cleanup, [], uuid.uuid4().hex
         self.directory = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="edgenode-")))
         self.write_shared_files()
-        self.control, self.internet = self.boot(Host(self.directory, "control", CONTROL)), self.boot(Internet(self.directory))
+        self.control = self.boot(Host(self.directory, "control", CONTROL))
         self.run = self.control.run
-        connect(self.control, "wan", self.internet)
         self.run(f"""
             ip link add lan address 02:56:00:00:00:00 up type bridge; ip address add {CONTROL}/24 dev lan
-            ip link set wan up; ip address add {ROUTER}/24 dev wan
             nft 'add table ip router; add chain ip router outage {{ type filter hook forward priority 0; }}'""")
+        self.connect_to_internet()
+        self.start_control_plane()
+
+    def connect_to_internet(self):
+        self.internet = self.boot(Internet(self.directory))
+        connect(self.control, "wan", self.internet)
+        self.run(f"ip link set wan up; ip address add {ROUTER}/24 dev wan")
         self.internet.run(f"""
             ip link set eth0 up; ip address add {PUBLIC_ADDRESS}/24 dev eth0; ip address add {PRIVATE_ADDRESS}/24 dev eth0
             ip route add 10.0.0.0/8 via {ROUTER}""")
         self.internet.start_registries()
         self.internet.push(PAUSE, busybox())
-        self.start_control_plane()
 
     def boot(self, host):
         self.cleanup.callback(host.power_off)
@@ -200,7 +206,7 @@ class Cluster:
         self.control.start("controllers", f"""
             kube-controller-manager {options} --root-ca-file=ca.crt --kube-api-qps=200 --node-monitor-period=1s
             --controllers=cronjob,daemonset,deployment,endpointslice,garbagecollector,job,namespace,nodelifecycle,podgc,replicaset
-            --controllers=root-ca-cert-publisher,serviceaccount,ttl-after-finished""")
+            --controllers={self.controllers}""")
 
     def add_workers(self, *suites):
         """Adds one machine for each Debian suite, with that suite's containerd."""

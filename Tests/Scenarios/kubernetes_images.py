@@ -17,9 +17,11 @@ from upstreams import MANIFEST, descriptor, digest_of
 PRIVATE_REGISTRY, USER, PASSWORD = "private.corp.example", "shop", "secret"
 PASSWORD_HASH = "$2b$04$PH1YElcsVHg0HWR0tWpLIOUQc7L8PXC3IiEYsrXKHJN.e8.g3H.JC"
 PUBLIC_ADDRESS, PRIVATE_ADDRESS = "10.57.0.2", "10.57.0.3"
+# The load balancer of a head office from the chart.
+OFFICE, OFFICE_ADDRESS = "edge.corp.example", "10.59.0.100"
 ADDRESSES = dict.fromkeys(
     ("docker.io", "registry-1.docker.io", "registry.k8s.io", "ghcr.io", "quay.io", "registry.corp.example", "hq.corp.example"), PUBLIC_ADDRESS
-) | {PRIVATE_REGISTRY: PRIVATE_ADDRESS}
+) | {PRIVATE_REGISTRY: PRIVATE_ADDRESS, OFFICE: OFFICE_ADDRESS}
 
 
 def layer_of(files):

@@ -21,6 +21,7 @@ struct KubernetesCommand: ParsableCommand {
         subcommands: [
             Watch.self, Check.self,
             Configure.self, Restore.self, RemoveRootKey.self, Cleanup.self,
+            PrepareHeadOfficeCommand.self, SyncHeadOfficeCommand.self, JoinSecretCommand.self,
         ])
 
     struct HostsOptions: ParsableArguments {

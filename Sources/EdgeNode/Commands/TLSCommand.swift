@@ -44,11 +44,19 @@ struct TLSCommand: AsyncParsableCommand {
             abstract: "Show the certificate, and the commands that make clients and sites trust it.")
 
         @Flag(help: "Print the URL, the pin and the clients' command as JSON.") var json = false
+        @Flag(help: "Print only the CA's certificate, as PEM.") var ca = false
         @OptionGroup var options: ConfigurationOptions
 
         func run() throws {
             let configuration = try options.load().configuration
             try DataDirectory(configuration.node.dataDirectory).enter()
+            if ca {
+                guard configuration.tls == nil, let authority = configuration.tlsDirectory.authority else {
+                    throw CommandFailure(
+                        .noInput, "this node does not use the built-in CA; see edgenode tls init")
+                }
+                return Terminal.show(authority.pem.trimmed(of: \.isWhitespace))
+            }
             if json, let access = configuration.clientAccess { return try FleetText.show(json: access) }
             try configuration.describeTLS().forEach(Terminal.show)
         }

@@ -2,6 +2,7 @@ import ChunkStore
 import ContainerdConfig
 import GoGit
 import HTTPFront
+import HeadOfficeChart
 import Hosting
 import NodeCluster
 import NodeConfig
@@ -143,7 +144,9 @@ final class NodeStatusSource: StatusSource {
         status.aloneBecause = standaloneReason.withLock { $0 }
         status.alarms = output.alarms
         let checks = asked.withLock { $0 }.checks()
-        let others = await [guaranteeCheck(), hostedSpace.check(), containerdCheck()].compactMap(\.self)
+        let others = await [
+            guaranteeCheck(), hostedSpace.check(), containerdCheck(), HeadOfficeReport.check(),
+        ].compactMap(\.self)
         if !checks.isEmpty || !others.isEmpty { status.checks = checks + others }
         await fleet.complete(&status, joinProblems: restarts.withLock { $0 }?.problems ?? [])
         return status

@@ -84,3 +84,37 @@ podLabels: {}
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
+
+# Only for `mode: head-office`, which also needs `secret`, with the keys ci-token and admin-token. That mode refuses the values
+# that concern a site's machines, and does not use the defaults of tolerations and priorityClassName.
+headOffice:
+  # The DNS name and the port at which sites and CI reach the head office.
+  host: ""
+  port: 443
+  # After a change of `host`: the names that sites and image references still use.
+  formerHosts: []
+  # 1 or 2. Two pods run on different machines, and each stores every push.
+  replicas: 1
+  # Each is {name: shop-oslo}, and may have labels, timeZone and secretKey, the key in `secret` from which its token is
+  # derived (by default site-NAME). Removing a site from this list does not end its access.
+  sites: []
+  # Like the options of `edgenode setup`.
+  registry: site
+  modules: []
+  siteScope: rollouts
+  # Kubernetes does not allow a later change of these two.
+  storage:
+    size: 50Gi
+    className: ""
+  service:
+    # LoadBalancer, NodePort or ClusterIP. The default is LoadBalancer, or ClusterIP with an Ingress.
+    type: ""
+    annotations: {}
+  # The Ingress terminates TLS with a certificate that the sites' systems trust.
+  ingress:
+    enabled: false
+    className: ""
+    tlsSecret: ""
+    annotations: {}
+  # A backup to restore before the node starts, such as s3://backups/office. Remove it afterwards.
+  restoreFrom: ""

@@ -34,6 +34,8 @@ package protocol FleetCluster: Sendable {
     /// Makes `waitForNeighbors` try the nodes that were unreachable once more, after this node was offline.
     func recheckNeighbors()
     func savedRevocations() async -> RevocationList?
+    /// Whether the member was a pod of this head office, which now has fewer replicas.
+    func isScaledDown(_ member: MemberView) -> Bool
 }
 
 /// The components that the fleet uses for the node's whole run.
@@ -154,7 +156,8 @@ package struct FleetEnvironment: Sendable {
 
     /// The other nodes of this head office, also unreachable ones. Without an inventory, signers are independent.
     package var headOfficePeers: [MemberView] {
-        hasHeadOfficeRoles && !node.inventory.isEmpty ? members.filter { $0.roles.contains(.headOffice) } : []
+        guard hasHeadOfficeRoles, !node.inventory.isEmpty else { return [] }
+        return members.filter { $0.roles.contains(.headOffice) && node.cluster?.isScaledDown($0) != true }
     }
 
     package func isHeadOfficePeer(_ node: NodeID) -> Bool { headOfficePeers.contains { $0.node == node } }

@@ -25,6 +25,9 @@ struct ClusterSecretObject: Sendable {
         object = try await client.get(Object.self, "\(namespace)/secrets/\(name)")
     }
 
+    /// Whether the Secret belongs to a head office, whose pods have their own addresses and lasting names.
+    var isHeadOffice: Bool { object.metadata.labels?["app.kubernetes.io/component"] == "head-office" }
+
     /// Returns nil if the Secret is empty.
     func keys() throws(CommandFailure) -> SharedClusterKeys? {
         guard let data = object.data, !data.isEmpty else { return nil }
@@ -43,11 +46,14 @@ struct ClusterSecretObject: Sendable {
             "PATCH", "\(namespace)/secrets/\(name)", json: Array(try JSONEncoder().encode(patch)))
     }
 
-    /// Returns the addresses of the host network pods that belong to the same installation as the Secret.
-    func podAddresses() async throws -> [String] {
+    /// Lists the pods that belong to the same installation as the Secret. Those of a site use the host network.
+    /// - Returns: their addresses, and for a head office also their names.
+    func pods() async throws -> (addresses: [String], names: Set<String>?) {
         struct Pod: Decodable {
+            struct Metadata: Decodable { var name: String? }
             struct Specification: Decodable { var hostNetwork: Bool? }
             struct Status: Decodable { var podIP: String? }
+            var metadata: Metadata?
             var spec: Specification?
             var status: Status?
         }
@@ -56,7 +62,9 @@ struct ClusterSecretObject: Sendable {
             object.metadata.labels?[label].map { "\(label)%3D\($0)" }
         }
         let target = "\(namespace)/pods?resourceVersion=0&labelSelector=\(selector.joined(separator: ","))"
-        return try await client.get(List.self, target).items.filter { $0.spec?.hostNetwork == true }
-            .compactMap(\.status?.podIP)
+        let pods = try await client.get(List.self, target).items.filter {
+            isHeadOffice || $0.spec?.hostNetwork == true
+        }
+        return (pods.compactMap(\.status?.podIP), isHeadOffice ? Set(pods.compactMap(\.metadata?.name)) : nil)
     }
 }

@@ -85,7 +85,10 @@ package struct KubernetesMembership: Sendable {
             let local = try await StateFile.onThread { try readLocal() }
             let change = try await KubernetesClient.with(api, timeout: timeout) { client in
                 let secret = try await ClusterSecretObject(name, client: client)
-                try await runtime?.setPods(try await secret.podAddresses())
+                if let runtime {
+                    let pods = try await secret.pods()
+                    try await runtime.setPods(pods.addresses, names: pods.names)
+                }
                 guard usesSecret else { return Change?.none }
                 do {
                     return try await reconcile(local, with: secret, runtime)
@@ -158,7 +161,8 @@ package struct KubernetesMembership: Sendable {
         }
         guard let keys = shared, keys.root == root else { return try joinWithToken(local, root, shared) }
         guard let membership = local.membership, membership.root == root else {
-            return Change(token: try keys.token(for: enrollment), keys: keys)
+            return Change(
+                token: try keys.token(for: enrollment, isHeadOffice: secret.isHeadOffice), keys: keys)
         }
         try await StateFile.onThread { try keys.installRootKey(in: files) }
         guard let gossip = runtime?.gossip, let certificate = gossip.certifiedRecord.certificate,
@@ -168,7 +172,8 @@ package struct KubernetesMembership: Sendable {
         if keys.isGenerated, !gossip.refusedBy.isEmpty,
             (try? certificate.verify(root: keys.rootKey.id, cluster: certificate.cluster)) == nil
         {
-            return Change(token: try keys.token(for: enrollment), keys: keys)
+            return Change(
+                token: try keys.token(for: enrollment, isHeadOffice: secret.isHeadOffice), keys: keys)
         }
         if certificate.expires.timeIntervalSince(enrollment.now()) < ClusterEnrollment.certificateLife / 2 {
             _ = await gossip.applyCertificate(

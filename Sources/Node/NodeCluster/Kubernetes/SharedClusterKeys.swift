@@ -62,10 +62,12 @@ struct SharedClusterKeys: Sendable {
 
     /// Returns a token for this node. All members of a generated cluster have the root key, so requiring a second
     /// member to confirm a tag would protect nothing.
-    func token(for enrollment: ClusterEnrollment) throws -> ClusterToken {
+    func token(for enrollment: ClusterEnrollment, isHeadOffice: Bool) throws -> ClusterToken {
+        var roles: Roles = isGenerated ? [.private, .resolver] : .private
+        if isHeadOffice { roles.formUnion([.rollout, .issuer]) }
         var token = try enrollment.invitation(
             root: rootKey, first: root, secret: keyring.secrets[0], seeds: [], zone: zone,
-            roles: isGenerated ? [.private, .resolver] : .private, valid: 3600)
+            roles: roles, valid: 3600)
         token.rotations = keyring.steps
         return token
     }

@@ -39,6 +39,8 @@ package final class ClusterRuntime: Sendable {
     private let logger: Logger
     private let credentials: ClusterCredentials
     private let running: Running
+    /// The names of a head office's pods. Nil elsewhere, and until the API has listed them.
+    private let podNames = Watched<Set<String>?>(nil)
 
     /// The state that `serve` starts.
     private actor Running {
@@ -304,7 +306,8 @@ package final class ClusterRuntime: Sendable {
     }
 
     /// Records the IP addresses of the installation's pods, and uses them as seeds.
-    func setPods(_ hosts: [String]) async throws {
+    func setPods(_ hosts: [String], names: Set<String>?) async throws {
+        podNames.update { $0 = names }
         let (last, port) = (pods.value, UInt16(clamping: settings.listen.port))
         var next = PodAddresses(
             current: Set(hosts.compactMap { Endpoint(host: $0, port: port)?.description }))
@@ -324,8 +327,17 @@ package final class ClusterRuntime: Sendable {
 
     /// The peers, except for the machines that were removed from Kubernetes.
     var expectedMembers: [MemberView] {
+        // The pod of a head office also loses its address when it restarts.
+        if podNames.value != nil { return gossip.members.filter { !isScaledDown($0) } }
         let removed = pods.value.removed
         return gossip.members.filter { $0.state == .alive || !removed.contains($0.endpoint.description) }
+    }
+
+    /// Whether the member was a pod of this head office, which now has fewer replicas.
+    package func isScaledDown(_ member: MemberView) -> Bool {
+        guard member.state != .alive, let names = podNames.value, let name = member.name else { return false }
+        // Other members have joined with a token, and are not named like the pods of the StatefulSet.
+        return !names.contains(name) && names.contains { $0.dropLast() == name.dropLast() }
     }
 
     /// The address that this node advertises, or nil while the machine has none.
