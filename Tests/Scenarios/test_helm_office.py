@@ -4,12 +4,22 @@ import base64
 import contextlib
 import json
 import re
+import shutil
 import unittest
 
 from harness import PROGRAM, ROOT, basic
-from kubernetes_cluster import poll
-from kubernetes_images import OFFICE, OFFICE_ADDRESS, application
-from kubernetes_office import NAMESPACE, OfficeCluster
+from kubernetes_cluster import Cluster, is_ready, poll
+from kubernetes_distributions import K3s
+from kubernetes_images import (
+    OFFICE,
+    OFFICE_ADDRESS,
+    PASSWORD,
+    PRIVATE_REGISTRY,
+    USER,
+    application,
+)
+from kubernetes_office import NAMESPACE, PAGE, OfficeCluster
+from kubernetes_release import PRIVATE, ChartScenario, Release
 from machines import recipe
 from requirements import needs_kubelets
 from upstreams import digest_of
@@ -176,3 +186,79 @@ class Operations(unittest.TestCase):
         self.restore_backup()
         self.move_behind_a_proxy()
         self.remove_site()
+
+
+@needs_kubelets
+class Fleet(ChartScenario):
+    """A cluster with the layout of K3s joins the head office, and runs a release while it is cut off."""
+
+    def start(self, cleanup):
+        self.cluster = Cluster(cleanup)
+        self.cluster.add_workers("trixie", "trixie")
+        self.internet, self.workers = self.cluster.internet, self.cluster.workers
+        self.release = Release(self.cluster, creates_namespace=False)
+        self.agents = [K3s(worker, logins={PRIVATE_REGISTRY: (USER, PASSWORD)}).install() for worker in self.workers]
+        self.office = OfficeCluster(cleanup, site=self.cluster)
+        self.office.add_workers("trixie")
+
+    def install(self):
+        self.office.install()
+        self.cluster.run(f"cd {ROOT}\n" + recipe("docs/how-to/install-on-k3s.md", "Install on K3s"))
+        self.office.follow("Join a site")
+        shutil.move(self.office.directory / "join.yaml", self.cluster.directory)
+        self.cluster.run(recipe(PAGE, "Join a site", 1))
+        self.office.wait_for("site show shop-oslo --json", lambda output: len(json.loads(output)["sites"][0]["nodes"]) == 2)
+
+    def deploy(self, version):
+        manifest = recipe("docs/how-to/wait-for-a-rollout.md", "In an init container")
+        manifest = manifest.replace("hq.corp.example:4890/site/till:1.4", app(version))
+        # The cluster has no DNS.
+        address = self.cluster.api("GET", "/api/v1/namespaces/edgenode/services/edgenode")["spec"]["clusterIP"]
+        self.cluster.run("kubectl apply -f -", manifest.replace("edgenode.edgenode", address))
+
+    def assert_till_runs(self, version):
+        self.cluster.run("kubectl rollout status deployment/till --timeout 10m")
+        poll(lambda: set(self.cluster.logs("till")) == {str(version)}, f"till logs the version {version}")
+
+    def roll_out(self):
+        self.office.push(app(1), application(1))
+        self.deploy(1)
+        poll(lambda: "waiting up to" in self.cluster.control.attempt("kubectl logs deployment/till -c rollout").stdout, "the deployment waits")
+        self.assertFalse(any(map(is_ready, self.cluster.pods(labels="app=till"))))
+        self.office.follow("Connect CI", 1)
+        self.assert_till_runs(1)
+        self.internet.push(PRIVATE, application(PRIVATE))
+        self.cluster.deploy("payments", PRIVATE)
+        self.assert_runs("payments", PRIVATE)
+
+    def delete_head_office_pod(self):
+        """The site has not run the next release when its link is cut."""
+        self.office.run(f"{KUBECTL} delete pod edgenode-0")
+        self.office.wait_for_pods(1)
+        self.office.wait_until_served()
+        self.office.push(app(2), application(2))
+        self.office.run(recipe(PAGE, "Connect CI", 1).replace(app(1), app(2)))
+        self.release.wait_until_kept(PRIVATE)
+        self.assert_healthy()
+
+    def run_offline(self):
+        self.cluster.cut_wan()
+        for agent in self.agents:
+            agent.restart_agent()
+        self.cluster.run("kubectl delete deployment/till ds/payments --cascade=foreground")
+        for worker in self.workers:
+            for image in {app(1), PRIVATE} & set(worker.run("ctr -n k8s.io images list -q").split()):
+                worker.remove_image(image)
+        self.deploy(2)
+        self.cluster.deploy("payments", PRIVATE)
+        self.assert_till_runs(2)
+        self.assert_runs("payments", PRIVATE)
+        self.assertTrue(all(map(is_ready, self.cluster.pods("edgenode"))))
+
+    def test_every_pod_runs_during_an_outage(self):
+        self.start(self.enterContext(contextlib.ExitStack()))
+        self.addCleanup(lambda: print(self.cluster.describe(), self.office.describe()))
+        self.install()
+        self.roll_out()
+        self.delete_head_office_pod()
+        self.run_offline()
