@@ -569,6 +569,7 @@ let testSuites: [Target] = [
         "NodeEnvironmentTests",
         ["NodeConfig", "NodeEnvironment", "NodeTestSupport", "OCI", "Support", "Upstream"]),
     tests("NodeLoggingTests", ["Logging", "NodeLogging", "NodeTestSupport", "PullThrough"]),
+    tests("ContainerdConfigTests", ["ContainerdConfig"]),
     tests(
         "ClientConfigTests",
         [

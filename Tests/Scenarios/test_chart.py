@@ -118,6 +118,26 @@ class Chart(unittest.TestCase):
             del check_pod(objects)["metadata"]["name"]
         self.assertEqual(list(reused.values()), list(current.values()))
 
+    def test_the_distribution_selects_directories_unless_values_name_others(self):
+        released = {"configDir": "/etc/containerd", "hostsDir": "/etc/containerd/certs.d"}
+        k3s, snap = "/var/lib/rancher/k3s/agent/etc/containerd", "/var/snap/microk8s"
+        for distribution, values, hosts, writable in [
+            ("kubeadm", {}, released["hostsDir"], [released["hostsDir"]]),
+            ("k3s", {}, f"{k3s}/certs.d", [k3s]),
+            ("k3s", released, f"{k3s}/certs.d", [k3s]),
+            ("k3s", {"configDir": "/data/etc", "hostsDir": "/data/hosts"}, "/data/hosts", ["/data/hosts"]),
+            ("k0s", {"hostsDir": released["hostsDir"]}, released["hostsDir"], ["/etc/k0s", released["hostsDir"]]),
+            ("microk8s", {}, f"{snap}/current/args/certs.d", [snap]),
+            ("talos", {}, "/etc/cri/conf.d/hosts", ["/etc/cri/conf.d/hosts"]),
+        ]:
+            pod = node_pod(self.render(distribution=distribution, containerd=values))
+            sidecar = pod["spec"]["containers"][1]
+            sources = {name: volume["hostPath"] for name, volume in volumes(pod).items() if "hostPath" in volume and name != "data"}
+            self.assertIn(f"--hosts-dir={hosts}", sidecar["args"])
+            self.assertEqual([mount["mountPath"] for mount in sidecar["volumeMounts"] if mount["name"] in sources and not mount.get("readOnly")], writable)
+            self.assertNotRegex(json.dumps(sources), "docker|Directory")
+        self.assertEqual(self.settings(distribution="k3s")["store"]["minimum_free"], "10%")
+
     def test_rendering_is_reproducible(self):
         self.assertEqual(self.render(), self.render())
 

@@ -5,7 +5,8 @@ import Support
 
 extension KubernetesCommand {
     struct SharedOptions: ParsableArguments {
-        @Option(help: ArgumentHelp("The volume that the sidecar shares with the node.", valueName: "directory"))
+        @Option(
+            help: ArgumentHelp("The volume that the sidecar shares with the node.", valueName: "directory"))
         var sharedDir = "/run/containerd-report"
     }
 
@@ -22,7 +23,8 @@ extension KubernetesCommand {
 
         @OptionGroup var hosts: HostsOptions
         @OptionGroup var shared: SharedOptions
-        @Option(help: ArgumentHelp("The directory of containerd's configuration file.", valueName: "directory"))
+        @Option(
+            help: ArgumentHelp("The directory of containerd's configuration file.", valueName: "directory"))
         var configDir = "/etc/containerd"
         @Option(help: ArgumentHelp("The CA of HTTPS mirrors other than loopback.", valueName: "file"))
         var ca: String?
@@ -42,14 +44,16 @@ extension KubernetesCommand {
 
         /// Returns when the task is cancelled. This process does nothing else, so the watcher may block its thread.
         private static func watch(_ settings: ContainerdWatcher.Settings, ca: String?) async throws {
-            let watcher = ContainerdWatcher(settings, ca: { try ca.map(Configure.certificates) }, log: Terminal.show)
+            let watcher = ContainerdWatcher(
+                settings, ca: { try ca.map(Configure.certificates) }, log: Terminal.show)
             var schedule = PassSchedule<[String: FileWatcher.Mark]>(start: .now)
             while !Task.isCancelled {
                 let marks = FileWatcher.marks(of: watcher.watchedPaths)
                 if schedule.isDue(marks, retries: watcher.hasPostponedWork, at: .now) {
                     guard !watcher.hasLostMount else {
                         throw CommandFailure(
-                            .unavailable, "\(settings.hostsDirectory) was replaced; restarting to mount it again")
+                            .unavailable,
+                            "\(settings.hostsDirectory) was replaced; restarting to mount it again")
                     }
                     watcher.pass()
                 }
@@ -74,7 +78,8 @@ extension KubernetesCommand {
         @OptionGroup var shared: SharedOptions
 
         func run() throws {
-            guard let report = try? ContainerdReport.read(ContainerdWatcher.reportFile(in: shared.sharedDir)) else {
+            guard let report = try? ContainerdReport.read(ContainerdWatcher.reportFile(in: shared.sharedDir))
+            else {
                 throw CommandFailure(.unavailable, "containerd's configuration has not been checked yet")
             }
             guard report.isInService == true else {

@@ -22,7 +22,9 @@ extension ImageKeeper {
                 return await setPauseImage(
                     report.sandboxImage.map { .named($0) } ?? (usesDefault ? .runtimeDefault : .unknown))
             }
-            if !hasWarned { logger.warning("keep: paused until containerd can use this node: \(report.summary)") }
+            if !hasWarned {
+                logger.warning("keep: paused until containerd can use this node: \(report.summary)")
+            }
             hasWarned = true
             try? await Task.sleep(for: .seconds(1))
         }

@@ -40,7 +40,8 @@ package struct ContainerdReport: Sendable, Codable, Equatable {
         }
         guard report.isInService != nil else {
             let problem =
-                report.problems.isEmpty ? HostsDirectory(report.hostsDirectory).missingMirrors() : report.summary
+                report.problems.isEmpty
+                ? HostsDirectory(report.hostsDirectory).missingMirrors() : report.summary
             return problem.map { "\($0). This version of the chart checks again only when the pod restarts" }
         }
         guard abs(Date.now.timeIntervalSince(time)) < lifetime else {

@@ -12,7 +12,8 @@ package final class ContainerdWatcher {
         package var sharedDirectory: String
 
         package init(
-            configDirectory: String, hostsDirectory: String, mirrors: [MirrorEndpoint], sharedDirectory: String
+            configDirectory: String, hostsDirectory: String, mirrors: [MirrorEndpoint],
+            sharedDirectory: String
         ) {
             self.configDirectory = configDirectory
             self.hostsDirectory = hostsDirectory
@@ -54,8 +55,11 @@ package final class ContainerdWatcher {
 
     /// The paths whose change calls for a pass.
     package var watchedPaths: [String] {
-        let directories = ((try? HostFiles.subdirectories(of: hosts.path)) ?? []).map { "\(hosts.path)/\($0)" }
-        return [settings.configDirectory, DaemonConfig.file(in: settings.configDirectory), hosts.path] + inputs
+        let directories = ((try? HostFiles.subdirectories(of: hosts.path)) ?? []).map {
+            "\(hosts.path)/\($0)"
+        }
+        return [settings.configDirectory, DaemonConfig.file(in: settings.configDirectory), hosts.path]
+            + inputs
             + directories.flatMap { [$0, $0 + "/hosts.toml"] }
     }
 

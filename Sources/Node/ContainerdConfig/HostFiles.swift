@@ -42,7 +42,8 @@ enum HostFiles {
     static func modificationTime(_ path: String) -> Date? {
         var status = stat()
         guard stat(path, &status) == 0 else { return nil }
-        return Date(timeIntervalSince1970: Double(status.st_mtim.tv_sec) + Double(status.st_mtim.tv_nsec) / 1e9)
+        return Date(
+            timeIntervalSince1970: Double(status.st_mtim.tv_sec) + Double(status.st_mtim.tv_nsec) / 1e9)
     }
 
     static func remove(_ path: String) throws {

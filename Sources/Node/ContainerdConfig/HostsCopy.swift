@@ -21,9 +21,11 @@ struct HostsCopy {
             directories[name] = [:]
             let directory = "\(root)/\(name)"
             // `HostsDirectory` reports invalid files.
-            guard let bytes = try? HostFiles.read(directory + "/hosts.toml"), let file = try? TOMLNode(bytes: bytes)
+            guard let bytes = try? HostFiles.read(directory + "/hosts.toml"),
+                let file = try? TOMLNode(bytes: bytes)
             else { continue }
-            var lines = file.members["server"]?.stringValue.map { ["server = \(StringLiteral.quoted($0))"] } ?? []
+            var lines =
+                file.members["server"]?.stringValue.map { ["server = \(StringLiteral.quoted($0))"] } ?? []
             lines += keys(of: file.members, registry: name, in: directory)
             let hosts = (file.members["host"]?.members ?? [:]).sorted {
                 ($0.value.line ?? 0, $0.key) < ($1.value.line ?? 0, $1.key)
@@ -65,7 +67,9 @@ struct HostsCopy {
         return !isEmbedded && table["rewrite"] == nil && !mirrors.contains { $0.matches(url) }
     }
 
-    private mutating func keys(of table: [String: TOMLNode], registry: String, in directory: String) -> [String] {
+    private mutating func keys(of table: [String: TOMLNode], registry: String, in directory: String)
+        -> [String]
+    {
         var lines: [String] = []
         for key in ["override_path", "skip_verify"] {
             if case .flag(true) = table[key]?.value { lines.append("\(key) = true") }
@@ -98,7 +102,9 @@ struct HostsCopy {
         var result: [UInt8] = []
         var isInside = false
         for line in pem.split(separator: UInt8(ascii: "\n")) {
-            if line.starts(with: "-----BEGIN".utf8) { isInside = line.starts(with: "-----BEGIN CERTIFICATE-".utf8) }
+            if line.starts(with: "-----BEGIN".utf8) {
+                isInside = line.starts(with: "-----BEGIN CERTIFICATE-".utf8)
+            }
             if isInside { result += line + [UInt8(ascii: "\n")] }
             if line.starts(with: "-----END".utf8) { isInside = false }
         }

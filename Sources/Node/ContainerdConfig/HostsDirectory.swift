@@ -114,7 +114,8 @@ package struct HostsDirectory {
             }
         }
         guard !files.isEmpty else { return nil }
-        return "some pulls bypass edgenode, because its mirrors are missing from \(files.joined(separator: ", "))"
+        return
+            "some pulls bypass edgenode, because its mirrors are missing from \(files.joined(separator: ", "))"
     }
 
     private func hasBlock(_ name: String) -> Bool {

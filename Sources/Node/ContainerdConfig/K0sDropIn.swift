@@ -9,12 +9,16 @@ struct K0sDropIn {
 
     /// Whether k0s generated this configuration file. Otherwise, it ignores the drop-in files.
     static func isManaged(_ configuration: [UInt8]) -> Bool {
-        configuration.split(separator: UInt8(ascii: "\n")).contains { $0.elementsEqual("# k0s_managed=true".utf8) }
+        configuration.split(separator: UInt8(ascii: "\n")).contains {
+            $0.elementsEqual("# k0s_managed=true".utf8)
+        }
     }
 
     /// Writes the file if k0s needs it. A `config_path` in another file is respected.
     /// - Returns: whether it wrote.
-    func install(hostsDirectory: String, config: DaemonConfig, willWrite: (String) throws -> Void) throws -> Bool {
+    func install(hostsDirectory: String, config: DaemonConfig, willWrite: (String) throws -> Void) throws
+        -> Bool
+    {
         // containerd does not start with both config_path and the legacy settings.
         guard config.isManagedByK0s, !config.hasLegacySettings,
             config.hostsDirectories.isEmpty || HostFiles.exists(path)

@@ -14,7 +14,8 @@ package struct PassSchedule<Snapshot: Equatable> {
     }
 
     /// - Parameter retries: whether the last pass has left work to do.
-    package mutating func isDue(_ snapshot: Snapshot, retries: Bool, at now: ContinuousClock.Instant) -> Bool {
+    package mutating func isDue(_ snapshot: Snapshot, retries: Bool, at now: ContinuousClock.Instant) -> Bool
+    {
         defer { previous = snapshot }
         // A file that changes all the time must not delay the others forever.
         guard snapshot == previous || now - lastQuiet >= .seconds(3) else { return false }
