@@ -51,7 +51,11 @@ class Release:
 
     def helm(self, command, values=None):
         self.cluster.run(f"cd {self.checkout}; {command}{' -f -' if values else ''}", json.dumps(values))
+        self.wait_for_rollout()
+
+    def wait_for_rollout(self):
         self.cluster.wait_for_rollout("edgenode", "edgenode")
+        poll(lambda: len(self.pod_names()) == len(self.cluster.workers), "the previous pods are gone")
 
     def install(self, image=None, **values):
         self.cluster.internet.push(NODE_IMAGE, image or node_image())
@@ -60,12 +64,24 @@ class Release:
     def upgrade(self, image=NODE_IMAGE, **values):
         self.helm(documented(UPGRADE, "helm upgrade").replace("IMAGE", image), values)
 
+    def fail_upgrade(self, options, cause):
+        """Runs an upgrade that must time out, with `cause` in the events."""
+        result = self.cluster.control.attempt(f"cd {self.checkout}; helm upgrade edgenode packaging/kubernetes/chart -n edgenode --reuse-values --wait --timeout 30s {options}")
+        assert "UPGRADE FAILED" in result.stderr, result.stdout + result.stderr
+        self.wait_for_event(cause)
+
+    def wait_for_event(self, text):
+        poll(lambda: text in self.cluster.run(documented((UPGRADE[0], "If the upgrade fails"), "kubectl")), f"an event shows {text}")
+
     def roll_back(self, revision):
         self.helm(documented(UPGRADE, "helm rollback").replace("REVISION", str(revision)))
 
     def uninstall(self):
         self.cluster.run("helm uninstall edgenode -n edgenode")
         poll(lambda: not self.cluster.pods("edgenode"), "the namespace has no pods")
+
+    def pod_names(self):
+        return {pod["metadata"]["name"] for pod in self.cluster.pods("edgenode", "app.kubernetes.io/name=edgenode")}
 
     def pods(self):
         return {pod["spec"].get("nodeName"): pod for pod in self.cluster.pods("edgenode", "app.kubernetes.io/name=edgenode")}

@@ -32,10 +32,6 @@ def node_pod(objects):
     return objects["DaemonSet", "cache"]["spec"]["template"]
 
 
-def check_pod(objects):
-    return next(item for (_, name), item in objects.items() if name.startswith("cache-check-"))
-
-
 def volumes(pod):
     return {volume["name"]: volume for volume in pod["spec"]["volumes"]}
 
@@ -43,13 +39,6 @@ def volumes(pod):
 def node_files(objects):
     source = volumes(node_pod(objects))["configuration"]["configMap"]
     return {item["path"]: objects["ConfigMap", source["name"]]["data"][item["key"]] for item in source["items"]}
-
-
-def check_files(objects):
-    pod = check_pod(objects)
-    fields = {f"metadata.annotations['{key}']": text for key, text in pod["metadata"]["annotations"].items()}
-    items = volumes(pod)["configuration"]["downwardAPI"]["items"]
-    return {item["path"]: fields[item["fieldRef"]["fieldPath"]] for item in items}
 
 
 @needs_tools("checkers/bin/helm")
@@ -95,18 +84,28 @@ class Chart(unittest.TestCase):
         self.assertEqual(settings["store"], {"reserved_free": "5%"})
         self.assertNotIn("keep", self.settings(keepRunningImages=False))
 
-    def test_the_hook_checks_the_files_of_the_new_pods(self):
+    def test_the_startup_probe_checks_the_configuration(self):
         for key, status in ("reserved_free", 0), ("reserve_free", 78):
             objects = self.render(config={"store": {key: "30%"}})
-            self.assertEqual(check_files(objects), node_files(objects))
-            result = self.config("check", check_files(objects))
+            probe = node_pod(objects)["spec"]["containers"][0]["startupProbe"]
+            self.assertEqual(probe["exec"]["command"], ["edgenode", "config", "check"])
+            result = self.config("check", node_files(objects))
             self.assertEqual(result.returncode, status, result.stderr)
         self.assertIn("store.reserve_free", result.stderr)
 
-    def test_an_installation_does_not_wait_for_a_secret(self):
-        for secret, is_checked in ("", True), ("logins", False):
-            pod = check_pod(self.render(config={"log": {"level": "debug"}}, secret=secret))
-            self.assertEqual("pre-install" in pod["metadata"]["annotations"]["helm.sh/hook"], is_checked)
+    def test_no_step_waits_for_a_hook(self):
+        self.assertNotIn("helm.sh/hook", json.dumps(list(self.render(config={"log": {"level": "debug"}}, secret="logins").values())))
+
+    def test_a_new_pod_starts_beside_the_previous_one(self):
+        for strategy, expected in [
+            ({}, {"maxSurge": 1, "maxUnavailable": 0}),
+            ({"rollingUpdate": {"maxUnavailable": "25%"}}, {"maxSurge": "25%", "maxUnavailable": 0}),
+            ({"rollingUpdate": {"maxSurge": 0}}, {"maxSurge": 0}),
+            ({"type": "OnDelete"}, None),
+        ]:
+            objects = self.render(updateStrategy=strategy)
+            self.assertEqual(objects["DaemonSet", "cache"]["spec"]["updateStrategy"].get("rollingUpdate"), expected)
+        self.assertNotIn("containerPort", json.dumps(node_pod(objects)))
 
     def test_reused_values_of_the_released_chart_get_the_new_defaults(self):
         values = {"configuration": "", "dashboard": {"enabled": True}}
@@ -114,8 +113,6 @@ class Chart(unittest.TestCase):
             chart = shutil.copytree(CHART, Path(folder, "chart"))
             shutil.copy(ROOT / "Tests/Data/chart/values-0.3.0.yaml", chart / "values.yaml")
             reused, current = (self.render(source, image="edgenode:new", **values) for source in (chart, CHART))
-        for objects in reused, current:
-            del check_pod(objects)["metadata"]["name"]
         self.assertEqual(list(reused.values()), list(current.values()))
 
     def test_the_distribution_selects_directories_unless_values_name_others(self):

@@ -1,4 +1,4 @@
-"""An installation of the Helm chart gains machines, joins a fleet, or comes from release 0.3.0."""
+"""An installation of the Helm chart gains machines, joins a fleet, or comes from an earlier release."""
 
 import json
 import subprocess
@@ -15,7 +15,7 @@ from kubernetes_release import (
     HeadOffice,
     node_image,
 )
-from requirements import PREVIOUS, needs_kubelets, needs_previous
+from requirements import PREVIOUS, needs_enrolling_release, needs_kubelets, needs_previous
 
 
 class Changes(ChartScenario):
@@ -81,13 +81,16 @@ class Growth(Changes):
 @needs_previous
 @needs_kubelets
 class ReleasedChart(Changes):
-    def install_released_chart(self):
-        """Includes the manual steps that this chart needs. Its image is built with the registries' CA."""
+    def check_out(self, commit):
+        """Returns the image of the previous program, which is built with the registries' CA."""
         self.release.checkout = self.cluster.directory
-        chart = subprocess.check_output(["git", "-C", ROOT, "archive", "862ec42a", "packaging/kubernetes/chart"])
+        chart = subprocess.check_output(["git", "-C", ROOT, "archive", commit, "packaging/kubernetes/chart"])
         subprocess.run(["tar", "-xC", self.release.checkout], input=chart, check=True)
-        archive = self.cluster.run(f'{ROOT}/packaging/build-image.py --fast --binary {PREVIOUS} --output "$PWD"').strip()
-        self.release.install(read_archive(archive), configuration='[[registry.upstream]]\nname = "registry.corp.example"\n')
+        return read_archive(self.cluster.run(f'{ROOT}/packaging/build-image.py --fast --binary {PREVIOUS} --output "$PWD"').strip())
+
+    def install_released_chart(self):
+        """Includes the manual steps that the chart of 0.3.0 needs."""
+        self.release.install(self.check_out("862ec42a"), configuration='[[registry.upstream]]\nname = "registry.corp.example"\n')
         self.release.command(self.workers[0], "cluster init --zone oslo")
         token = self.release.command(self.workers[0], "cluster invite --reusable --zone oslo")
         self.cluster.run("kubectl -n edgenode create secret generic edgenode-join --from-file=token=/dev/stdin", token)
@@ -119,3 +122,27 @@ class ReleasedChart(Changes):
         self.release.uninstall()
         for worker in self.workers:
             self.assertEqual(worker.containerd_settings(), settings)
+
+    @needs_enrolling_release
+    def test_one_machine_goes_from_the_chart_with_hooks_and_back_offline(self):
+        self.start_cluster("trixie")
+        [worker] = self.workers
+        settings = worker.containerd_settings()
+        self.release.install(self.check_out("243caf47"))
+        self.release.checkout = ROOT
+        self.internet.push(NEXT_IMAGE, node_image())
+        self.release.command(worker, f"warm {NEXT_IMAGE}")
+        self.release.wait_until_kept(NODE_IMAGE)
+        key = worker.run("sha256sum /var/lib/edgenode/cluster/root.key")
+        self.cluster.cut_wan("reject with tcp reset")
+        self.release.upgrade(NEXT_IMAGE)
+        self.release.wait_until_kept(NEXT_IMAGE)
+        worker.remove_image(NODE_IMAGE)
+        self.release.roll_back(1)
+        self.assertEqual(worker.run("sha256sum /var/lib/edgenode/cluster/root.key"), key)
+        self.assertNotEqual(worker.containerd_settings(), settings)
+        # The hooks of that chart must work with the new image.
+        self.release.checkout = self.cluster.directory
+        self.release.upgrade(NEXT_IMAGE)
+        self.release.uninstall()
+        self.assertEqual((worker.containerd_settings(), worker.run("find /var/lib/edgenode -name 'root.key*'")), (settings, ""))

@@ -46,6 +46,7 @@ class Journey(ChartScenario):
             self.assert_runs(name, image)
 
     def assert_restored(self):
+        poll(lambda: not self.cluster.pods("edgenode"), "the pods are gone")
         self.assertEqual([worker.containerd_settings() for worker in self.workers], self.settings)
         for worker in self.workers:
             self.assertEqual(worker.run("find /var/lib/edgenode -name 'root.key*'"), "")
@@ -146,9 +147,9 @@ class Full(Journey):
     def upgrade_and_roll_back(self):
         self.release.upgrade(NEXT_IMAGE)
         self.assertEqual(self.node_images(), {NEXT_IMAGE})
-        with self.assertRaisesRegex(AssertionError, "capacty"):
-            self.release.upgrade(NEXT_IMAGE, config={"store": {"capacty": "1 GiB"}})
-        self.assertEqual(self.cluster.api("GET", "/apis/apps/v1/namespaces/edgenode/daemonsets/edgenode")["metadata"]["generation"], 2)
+        serving = self.release.pod_names()
+        self.release.fail_upgrade("--set config.store.capacty=1GiB", "store.capacty")
+        self.assertLess(serving, self.release.pod_names())
         for worker in self.workers:
             worker.remove_image(NODE_IMAGE)
         self.release.roll_back(1)

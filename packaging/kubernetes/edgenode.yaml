@@ -85,6 +85,9 @@ metadata:
 rules:
   - {apiGroups: [""], resources: [secrets], resourceNames: [edgenode-cluster], verbs: [get, patch]}
   - {apiGroups: [""], resources: [pods], verbs: [list]}
+  # A terminating pod tells an uninstall from a restart with these.
+  - {apiGroups: [apps], resources: [daemonsets], resourceNames: ["edgenode"], verbs: [watch]}
+  - {apiGroups: [""], resources: [namespaces], resourceNames: ["edgenode"], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -106,7 +109,9 @@ metadata:
 spec:
   selector: {app.kubernetes.io/name: edgenode, app.kubernetes.io/instance: edgenode}
   internalTrafficPolicy: Local
-  ports: [{name: http, port: 4890, targetPort: http}]
+  # During an upgrade, a machine has two pods with one address, and kube-proxy may consider only the one that is not ready.
+  publishNotReadyAddresses: true
+  ports: [{name: http, port: 4890, targetPort: 4890}]
 ---
 # containerd's second mirror, which reaches any ready pod.
 apiVersion: v1
@@ -123,7 +128,7 @@ spec:
   externalTrafficPolicy: Local
   ipFamilyPolicy: PreferDualStack
   # The port's name differs from the first Service's, so that the ServiceMonitor scrapes each pod once.
-  ports: [{name: mirror, port: 4890, targetPort: http, nodePort: 30489}]
+  ports: [{name: mirror, port: 4890, targetPort: 4890, nodePort: 30489}]
 ---
 apiVersion: apps/v1
 kind: DaemonSet
@@ -134,6 +139,11 @@ metadata:
 spec:
   selector:
     matchLabels: {app.kubernetes.io/name: edgenode, app.kubernetes.io/instance: edgenode}
+  # The previous pod on a machine stays until the new one has been ready for this long.
+  minReadySeconds: 5
+  updateStrategy:
+    type: RollingUpdate
+    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
   template:
     metadata:
       labels:
@@ -195,23 +205,27 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
-          ports:
-            - {name: http, containerPort: 4890, hostPort: 4890}
-            - {name: peers, containerPort: 4891, hostPort: 4891}
-            - {name: gossip, containerPort: 4891, hostPort: 4891, protocol: UDP}
-          # Allows time to migrate a store written by an older version.
+          # Declared ports would become host ports, and keep a new pod from starting beside the previous one.
+          args: [kubernetes, run-node, --daemon-set=edgenode]
+          # Either pod on a machine may answer the other probes, so this one holds back an invalid configuration.
           startupProbe:
-            httpGet: {host: 127.0.0.1, path: /healthz, port: http, scheme: HTTP}
-            periodSeconds: 2
-            failureThreshold: 900
+            exec: {command: [edgenode, config, check]}
+            periodSeconds: 3
+            timeoutSeconds: 60
+            failureThreshold: 1000000
           livenessProbe:
-            httpGet: {host: 127.0.0.1, path: /healthz, port: http, scheme: HTTP}
+            httpGet: {host: 127.0.0.1, path: /healthz, port: 4890, scheme: HTTP}
+            # Allows time to migrate a store written by an older version.
+            initialDelaySeconds: 1800
             periodSeconds: 20
             timeoutSeconds: 10
           readinessProbe:
-            httpGet: {host: 127.0.0.1, path: /readyz, port: http, scheme: HTTP}
-            periodSeconds: 10
+            httpGet: {host: 127.0.0.1, path: /readyz, port: 4890, scheme: HTTP}
+            # Allows the previous pod to close the port.
+            initialDelaySeconds: 3
+            periodSeconds: 5
             timeoutSeconds: 5
+            failureThreshold: 6
           resources:
             limits:
               memory: 1Gi
@@ -231,6 +245,7 @@ spec:
           args:
             - kubernetes
             - watch-containerd
+            - --daemon-set=edgenode
             - --config-dir=/var/lib/rancher/k3s/agent/etc/containerd
             - --hosts-dir=/var/lib/rancher/k3s/agent/etc/containerd/certs.d
             - --mirror=http://127.0.0.1:4890

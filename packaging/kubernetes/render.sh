@@ -11,5 +11,5 @@ metadata:
     # The pods use the host network and a hostPath volume.
     pod-security.kubernetes.io/enforce: privileged
 NAMESPACE
-"${HELM:-helm}" template edgenode "$(dirname "${BASH_SOURCE[0]}")/chart" --namespace edgenode --no-hooks \
+"${HELM:-helm}" template edgenode "$(dirname "${BASH_SOURCE[0]}")/chart" --namespace edgenode \
     --set distribution=k3s | sed '/^# Source: /d'

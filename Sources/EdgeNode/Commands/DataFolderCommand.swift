@@ -10,8 +10,8 @@ struct DataFolderCommand: ParsableCommand {
         abstract: "Create the data directory and assign it to the node's user.",
         discussion: """
             Use this for containers whose data directory is a host directory that is initially owned by \
-            root. Run it as root before the node starts, never while the node is running. A directory that \
-            the user already owns is left unchanged.
+            root. Run it as root before the node starts. A directory that the user already owns is left \
+            unchanged, also while a node is running.
 
             EXAMPLE
               edgenode data-folder --owner 65532
@@ -30,9 +30,6 @@ struct DataFolderCommand: ParsableCommand {
             throw CommandFailure(.usage, "--owner must be a numeric user ID, such as 65532 or 65532:65532")
         }
         let folder = DataDirectory(try options.load().configuration.node.dataDirectory)
-        guard !folder.isInUse else {
-            throw CommandFailure(.unavailable, "a running node is using \(folder.path): stop it first")
-        }
         try folder.give(to: user, group)
     }
 }
@@ -46,6 +43,9 @@ extension DataDirectory {
         // In a container, root may not be allowed to write to another user's directory.
         if lstat(path, &status) != 0 { try create() }
         if lstat(path, &status) == 0, (status.st_uid, status.st_gid) == (user, group) { return }
+        guard !isInUse else {
+            throw CommandFailure(.unavailable, "a running node is using \(path): stop it first")
+        }
         // Kubelet creates the directory accessible to all. Root may restrict its own directory; another
         // user's was already used by a node.
         if status.st_uid == geteuid(), chmod(path, 0o700) != 0 { throw Self.refusal(path) }

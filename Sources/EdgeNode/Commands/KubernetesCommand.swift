@@ -19,6 +19,7 @@ struct KubernetesCommand: ParsableCommand {
               edgenode kubernetes configure-containerd --mirror http://127.0.0.1:4890
             """,
         subcommands: [
+            KubernetesRunCommand.self,
             Watch.self, Check.self,
             Configure.self, Restore.self, RemoveRootKey.self, Cleanup.self,
             PrepareHeadOfficeCommand.self, SyncHeadOfficeCommand.self, JoinSecretCommand.self,
@@ -121,7 +122,10 @@ struct KubernetesCommand: ParsableCommand {
         @OptionGroup var options: ConfigurationOptions
 
         func run() async throws {
-            let folder = DataDirectory(try options.load().configuration.node.dataDirectory)
+            try await Self.remove(from: DataDirectory(try options.load().configuration.node.dataDirectory))
+        }
+
+        static func remove(from folder: DataDirectory) async throws {
             guard access(folder.path + "/cluster/generated", F_OK) == 0 else {
                 if errno == ENOENT { return }
                 throw CommandFailure(.noPermission, "cannot read \(folder.path); run this as the node's user")
@@ -143,7 +147,7 @@ struct KubernetesCommand: ParsableCommand {
     struct Cleanup: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "cleanup",
-            abstract: "Run the chart's cleanup pods after an uninstall.",
+            abstract: "Run the cleanup pods of the 0.4.0 chart after an uninstall.",
             discussion: """
                 Does nothing while the release is installed.
 

@@ -25,7 +25,13 @@ struct RunCommand: AsyncParsableCommand {
 
     @OptionGroup var options: ConfigurationOptions
 
-    func run() async throws {
+    func run() async throws { try await serve(signals: Signals.events) }
+
+    /// Runs the node until a stop signal.
+    /// - Parameter onStart: called whenever the node has started.
+    func serve(signals subscribe: () -> AsyncStream<Signals.Event>, onStart: () async -> Void = {})
+        async throws
+    {
         HeapTuning.apply()
         try OpenFilesLimit.checkMinimum()
         let environment = ProcessInfo.processInfo.environment
@@ -33,7 +39,7 @@ struct RunCommand: AsyncParsableCommand {
         let output = LogOutput(configuration.log, environment: environment)
         let logger = output.logger("node")
         // Handle signals before anything is opened, so that a signal from here on stops the node gracefully.
-        let signals = Signals.events()
+        let signals = subscribe()
         let manager = ServiceManager(environment: environment)
         let (events, happened) = AsyncStream<Event>.makeStream()
         Task { for await signal in signals { happened.yield(.signal(signal)) } }
@@ -84,6 +90,7 @@ struct RunCommand: AsyncParsableCommand {
                 for problem in SystemCertificateAuthorities.problems { logger.warning("\(problem)") }
                 for url in node.front { logger.notice("serving", metadata: ["url": "\(url)"]) }
                 manager.ready()
+                await onStart()
                 ProgramPages.relinquish()
             case .restart(.clusterChanged(let change)):
                 logger.notice("restarting to join the cluster")

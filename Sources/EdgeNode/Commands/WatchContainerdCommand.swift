@@ -2,6 +2,7 @@ import ArgumentParser
 import ContainerdConfig
 import NodeEnvironment
 import Support
+import Workloads
 
 extension KubernetesCommand {
     struct SharedOptions: ParsableArguments {
@@ -28,6 +29,9 @@ extension KubernetesCommand {
         var configDir = "/etc/containerd"
         @Option(help: ArgumentHelp("The CA of HTTPS mirrors other than loopback.", valueName: "file"))
         var ca: String?
+        @Option(
+            help: ArgumentHelp("Restore the files when this DaemonSet is uninstalled.", valueName: "name"))
+        var daemonSet: String?
 
         func run() async throws {
             let settings = ContainerdWatcher.Settings(
@@ -39,7 +43,14 @@ extension KubernetesCommand {
                 for await event in events where event == .stop { watching.cancel() }
             }
             defer { stopping.cancel() }
+            let uninstall = daemonSet.map { UninstallWatcher(daemonSet: $0) }
+            Task { await uninstall?.run() }
             try await watching.value
+            guard await uninstall?.isUninstalled() == true else { return }
+            let failures = try ContainerdWatcher(settings, ca: { nil }, log: Terminal.show).restore()
+            guard failures.isEmpty else {
+                throw CommandFailure(.incomplete, failures.joined(separator: "\n"))
+            }
         }
 
         /// Returns when the task is cancelled. This process does nothing else, so the watcher may block its thread.
@@ -60,7 +71,6 @@ extension KubernetesCommand {
                 watcher.renewReport()
                 try? await Task.sleep(for: .milliseconds(500))
             }
-            // The pod is terminating.
         }
     }
 

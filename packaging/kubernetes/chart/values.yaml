@@ -75,12 +75,13 @@ nodeSelector: {kubernetes.io/os: linux}
 tolerations: [{operator: Exists}]
 affinity: {}
 priorityClassName: system-node-critical
-# By default, one pod is replaced at a time. maxSurge is not supported, because the pods use host ports.
+# A new pod starts beside the previous one, on rollingUpdate.maxUnavailable machines at a time (default: 1).
+# With rollingUpdate.maxSurge=0, the previous pod stops first.
 updateStrategy: {}
 podAnnotations: {}
 podLabels: {}
 
-# These apply to the node's container and to the configuration check.
+# These apply to the node's container.
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []

@@ -16,9 +16,14 @@ package struct KubernetesClient: Sendable {
         package let code: Int
 
         package var description: String { "status \(code)" }
+        var isRefusal: Bool { code == 401 || code == 403 }
     }
 
+    /// The `timeout` of a client that watches.
+    static let watchTimeout = Duration.seconds(watchSeconds + 30)
+    private static let watchSeconds = 600
     private static let sizeLimit = 64 << 20
+    private static let eventLimit = 8 << 20
 
     private let api: KeepSettings.Kubernetes
     private let client: HTTPClient
@@ -74,6 +79,28 @@ package struct KubernetesClient: Sendable {
             throw StatusError(code: Int(response.status.code))
         }
         return response.body
+    }
+
+    /// Passes the type and the JSON text of each event to `handle`. Returns when the server ends the watch.
+    func watch(_ resource: String, query: String, _ handle: (String, Data) throws -> Void) async throws {
+        struct Event: Decodable { var type: String }
+        var rest: [UInt8] = []
+        let target = "\(resource)?watch=1&\(query)&timeoutSeconds=\(Self.watchSeconds)"
+        for try await part in try await stream("GET", target) {
+            rest += part.readableBytesView
+            guard rest.count <= Self.eventLimit else {
+                throw CommandFailure(.badData, "an event is larger than 8 MiB")
+            }
+            guard part.readableBytesView.contains(UInt8(ascii: "\n")),
+                let end = rest.lastIndex(of: UInt8(ascii: "\n"))
+            else { continue }
+            for line in rest[..<end].split(separator: UInt8(ascii: "\n")).map({ Data($0) }) {
+                let type = try JSONDecoder().decode(Event.self, from: line).type
+                guard type != "ERROR" else { return }
+                try handle(type, line)
+            }
+            rest.removeSubrange(...end)
+        }
     }
 
     private func firstLine(of path: String) async throws -> String {

@@ -1,6 +1,6 @@
 import Support
 
-/// Starts the chart's cleanup DaemonSet once the release's own is gone, and waits for it.
+/// Starts the cleanup DaemonSet of the 0.4.0 chart once the release's own is gone, and waits for it.
 ///
 /// The cleanup DaemonSet has a node selector that matches no machine until this removes it. Applying the chart's hooks as
 /// ordinary resources, as `helm template | kubectl apply` does, is therefore harmless.

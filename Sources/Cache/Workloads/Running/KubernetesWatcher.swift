@@ -1,10 +1,7 @@
-import AsyncHTTPClient
 import FeatureSettings
-import NIOCore
 import Prefetch
 import Support
 
-import struct FoundationEssentials.Data
 import class FoundationEssentials.JSONDecoder
 
 /// Lists and watches the pods, workloads and nodes of a Kubernetes cluster for the images that they use.
@@ -49,8 +46,6 @@ final class KubernetesWatcher: Sendable {
         "apis/apps/v1/daemonsets",
         "apis/batch/v1/cronjobs",
     ]
-    private static let (pageLimit, eventLimit) = (64 << 20, 8 << 20)
-    private static let watchSeconds: Int64 = 600
 
     let state = Watched(State())
     private let api: KeepSettings.Kubernetes
@@ -59,7 +54,7 @@ final class KubernetesWatcher: Sendable {
 
     /// Runs until the task is cancelled.
     func run() async {
-        await KubernetesClient.with(api, timeout: .seconds(Self.watchSeconds + 30)) { client in
+        await KubernetesClient.with(api, timeout: KubernetesClient.watchTimeout) { client in
             await withDiscardingTaskGroup { group in
                 for resource in Self.resources { group.addTask { await self.follow(resource, client) } }
             }
@@ -74,18 +69,14 @@ final class KubernetesWatcher: Sendable {
                 backoff.reset()
                 try await watch(resource, from: version, client)
             } catch {
-                state.update { $0.failures[resource] = "cannot read \(api.server)/\(resource): \(error)" }
+                var failure = "cannot read \(api.server)/\(resource): \(error)"
+                if (error as? KubernetesClient.StatusError)?.code == 403 {
+                    failure += "; allow the service account to list and watch it"
+                }
+                state.update { [failure] in $0.failures[resource] = failure }
                 _ = backoff.next()
             }
             return backoff.current
-        }
-    }
-
-    private func get(_ target: String, _ client: KubernetesClient) async throws -> HTTPClientResponse.Body {
-        do {
-            return try await client.stream("GET", target)
-        } catch let error as KubernetesClient.StatusError where error.code == 403 {
-            throw ContentFailure(.denied, "\(error); allow the service account to list and watch it")
         }
     }
 
@@ -97,9 +88,7 @@ final class KubernetesWatcher: Sendable {
         }
         var (objects, next) = ([String: Usage](), "")
         while true {
-            let body = try await get("\(resource)?limit=250&continue=\(next)", client).collect(
-                upTo: Self.pageLimit)
-            let page = try JSONDecoder().decode(Page.self, from: Data(body.readableBytesView))
+            let page = try await client.get(Page.self, "\(resource)?limit=250&continue=\(next)")
             for item in page.items { objects[item.metadata?.uid ?? "", default: Usage()].add(item) }
             next = page.metadata.continue ?? ""
             guard next.isEmpty else { continue }
@@ -110,28 +99,13 @@ final class KubernetesWatcher: Sendable {
 
     /// Returns when the server ends the watch.
     private func watch(_ resource: String, from version: String, _ client: KubernetesClient) async throws {
-        struct Event: Decodable { var type: String }
         struct Change: Decodable { var object: KubernetesObject }
-        var rest: [UInt8] = []
-        let target = "\(resource)?watch=1&resourceVersion=\(version)&timeoutSeconds=\(Self.watchSeconds)"
-        for try await part in try await get(target, client) {
-            rest += part.readableBytesView
-            guard rest.count <= Self.eventLimit else {
-                throw ContentFailure(.invalid, "an event is larger than 8 MiB")
-            }
-            guard part.readableBytesView.contains(UInt8(ascii: "\n")),
-                let end = rest.lastIndex(of: UInt8(ascii: "\n"))
-            else { continue }
-            for line in rest[..<end].split(separator: UInt8(ascii: "\n")).map({ Data($0) }) {
-                let type = try JSONDecoder().decode(Event.self, from: line).type
-                guard type != "ERROR" else { return }
-                let object = try JSONDecoder().decode(Change.self, from: line).object
-                guard let uid = object.metadata?.uid else { continue }
-                var usage = Usage()
-                usage.add(object)
-                state.update { [usage] in $0.objects[resource]?[uid] = type == "DELETED" ? nil : usage }
-            }
-            rest.removeSubrange(...end)
+        try await client.watch(resource, query: "resourceVersion=\(version)") { type, line in
+            let object = try JSONDecoder().decode(Change.self, from: line).object
+            guard let uid = object.metadata?.uid else { return }
+            var usage = Usage()
+            usage.add(object)
+            state.update { [usage] in $0.objects[resource]?[uid] = type == "DELETED" ? nil : usage }
         }
     }
 }

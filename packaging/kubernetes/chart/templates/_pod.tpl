@@ -1,4 +1,4 @@
-{{/* The parts that the node's pod shares with the configuration check, so that both see the same files. */}}
+{{/* The parts of the node's pod. */}}
 
 {{- define "edgenode.container" -}}
 image: {{ toYaml .Values.image }}
@@ -91,21 +91,4 @@ securityContext:
   hostPath: {path: {{ quote .Values.containerd.caDir }}}
 {{- end }}
 {{- with .Values.extraVolumes }}{{ toYaml . | nindent 0 }}{{ end }}
-{{- end }}
-
-{{- define "edgenode.hookPlacement" }}
-{{- with (.Values.affinity | default dict).nodeAffinity }}
-affinity: {nodeAffinity: {{ toJson . }}}
-{{- end }}
-tolerations:
-  # A hook must avoid machines that are down. This entry matches no taint, and suppresses the default toleration.
-  - {key: node.kubernetes.io/unreachable, value: never, effect: NoExecute}
-  {{- range .Values.tolerations }}
-  {{- if not .key }}
-  - {operator: Exists, effect: NoSchedule}
-  - {key: CriticalAddonsOnly, operator: Exists}
-  {{- else if ne .key "node.kubernetes.io/unreachable" }}
-  - {{ toJson . }}
-  {{- end }}
-  {{- end }}
 {{- end }}

@@ -71,6 +71,7 @@ native sidecar needs Kubernetes 1.29, and the node would not start while it fail
   args:
     - kubernetes
     - watch-containerd
+    - --daemon-set={{ .Release.Name }}
     - --config-dir={{ .Values.containerd.configDir }}
     - --hosts-dir={{ .Values.containerd.hostsDir }}
     - --mirror={{ lower .Values.scheme }}://127.0.0.1:{{ .Values.port }}

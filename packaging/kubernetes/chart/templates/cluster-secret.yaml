@@ -16,6 +16,9 @@ metadata:
 rules:
   - {apiGroups: [""], resources: [secrets], resourceNames: [{{ .Release.Name }}-cluster], verbs: [get, patch]}
   - {apiGroups: [""], resources: [pods], verbs: [list]}
+  # A terminating pod tells an uninstall from a restart with these.
+  - {apiGroups: [apps], resources: [daemonsets], resourceNames: [{{ quote .Release.Name }}], verbs: [watch]}
+  - {apiGroups: [""], resources: [namespaces], resourceNames: [{{ quote .Release.Namespace }}], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -9,8 +9,16 @@ metadata:
 spec:
   selector:
     matchLabels: {{ include "edgenode.labels" . }}
-  {{- with .Values.updateStrategy }}
-  updateStrategy: {{- toYaml . | nindent 4 }}
+  # The previous pod on a machine stays until the new one has been ready for this long.
+  minReadySeconds: 5
+  {{- $strategy := .Values.updateStrategy | default dict }}
+  {{- $rolling := $strategy.rollingUpdate | default dict }}
+  {{- if or (eq (toString $strategy.type) "OnDelete") (hasKey $rolling "maxSurge") }}
+  updateStrategy: {{- toYaml $strategy | nindent 4 }}
+  {{- else }}
+  updateStrategy:
+    type: RollingUpdate
+    rollingUpdate: {maxSurge: {{ $rolling.maxUnavailable | default 1 | toJson }}, maxUnavailable: 0}
   {{- end }}
   template:
     metadata:
@@ -47,23 +55,27 @@ spec:
       containers:
         - name: edgenode
           {{- include "edgenode.container" . | nindent 10 }}
-          ports:
-            - {name: http, containerPort: {{ .Values.port }}, hostPort: {{ .Values.port }}}
-            - {name: peers, containerPort: 4891, hostPort: 4891}
-            - {name: gossip, containerPort: 4891, hostPort: 4891, protocol: UDP}
-          # Allows time to migrate a store written by an older version.
+          # Declared ports would become host ports, and keep a new pod from starting beside the previous one.
+          args: [kubernetes, run-node, --daemon-set={{ .Release.Name }}]
+          # Either pod on a machine may answer the other probes, so this one holds back an invalid configuration.
           startupProbe:
-            httpGet: {host: 127.0.0.1, path: /healthz, port: http, scheme: {{ .Values.scheme }}}
-            periodSeconds: 2
-            failureThreshold: 900
+            exec: {command: [edgenode, config, check]}
+            periodSeconds: 3
+            timeoutSeconds: 60
+            failureThreshold: 1000000
           livenessProbe:
-            httpGet: {host: 127.0.0.1, path: /healthz, port: http, scheme: {{ .Values.scheme }}}
+            httpGet: {host: 127.0.0.1, path: /healthz, port: {{ .Values.port }}, scheme: {{ .Values.scheme }}}
+            # Allows time to migrate a store written by an older version.
+            initialDelaySeconds: 1800
             periodSeconds: 20
             timeoutSeconds: 10
           readinessProbe:
-            httpGet: {host: 127.0.0.1, path: /readyz, port: http, scheme: {{ .Values.scheme }}}
-            periodSeconds: 10
+            httpGet: {host: 127.0.0.1, path: /readyz, port: {{ .Values.port }}, scheme: {{ .Values.scheme }}}
+            # Allows the previous pod to close the port.
+            initialDelaySeconds: 3
+            periodSeconds: 5
             timeoutSeconds: 5
+            failureThreshold: 6
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/edgenode}

@@ -10,7 +10,9 @@ metadata:
 spec:
   selector: {{ include "edgenode.labels" . }}
   internalTrafficPolicy: Local
-  ports: [{name: http, port: {{ .Values.port }}, targetPort: http}]
+  # During an upgrade, a machine has two pods with one address, and kube-proxy may consider only the one that is not ready.
+  publishNotReadyAddresses: true
+  ports: [{name: http, port: {{ .Values.port }}, targetPort: {{ .Values.port }}}]
 {{- if .Values.nodePort }}
 ---
 # containerd's second mirror, which reaches any ready pod.
@@ -28,6 +30,6 @@ spec:
   externalTrafficPolicy: Local
   ipFamilyPolicy: PreferDualStack
   # The port's name differs from the first Service's, so that the ServiceMonitor scrapes each pod once.
-  ports: [{name: mirror, port: {{ .Values.port }}, targetPort: http, nodePort: {{ .Values.nodePort }}}]
+  ports: [{name: mirror, port: {{ .Values.port }}, targetPort: {{ .Values.port }}, nodePort: {{ .Values.nodePort }}}]
 {{- end }}
 {{- end }}

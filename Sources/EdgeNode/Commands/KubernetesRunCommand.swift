@@ -1,0 +1,129 @@
+import ArgumentParser
+import FleetModel
+import NodeConfig
+import NodeEnvironment
+import Support
+import Workloads
+
+/// Runs the node of a chart's pod through upgrades and the uninstall (docs/reference/kubernetes.md).
+struct KubernetesRunCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "run-node",
+        abstract: "Run the node in a pod of the chart's DaemonSet.",
+        discussion: """
+            Like `edgenode run`, but takes over from the previous pod on the machine, which resumes if this one \
+            fails. If the configuration is invalid, it leaves that pod running, or else starts with the last good \
+            configuration. When the chart is uninstalled, it does the work of remove-root-key.
+
+            EXAMPLE
+              edgenode kubernetes run-node --daemon-set edgenode
+            """)
+
+    /// How long to wait for a node that does not use `TakeoverLock`, such as that of a 0.4.0 pod.
+    private static let storeTimeout = Duration.seconds(120)
+
+    @OptionGroup var options: ConfigurationOptions
+    @Option(help: ArgumentHelp("The DaemonSet of this pod.", valueName: "name")) var daemonSet: String
+
+    /// The signals that the process has received.
+    private struct SignalState: Sendable {
+        var isTerminating = false
+        /// Passes signals to the running node.
+        var node: AsyncStream<Signals.Event>.Continuation?
+    }
+
+    func run() async throws {
+        let signals = Watched(SignalState())
+        let events = Signals.events()
+        Task {
+            for await event in events {
+                switch event {
+                case .stop: signals.update { $0.isTerminating = true }
+                case .reload: signals.value.node?.yield(.reload)
+                }
+            }
+        }
+        // The data directory is needed even if the configuration is invalid.
+        let settings = try ConfigurationFile.salvage(options.config) ?? options.load().configuration
+        let folder = DataDirectory(settings.node.dataDirectory)
+        try folder.create()
+        let watcher = UninstallWatcher(daemonSet: daemonSet)
+        Task { await watcher.run() }
+
+        try await serveUntilTerminated(folder, signals)
+
+        guard await watcher.isUninstalled() else { return }
+        try LastGoodConfiguration(folder).remove()
+        // The machines have the only copies of the key until a member has filled a recreated Secret.
+        if await watcher.mayBeEmpty(secret: "\(daemonSet)-cluster") { return }
+        try await KubernetesCommand.RemoveRootKey.remove(from: folder)
+    }
+
+    private func serveUntilTerminated(_ folder: DataDirectory, _ signals: Watched<SignalState>) async throws {
+        /// Returns false if the pod terminates before the condition holds.
+        @Sendable func wait(until condition: () -> Bool) async throws -> Bool {
+            while !signals.value.isTerminating {
+                if condition() { return true }
+                try await signals.wait(within: .milliseconds(500), until: \.isTerminating)
+            }
+            return false
+        }
+
+        let lock = TakeoverLock(folder)
+        let isValid = isConfigurationValid()
+        var isResuming = false
+        while try await wait(until: { lock.acquire(isTakeover: isValid && !isResuming) }) {
+            defer { lock.release() }
+            let deadline = ContinuousClock.now + Self.storeTimeout
+            guard try await wait(until: { !folder.isInUse || .now >= deadline }) else { return }
+            let (nodeSignals, node) = AsyncStream<Signals.Event>.makeStream()
+            signals.update { $0.node = node }
+            let stopper = Task {
+                if try await wait(until: { lock.isRequested }) {
+                    Terminal.printError("edgenode: another pod takes over; this pod resumes if that one ends")
+                }
+                node.yield(.stop)
+            }
+            defer {
+                stopper.cancel()
+                node.finish()
+            }
+            // The ConfigMap may be the reason why the other pod failed.
+            try await serve(LastGoodConfiguration(folder), isPreferred: isResuming, signals: nodeSignals)
+            isResuming = true
+        }
+    }
+
+    /// Serves with the current configuration if it is valid, unless the last good one is preferred.
+    private func serve(
+        _ lastGood: LastGoodConfiguration, isPreferred: Bool, signals: AsyncStream<Signals.Event>
+    ) async throws {
+        let files = try? LastGoodConfiguration.read(options.config ?? ConfigurationFile.systemWide)
+        guard !isPreferred, isConfigurationValid() else {
+            if let file = lastGood.file {
+                Terminal.printError("edgenode: warning: starting with the last good configuration, \(file)")
+            }
+            return try await RunCommand.parse(Self.arguments(lastGood.file ?? options.config))
+                .serve(signals: { signals })
+        }
+        try await RunCommand.parse(Self.arguments(options.config)).serve(signals: { signals }) {
+            guard let files else { return }
+            do { try await StateFile.onThread { try lastGood.save(files) } } catch {
+                Terminal.printError("edgenode: warning: cannot save a copy of the configuration: \(error)")
+            }
+        }
+    }
+
+    /// Prints the errors of `config check`.
+    private func isConfigurationValid() -> Bool {
+        do {
+            try ConfigCommand.Check.parse(Self.arguments(options.config)).run()
+            return true
+        } catch {
+            Terminal.printError(PastedToken.redacting("edgenode: the configuration is invalid: \(error)"))
+            return false
+        }
+    }
+
+    private static func arguments(_ file: String?) -> [String] { file.map { ["--config", $0] } ?? [] }
+}
