@@ -321,7 +321,7 @@ let node: [Target] = [
             "ProxyFront", "NodeConfig", "Selectors", "Logging", "NIOCore", "NIOPosix", "FeatureSettings",
             "FleetModel",
         ], compact),
-    library("ContainerdConfig", ["Support", "Upstream", "NodeConfig"], compact),
+    library("ContainerdConfig", ["Support", "Upstream", "Access", "Logging", "NodeConfig"], compact),
     library("NodeLogging", ["Support", "PullThrough", "NodeConfig", "Logging"]),
     library(
         "NodeCluster",

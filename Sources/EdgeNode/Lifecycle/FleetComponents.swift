@@ -1,3 +1,4 @@
+import ContainerdConfig
 import FleetHeadOffice
 import FleetModel
 import FleetPack
@@ -103,6 +104,9 @@ struct FleetComponents: Sendable {
         async let sharing: Void = sharePins(
             persistent.hosting.content, logger: persistent.output.logger("hosting"))
         let logger = persistent.output.logger("keep")
+        async let logins: Void? = LoginsFile.current?.follow(persistent.containerdLogins, logger: logger) {
+            await keeper.credentialsChanged()
+        }
         let secrets = PullSecrets(settings)
         var prefetcher = Self.prefetcher(serving, persistent)
         prefetcher.content = serving.content(for: keeper, secrets: secrets)
@@ -119,6 +123,7 @@ struct FleetComponents: Sendable {
         }
         await database
         await sharing
+        await logins
     }
 
     /// Keeps the operator's pins in the store and in the hosted log in line until the task is cancelled. Only the store

@@ -43,7 +43,8 @@ struct RegistryComponents: Sendable {
             client = try RegistryClient(
                 directory.upstreams.filter { $0.hosted == nil }, parents: configuration.parentsForOthers,
                 credentials: NodeSecrets.renewable(secrets.registries, configuration, logger: logger),
-                directory: directory, pool: pool, metrics: metrics.registries,
+                directory: directory, containerdLogins: persistent.containerdLogins, pool: pool,
+                metrics: metrics.registries,
                 upstreamMetrics: metrics.upstreams, logger: logger)
         } catch {
             throw CommandFailure(.configuration, "registry.upstream: \(error)")

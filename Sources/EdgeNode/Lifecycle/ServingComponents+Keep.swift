@@ -1,6 +1,7 @@
 import Access
 import NodeConfig
 import OCI
+import OCIClient
 import ProxyFront
 import Upstream
 import Workloads
@@ -14,10 +15,10 @@ extension ServingComponents {
         let retry: @Sendable () -> Void = { Task { await keeper.credentialsChanged() } }
         reusable.collect(onChange: configuration.keep.reusesCredentials ? retry : nil)
         var content = self.content
-        content.pullSecrets = { repository in
-            let (named, reused) = (
-                secrets.credentials(for: repository), reusable.credentials(at: repository.registry)
-            )
+        content.pullSecrets = { [client = registry.client] repository in
+            let named = secrets.credentials(for: repository)
+            let machine = client.containerdCredential(for: repository.registry, provenBy: nil)
+            let reused = [machine].compactMap(\.self) + reusable.credentials(at: repository.registry)
             // A client's credentials must not fetch content that a rule would serve to other clients.
             if reused.isEmpty || access.servesAnyClient(.repository(repository), isPrivate: true) {
                 return named

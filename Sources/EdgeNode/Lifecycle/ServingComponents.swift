@@ -49,6 +49,7 @@ struct PersistentComponents: Sendable {
     let output: LogOutput
     /// Recent failures to serve clients.
     let failures = ServingFailures()
+    let containerdLogins = ContainerdLogins()
     let profiles = ProfileUpdater()
     let preloads = PreloadRegistry()
     let pullCheck = PullCheck()
@@ -132,7 +133,7 @@ struct ServingComponents: Sendable {
     let upstreams: NodeStatusSource.Upstreams
     let parser: PinPattern
     let enrollment: EnrollmentService
-    private let registry: RegistryComponents
+    let registry: RegistryComponents
     private let sums: SumDBs
     private let clientOffer: ClientSetupProvider
     private let diagnostics: NodeContentDiagnostics

@@ -30,6 +30,7 @@ package final class ContainerdWatcher {
     private let log: (String) -> Void
     private let wasWritable: Bool
     private var limiter = RepairLimiter()
+    private var logins = HostLogins()
     private var isInService: Bool
     private var published: ContainerdReport?
     /// The files outside the hosts directory that the last pass depended on.
@@ -88,12 +89,14 @@ package final class ContainerdWatcher {
             inputs = config.files + config.files.map { String($0[..<($0.lastIndex(of: "/") ?? $0.endIndex)]) }
             report.sandboxImage = config.sandboxImage
             report.hidesSandboxImage = config.isManagedByK0s && config.sandboxImage == nil
+            logins = HostLogins(
+                config, hostsDirectory: hosts.path, mirrors: settings.mirrors, previous: logins)
             report.problems += repair(config)
-            // Further steps that need containerd's configuration go here.
         } catch {
+            logins = HostLogins()
             report.problems.append("cannot tell whether config_path is set: \(error)")
         }
-        report.problems += shareHosts()
+        report.problems += shareHosts() + shareLogins()
         report.isInService = isInService
         publish(report)
     }
@@ -138,7 +141,8 @@ package final class ContainerdWatcher {
         if let obstacle, !isInService { return [obstacle] }
         // Takes the lock even if nothing has to change, so that a later sidecar waits for this one.
         _ = lock.acquire()
-        let problems = hosts.update(settings.mirrors, ca: certificates, config: config, willWrite: willWrite)
+        let problems = hosts.update(
+            settings.mirrors, ca: certificates, config: config, logins: logins, willWrite: willWrite)
         if hosts.coversOtherRegistries { isInService = true }
         return [obstacle].compactMap(\.self) + problems
     }
@@ -168,6 +172,14 @@ package final class ContainerdWatcher {
         } catch {
             return ["cannot pass containerd's registry settings to the node: \(error)"]
         }
+    }
+
+    /// Returns the problems.
+    private func shareLogins() -> [String] {
+        do { try LoginsFile(directory: settings.sharedDirectory).write(logins.all) } catch {
+            return ["cannot pass containerd's logins to the node: \(error)"]
+        }
+        return logins.problems
     }
 
     private func publish(_ report: ContainerdReport) {

@@ -15,6 +15,8 @@ struct DaemonConfig {
     /// The entries of `config_path`, in the order in which containerd searches them.
     private(set) var hostsDirectories: [String] = []
     private(set) var sandboxImage: String?
+    /// The `auth` table of each host.
+    private(set) var logins: [String: [String: TOMLNode]] = [:]
     /// Whether there are registry settings that containerd rejects together with `config_path`.
     private(set) var hasLegacySettings = false
     private var isCRIDisabled = false
@@ -126,6 +128,11 @@ struct DaemonConfig {
         for key in ["use_local_image_pull", "discard_unpacked_layers"] {
             if case .flag(true) = pull[key]?.value { pullsLocally = true }
         }
+        for (host, table) in registry["configs"]?.members ?? [:] {
+            if let auth = table.members["auth"] { logins[host] = auth.members }
+        }
+        // The deprecated form, whose keys are URLs.
+        for (url, auth) in registry["auths"]?.members ?? [:] { logins[url] = auth.members }
         let hasTLS = registry["configs"]?.members.values.contains { $0.members["tls"] != nil } == true
         if hasTLS || registry["mirrors"]?.members.isEmpty == false { hasLegacySettings = true }
     }

@@ -17,16 +17,22 @@ enum HostFiles {
         }
     }
 
-    /// Replaces a file, or the target of a link, atomically. The owner and mode are preserved.
-    static func write(_ bytes: [UInt8], to path: String) throws {
+    /// Replaces a file, or the target of a link, atomically. The owner is preserved, and by default the mode.
+    static func write(_ bytes: [UInt8], to path: String, mode: mode_t? = nil) throws {
         var status = stat()
         let exists = stat(path, &status) == 0
         let file = try AtomicFile(resolved(path), temporarySuffix: ".edgenode-new")
         let code = bytes.withUnsafeBytes { writeAll($0, to: file.descriptor) }
-        guard code == 0, fchmod(file.descriptor, exists ? status.st_mode & 0o777 : 0o644) == 0,
+        guard code == 0, fchmod(file.descriptor, mode ?? Self.mode(of: path)) == 0,
             !exists || fchown(file.descriptor, status.st_uid, status.st_gid) == 0
         else { throw failure("write", path, code == 0 ? errno : code) }
         try file.commit()
+    }
+
+    /// Returns the permissions of a file, or those of a new file if it does not exist.
+    static func mode(of path: String) -> mode_t {
+        var status = stat()
+        return stat(path, &status) == 0 ? status.st_mode & 0o777 : 0o644
     }
 
     /// Writes a file unless it has these contents.

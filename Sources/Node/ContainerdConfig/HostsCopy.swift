@@ -32,7 +32,15 @@ struct HostsCopy {
             }
             for (url, host) in hosts where isUsable(url, host.members) {
                 lines.append("[host.\(StringLiteral.quoted(url))]")
-                lines += keys(of: host.members, registry: name, in: directory)
+                var table = host.members
+                let server = file.members["server"]?.stringValue ?? LoginSyntax.registry(ofDirectory: name)
+                // The node skips a mirror with headers, but it gets the login of the registry's own server.
+                if table["header"]?.members.count == 1, LoginSyntax.secret(ofHeaderIn: table) != nil,
+                    LoginSyntax.server(url) == server.flatMap(LoginSyntax.server)
+                {
+                    table["header"] = nil
+                }
+                lines += keys(of: table, registry: name, in: directory)
             }
             directories[name]?["hosts.toml"] = lines.flatMap { ($0 + "\n").utf8 }
         }

@@ -41,7 +41,7 @@ package struct HostsDirectory {
     /// - Parameter willWrite: is called before each change of a file, and throws to prevent it.
     /// - Returns: the problems, each with its remedy.
     func update(
-        _ mirrors: [MirrorEndpoint], ca: [UInt8]?, config: DaemonConfig?,
+        _ mirrors: [MirrorEndpoint], ca: [UInt8]?, config: DaemonConfig?, logins: HostLogins = HostLogins(),
         willWrite: (String) throws -> Void = { _ in }
     ) -> [String] {
         var problems: [String] = []
@@ -69,7 +69,9 @@ package struct HostsDirectory {
             for name in sources.keys.sorted().filter({ $0 != Self.fallback }) + [Self.fallback] {
                 guard let source = sources[name] else { continue }
                 do {
-                    try add(usable, to: name, certificatesIn: source, caFile: caFile, willWrite: willWrite)
+                    try add(
+                        usable, to: name, certificatesIn: source, caFile: caFile,
+                        proofs: logins.proofs(for: file(name)), willWrite: willWrite)
                 } catch {
                     problems.append("cannot add the mirrors to \(file(name)): \(error)")
                 }
@@ -172,32 +174,37 @@ package struct HostsDirectory {
 
     private func add(
         _ mirrors: [MirrorEndpoint], to name: String, certificatesIn source: String, caFile: String?,
-        willWrite: (String) throws -> Void
+        proofs: [String], willWrite: (String) throws -> Void
     ) throws {
         let directory = "\(path)/\(name)"
         let current = try HostFiles.read(file(name)) ?? []
         let hosts = try HostsFile(current)
         let isNew = !HostFiles.exists(directory)
+        var comments =
+            isNew || hosts.block?.contains(Self.createdComment) == true ? [Self.createdComment] : []
+        // A proof gives access to private images, so only the file's owner may read it.
+        let originalMode = hosts.originalMode ?? HostFiles.mode(of: file(name))
+        let mode = proofs.isEmpty ? originalMode : originalMode & 0o700
+        if mode != originalMode { comments.append(HostsFile.comment(originalMode: originalMode)) }
         let bytes = try hosts.adding(
             mirrors, caFile: caFile,
             certificates: try Self.certificateKeys(
                 in: source, prefix: source == directory ? "" : source + "/"),
-            comments: isNew || hosts.block?.contains(Self.createdComment) == true ? [Self.createdComment] : []
-        )
-        guard bytes != current else { return }
+            comments: comments, proofs: proofs)
+        guard bytes != current || mode != HostFiles.mode(of: file(name)) else { return }
         try willWrite(file(name))
         if isNew {
             // An empty directory that a crash left behind would hide other settings.
             let staging = path + "/.edgenode-new"
             try HostFiles.createDirectory(staging)
-            try HostFiles.write(bytes, to: staging + "/hosts.toml")
+            try HostFiles.write(bytes, to: staging + "/hosts.toml", mode: mode)
             guard rename(staging, directory) == 0 else {
                 throw CommandFailure(.cannotCreate, ErrorMessage.system(errno))
             }
         } else {
             // A distribution may have rewritten the file meanwhile. The next pass sees its version.
             guard try HostFiles.read(file(name)) ?? [] == current else { return }
-            try HostFiles.write(bytes, to: file(name))
+            try HostFiles.write(bytes, to: file(name), mode: mode)
         }
         log("added the mirrors to \(file(name))")
     }
@@ -219,7 +226,7 @@ package struct HostsDirectory {
             return log("removed \(file)")
         }
         if hosts.block != nil {
-            try HostFiles.write(hosts.restored, to: file)
+            try HostFiles.write(hosts.restored, to: file, mode: hosts.originalMode)
             log("restored \(file)")
         }
         if hosts.refers(to: mirrors) {

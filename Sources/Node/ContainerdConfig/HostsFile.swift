@@ -1,3 +1,4 @@
+import Glibc
 import NodeConfig
 import Support
 
@@ -6,6 +7,7 @@ import Support
 /// The block is the only record of the change. Removing it restores the file byte for byte and keeps later edits.
 struct HostsFile {
     private static let (begin, end) = ("# BEGIN edgenode", "# END edgenode")
+    private static let modeComment = "# Without this block, the file has the mode "
     private static let newline = UInt8(ascii: "\n")
 
     private var lines: [ArraySlice<UInt8>] = []
@@ -31,6 +33,15 @@ struct HostsFile {
         if isInside { throw unpaired }
     }
 
+    /// The mode that the file had before the block got a secret.
+    var originalMode: mode_t? {
+        block?.first { $0.hasPrefix(Self.modeComment) }
+            .flatMap { mode_t($0.dropFirst(Self.modeComment.count).dropLast(), radix: 8) }.map { $0 & 0o777 }
+    }
+
+    /// Returns the line of the block that `originalMode` reads.
+    static func comment(originalMode: mode_t) -> String { "\(modeComment)\(String(originalMode, radix: 8))." }
+
     /// The file without the block.
     var original: [UInt8] { Array(lines.joined(separator: [Self.newline])) }
 
@@ -46,8 +57,10 @@ struct HostsFile {
     /// - Parameters:
     ///   - certificates: the top-level keys for the certificate files that containerd uses if there is no `hosts.toml`.
     ///   - comments: more lines for the block.
+    ///   - proofs: the proofs of logins, which containerd sends to the mirrors.
     func adding(
-        _ mirrors: [MirrorEndpoint], caFile: String?, certificates: [String: String], comments: [String]
+        _ mirrors: [MirrorEndpoint], caFile: String?, certificates: [String: String], comments: [String],
+        proofs: [String]
     ) throws -> [UInt8] {
         guard !original.starts(with: [0xef, 0xbb, 0xbf]) else {
             throw CommandFailure(
@@ -64,7 +77,7 @@ struct HostsFile {
             }
         }
         added += mirrors.filter { !hosts.keys.contains(where: $0.matches) }.flatMap {
-            $0.table(caFile: caFile)
+            $0.table(caFile: caFile, proofs: proofs)
         }
         added.append(Self.end)
 

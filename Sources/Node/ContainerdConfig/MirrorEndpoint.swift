@@ -1,3 +1,4 @@
+import Access
 import Support
 import Upstream
 
@@ -23,11 +24,14 @@ package struct MirrorEndpoint: Sendable, Equatable {
     func matches(_ url: String) -> Bool { (try? UpstreamURL(parsing: url))?.origin == origin }
 
     /// Returns the lines of the mirror's table in `hosts.toml`.
-    func table(caFile: String?) -> [String] {
+    func table(caFile: String?, proofs: [String]) -> [String] {
         var lines = [
             "[host.\(StringLiteral.quoted(origin.description))]", "  capabilities = [\"pull\", \"resolve\"]",
             "  dial_timeout = \"1s\"",
         ]
+        if !proofs.isEmpty {
+            lines.append("  header = { \(ContainerdLogin.header) = \"\(proofs.joined(separator: " "))\" }")
+        }
         guard origin.scheme == .https else { return lines }
         if origin.isLoopback {
             // The node may create its certificate only after this file is written.

@@ -363,31 +363,42 @@ public final class RegistryResponder: Responder {
     private func cold(_ admitted: AdmittedRequest) async -> Response {
         await lookup.discovery.prepare(admitted)
         do throws(RegistryError) {
-            switch admitted.asked.endpoint {
-            case .manifest(let reference):
-                let (content, stale) = try await lookup.manifest(reference, admitted)
-                var response = await manifests.serve(content, admitted, stale: stale)
-                if admitted.upstream.hosted != nil {
-                    hosted?.addTagTime(of: reference, admitted, to: &response.headers)
+            if let loggedIn = admitted.withContainerdLogin(of: lookup.discovery.client) {
+                do throws(RegistryError) { return try await response(to: loggedIn) } catch {
+                    // Some registries hide a repository from an account without access. containerd sends a pod's
+                    // pull secret only after the challenge that an anonymous request gets.
+                    guard error.code.kind == .notFound else { throw error }
                 }
-                return response
-            case .blob(let digest):
-                return blobs.serve(try await lookup.blob(digest, admitted), digest, admitted)
-            case .tags(let page):
-                let found = try await lookup.tags(page, admitted)
-                return admitted.given(
-                    RegistryResponses.tags(
-                        found.entries, hasMore: found.hasMore, page, admitted, stale: found.stale),
-                    as: found.access)
-            case .referrers(let digest, let types):
-                let query = try RegistryRequest.all(of: admitted.request.query ?? "")
-                let found = try await lookup.referrers(
-                    of: digest, types: types, after: query.first { $0.0 == "last" }?.1, admitted)
-                return ListEndpoint.serve(found, isFiltered: !types.isEmpty, query: query, admitted)
-            case .base, .catalog: return RegistryError.unknownEndpoint.response
             }
+            return try await response(to: admitted)
         } catch {
             return refused(error, admitted)
+        }
+    }
+
+    private func response(to admitted: AdmittedRequest) async throws(RegistryError) -> Response {
+        switch admitted.asked.endpoint {
+        case .manifest(let reference):
+            let (content, stale) = try await lookup.manifest(reference, admitted)
+            var response = await manifests.serve(content, admitted, stale: stale)
+            if admitted.upstream.hosted != nil {
+                hosted?.addTagTime(of: reference, admitted, to: &response.headers)
+            }
+            return response
+        case .blob(let digest):
+            return blobs.serve(try await lookup.blob(digest, admitted), digest, admitted)
+        case .tags(let page):
+            let found = try await lookup.tags(page, admitted)
+            return admitted.given(
+                RegistryResponses.tags(
+                    found.entries, hasMore: found.hasMore, page, admitted, stale: found.stale),
+                as: found.access)
+        case .referrers(let digest, let types):
+            let query = try RegistryRequest.all(of: admitted.request.query ?? "")
+            let found = try await lookup.referrers(
+                of: digest, types: types, after: query.first { $0.0 == "last" }?.1, admitted)
+            return ListEndpoint.serve(found, isFiltered: !types.isEmpty, query: query, admitted)
+        case .base, .catalog: return RegistryError.unknownEndpoint.response
         }
     }
 

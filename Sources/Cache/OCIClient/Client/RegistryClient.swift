@@ -20,6 +20,7 @@ public final class RegistryClient: RegistrySource {
     private let make: @Sendable (RegistryUpstream) throws(UpstreamClientError) -> RegistryConnection
     private let pool: UpstreamPool
     private let upstreamMetrics: UpstreamMetricsFamily
+    let containerdLogins: ContainerdLogins
 
     /// Reads the registries' PEM files, which blocks.
     /// - Parameters:
@@ -30,7 +31,8 @@ public final class RegistryClient: RegistrySource {
     /// - Throws: `UpstreamClientError` naming the unusable file.
     package init(
         _ upstreams: [RegistryUpstream], parents: [Upstream] = [], credentials: RegistryCredentials? = nil,
-        directory: RegistryDirectory? = nil, pool: UpstreamPool,
+        directory: RegistryDirectory? = nil, containerdLogins: ContainerdLogins = ContainerdLogins(),
+        pool: UpstreamPool,
         resolver: any HostResolver = SystemHostResolver(), metrics: RegistryMetricsFamily,
         upstreamMetrics: UpstreamMetricsFamily, logger: Logger
     ) throws(UpstreamClientError) {
@@ -44,7 +46,7 @@ public final class RegistryClient: RegistrySource {
             return try RegistryConnection(
                 upstream, credentials: credentials, pool: pool, tokens: tokens, hash: hash,
                 resolver: resolver,
-                metrics: metrics[series], logger: logger)
+                metrics: metrics[series], containerdLogins: containerdLogins, logger: logger)
         }
         var connections: [RegistryHost: RegistryConnection] = [:]
         for upstream in upstreams { connections[upstream.host] = try make(upstream) }
@@ -58,6 +60,7 @@ public final class RegistryClient: RegistrySource {
             }
         }
         self.upstreamMetrics = upstreamMetrics
+        self.containerdLogins = containerdLogins
     }
 
     public var localHop: RequestChain.Hop? { pool.localHop }
@@ -90,6 +93,12 @@ public final class RegistryClient: RegistrySource {
                         kind: .list, repository: repository.name, resource: "tags/list", query: "n=1",
                         limit: Manifest.limit))
         }
+    }
+
+    /// Returns the servers that the node contacts for a registry, unless it leaves the registry to its parents.
+    func directEndpoints(of registry: RegistryHost) -> [UpstreamURL]? {
+        let upstream = listed[registry]?.upstream ?? directory?.discovered(registry)
+        return upstream?.parents.isEmpty == true ? upstream?.endpoints : nil
     }
 
     private func connection(_ registry: RegistryHost) -> RegistryConnection? {

@@ -50,19 +50,21 @@ package final class RegistryConnection: Sendable {
     let classes = AnonymousAccessCache<Location>(publicFor: .seconds(300), privateFor: .seconds(600))
     package let metrics: RegistryMetrics
     package let logger: Logger
+    let containerdLogins: ContainerdLogins
 
     /// - Parameter credentials: the reloadable source of the node's credentials, if they may change.
     /// - Throws: `UpstreamClientError` naming an unusable PEM file.
     init(
         _ upstream: RegistryUpstream, credentials: RegistryCredentials?, pool: UpstreamPool,
         tokens: TokenService, hash: KeyedHash, resolver: any HostResolver, metrics: RegistryMetrics,
-        logger: Logger
+        containerdLogins: ContainerdLogins, logger: Logger
     ) throws(UpstreamClientError) {
         self.upstream = upstream
         self.pool = pool
         self.hash = hash
         self.metrics = metrics
         self.logger = logger
+        self.containerdLogins = containerdLogins
         // New credentials must wait for the reload that removes containerd's mirrors.
         logins = RepositoryCredentials(
             upstream.credential, at: upstream.host, files: upstream.mirrors.isEmpty ? credentials : nil,
@@ -107,7 +109,7 @@ package final class RegistryConnection: Sendable {
         _ request: UpstreamRegistryRequest, _ login: ResolvedCredential?, at locations: [Endpoint]
     ) async throws(UpstreamFailure) -> (UpstreamResponse, Endpoint) {
         var failure: UpstreamFailure?
-        for endpoint in locations {
+        for endpoint in endpoints(accepting: login, among: locations) {
             do throws(UpstreamFailure) {
                 return (try await send(request, login, to: endpoint), endpoint)
             } catch {
@@ -122,6 +124,7 @@ package final class RegistryConnection: Sendable {
     func send(
         _ registryRequest: UpstreamRegistryRequest, _ login: ResolvedCredential?, to endpoint: Endpoint
     ) async throws(UpstreamFailure) -> UpstreamResponse {
+        let login = try resolve(login, at: endpoint)
         let key = key(login)
         try limits.check(registryRequest.kind, key, at: endpoint.upstream.name)
         let bearer = EndpointAuthorizer.Bearer(login: login, key: key, scope: registryRequest.scope)

@@ -161,9 +161,10 @@ package actor ImageKeeper {
     private static func accessAdvice(for image: ImageReference, _ prefetcher: Prefetcher) throws -> String {
         let upstream = try prefetcher.directory.known(prefetcher.storedRepository(of: image).registry.text)
         let secret =
-            "if the image needs a pull secret, name a valid one in the chart's value pullSecrets (keep.pull_secrets)"
+            "if the image needs a pull secret, name a valid one in the chart's value pullSecrets (keep.pull_secrets); "
+            + "if containerd has a login for the registry, check that it is valid"
         let parent =
-            "pull secrets have no effect for a registry that the parent serves: give the parent credentials for it "
+            "pull secrets and containerd's logins have no effect for a registry that the parent serves: give the parent credentials for it "
             + "and grant this site the image, for example with a rollout"
         if upstream.parents.isEmpty { return secret }
         return upstream.isDiscovered ? "\(secret); \(parent)" : parent

@@ -32,6 +32,8 @@ package final class ReusableCredentials: Sendable {
     }
 
     package func accepted(_ credential: UpstreamCredential, for repository: Repository) {
+        // `[keep]` has the current logins of containerd, and must not use removed ones.
+        if case .bearer(let token) = credential, ContainerdLogins.isPlaceholder(token) { return }
         let notify: (@Sendable () -> Void)? = state.withLock { state in
             guard state.onChange != nil else { return nil }
             let others = state.entries.filter {
