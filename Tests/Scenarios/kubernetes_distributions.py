@@ -168,6 +168,7 @@ class Talos(Distribution):
     def mount(self):
         self.worker.write(self.config, 'version = 2\nimports = ["/etc/cri/conf.d/cri.toml"]\n')
         self.worker.run(f"""
+            mkdir -p /etc/cri/conf.d
             touch /run/cri.toml /etc/cri/conf.d/cri.toml
             mount --bind /run/cri.toml /etc/cri/conf.d/cri.toml
             mount --mkdir -t tmpfs -o mode=700 none {self.hosts}
