@@ -255,6 +255,7 @@ let fleet: [Target] = [
             "Support", "Bandwidth", "HTTPFront", "Upstream", "Gossip", "ChunkStore", "PeerExchange", "OCI",
             "GoModule", "PullThrough", "Access", "Routing", "DeltaTransfer", "Prefetch", "Workloads",
             "NodeConfig", "NodeEnvironment", "FleetModel", "FleetPlan", "FleetPack", "Logging", "NIOCore",
+            "StatusReport",
         ], compact),
     library(
         "FleetHeadOffice",
@@ -387,7 +388,7 @@ let topLevel: [Target] = [
             "Certificates", "AutoTLS", "Identity", "Sigstore", "ContentPolicy", "Vulnerabilities",
             "ObjectStorage", "BucketStore", "CCryptoSetup", "CHeap", "CVersion", "ArgumentParser",
             "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix", "FeatureSettings", "FleetSiteJoin",
-            "FleetPack",
+            "FleetPack", "NIOSSL",
         ], compact),
 ]
 

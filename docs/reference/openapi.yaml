@@ -79,6 +79,39 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         default: {$ref: "#/components/responses/Error"}
 
+  /api/v1/fleet/ready:
+    get:
+      operationId: getReadiness
+      tags: [Rollouts]
+      summary: Ask a site's node whether the revision with some images is complete
+      description: Open to the callers that `access.status` admits and that may pull the images. See [Waiting at a site](waiting.md).
+      security: [{}, {token: []}, {password: []}]
+      parameters:
+        - {name: rollout, in: query, required: true, description: The rollout's name., schema: {type: string}}
+        - {name: image, in: query, required: true, description: An image with its tag or digest. May be repeated., schema: {type: string}}
+        - {name: all-nodes, in: query, description: Includes the site's other nodes that are online., schema: {type: boolean}}
+      responses:
+        "200":
+          description: The answer, as `edgenode rollout wait --image --json` prints it.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [state, message]
+                properties:
+                  state:
+                    type: string
+                    enum: [complete, superseded, waiting, unknown, failed, not_enrolled]
+                    description: With `complete` and `superseded`, the images are stored at the site.
+                  revision: {type: integer, description: The matching revision. Absent if it is unknown or superseded.}
+                  message: {type: string, description: "The progress, or the cause of a failure."}
+        "400":
+          description: A parameter is missing or invalid.
+          content: {text/plain: {schema: {type: string}}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        default: {$ref: "#/components/responses/Error"}
+
   /api/v1/sites/settings:
     get:
       operationId: getSiteSettings

@@ -5,6 +5,7 @@ import Glibc
 import HTTPFront
 import NIOCore
 import NIOPosix
+import NIOSSL
 import NodeConfig
 import StatusReport
 import Support
@@ -18,6 +19,7 @@ package struct NodeClient: Sendable {
     var login: String?
     /// Whether the user named the node by its URL.
     private(set) var isRemote = false
+    private var verifiesCertificate = true
 
     /// - Parameter base: a URL without a trailing slash.
     package init(base: String, token: String? = nil) {
@@ -53,11 +55,28 @@ package struct NodeClient: Sendable {
             tls: SystemCertificateAuthorities.tls, connectionsPerHost: 64,
             timeout: .init(connect: .seconds(5))))
 
+    private static let unverifiedHTTP: HTTPClient = {
+        var tls = TLSConfiguration.makeClientConfiguration()
+        tls.certificateVerification = .none
+        return HTTPClient(
+            eventLoopGroupProvider: .singleton,
+            configuration: .base(tls: tls, timeout: .init(connect: .seconds(5))))
+    }()
+
+    /// Returns a client that accepts any certificate, and therefore sends no login.
+    func unverified() -> NodeClient {
+        var client = self
+        client.verifiesCertificate = false
+        client.login = nil
+        return client
+    }
+
     /// The error for a node that cannot be reached at its address.
     package struct Unreachable: Error {
         package var base: String
         package var reason: String
         package var remedy = "start it with: edgenode run"
+        var isTLSFailure = false
     }
 
     /// The error for a node that was reached but did not finish its response.
@@ -164,7 +183,8 @@ package struct NodeClient: Sendable {
         if let token { request.headers.add(name: "Authorization", value: "Bearer \(token)") }
         if let login { request.headers.add(name: "Authorization", value: login) }
         do {
-            return try await Self.http.execute(request, timeout: timeout)
+            let http = verifiesCertificate ? Self.http : Self.unverifiedHTTP
+            return try await http.execute(request, timeout: timeout)
         } catch let error as NIOConnectionError {
             let reason = error.connectionErrors.first.map { "\($0.error)" } ?? "\(error)"
             throw unreachable(reason)
@@ -183,7 +203,8 @@ package struct NodeClient: Sendable {
                 base: base, reason: reason,
                 remedy: reason == TLSFailure.untrusted
                     ? "run the client-config command that `sudo edgenode tls show` prints on the node, or add its CA certificate to SSL_CERT_FILE or to this machine's trust store"
-                    : "check that the node has a certificate for this name; without TLS, use an http:// URL"
+                    : "check that the node has a certificate for this name; without TLS, use an http:// URL",
+                isTLSFailure: true
             )
         }
     }
@@ -273,6 +294,12 @@ package struct NodeClient: Sendable {
         } catch {
             throw CommandFailure(.badData, "the server is not an edgenode of this version: \(error)")
         }
+    }
+}
+
+extension CommandFailure {
+    init(_ error: NodeClient.Unreachable) {
+        self.init(.unavailable, "cannot reach the node at \(error.base) (\(error.reason)); \(error.remedy)")
     }
 }
 

@@ -53,10 +53,7 @@ struct EdgeNodeCommand: AsyncParsableCommand {
         } catch let error as ConfigurationError {
             leave(CommandFailure(.configuration, "\(error)"))
         } catch let error as NodeClient.Unreachable {
-            leave(
-                CommandFailure(
-                    .unavailable, "cannot reach the node at \(error.base) (\(error.reason)); \(error.remedy)")
-            )
+            leave(CommandFailure(error))
         } catch let error as NodeClient.Interrupted {
             leave(CommandFailure(.unavailable, "\(error)"))
         } catch {

@@ -1,5 +1,6 @@
 import ArgumentParser
 import FleetModel
+import FleetSite
 import NodeConfig
 import StatusReport
 import Support
@@ -11,6 +12,10 @@ struct RolloutWaitCommand: AsyncParsableCommand {
             Exits with 1 after the timeout, if a newer revision replaces the one that it waits for, or if the \
             program of `rollout run` has failed at a canary or at too many sites. \
             At a site, waits for that node's newest revision, without a network.
+
+            With --image, waits at a site for the revision that has these images, even if the node has yet to hear \
+            of it, as an init container or a GitOps hook needs. It then exits with 1 after the timeout, 65 if the \
+            revision has failed, 69 if the node is unreachable or too old, and 78 if it is not enrolled.
             """)
 
     @Argument(help: "The rollout's name.") var name: String
@@ -24,9 +29,43 @@ struct RolloutWaitCommand: AsyncParsableCommand {
     var needsRun = false
     @Option(help: ArgumentHelp("How long to wait, such as 30m or 12h.", valueName: "time")) var timeout =
         "24h"
+    @Option(
+        name: .customLong("image"),
+        help: ArgumentHelp(
+            "At a site, wait for the revision with this image, by tag or digest. May be repeated.",
+            valueName: "reference"))
+    var images: [String] = []
+    @Flag(help: "With --image, also wait for the site's other nodes that are online.") var allNodes = false
+    @Flag(help: "With --image and --url, do not verify the node's certificate, and send no login.")
+    var insecure = false
     @OptionGroup var options: FleetOptions
 
+    func validate() throws {
+        if images.isEmpty, allNodes || insecure {
+            throw ValidationError("--all-nodes and --insecure need --image")
+        }
+        if !images.isEmpty, needsRun || atLeast != "100%" {
+            throw ValidationError("--image cannot be combined with --run or --at-least")
+        }
+    }
+
     func run() async throws {
+        if images.isEmpty { try await waitForNewestRevision() } else { try await waitForImages() }
+    }
+
+    private func waitForImages() async throws {
+        let wait = ReadinessWait(
+            query: try ReadinessQuery(rollout: name, images: images, includesNeighbors: allNodes),
+            subject: images.joined(separator: ", ")
+        ) {
+            let client = try options.location.client()
+            return insecure ? client.unverified() : client
+        }
+        let readiness = try await wait.run(timeout: DurationText.parse(timeout, option: "--timeout"))
+        try options.show(readiness, lines: [readiness.message])
+    }
+
+    private func waitForNewestRevision() async throws {
         let goal = try RolloutGoal(atLeast: atLeast, needsRun: needsRun)
         let start = ContinuousClock.now
         let deadline = try start + DurationText.parse(timeout, option: "--timeout")

@@ -256,7 +256,7 @@ struct ServingComponents: Sendable {
         var others = [
             Router.Route(.exact(ScanReport.path), about: "vulnerable and outdated modules as JSON", scan)
         ]
-        others += sites.routes
+        others += sites.routes + [readinessRoute(fleet, isForMembers: false)]
         others += DiagnosticsResponder.routes(fleet.service, audit: persistent.audit)
         others.append(
             NodeAdmissionResponder.route(configuration, key: persistent.nodeKey, audit: persistent.audit))
@@ -310,8 +310,15 @@ struct ServingComponents: Sendable {
             PlatformResponder(fleet.clients))
         var common = [sync, claims, platforms] + (identity?.nodeRoutes ?? [])
         common += DiagnosticPeerResponder.memberRoutes(fleet.service)
+        common.append(readinessRoute(fleet, isForMembers: true))
         guard configuration.cluster.isParent else { return common }
         return common + statusRoutes(status, fleet).filter { $0.path == "/healthz" } + contentRoutes
+    }
+
+    private func readinessRoute(_ fleet: FleetComponents, isForMembers: Bool) -> Router.Route {
+        Router.Route(
+            .exact(ReadinessQuery.path), about: "whether a revision is complete at this site",
+            fleet.service.site.readinessResponder(isForMembers: isForMembers))
     }
 
     /// The routes for images, modules and the name table.

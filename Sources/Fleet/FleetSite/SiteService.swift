@@ -39,6 +39,10 @@ package final class SiteService: Sendable {
         RunnerService(ledger: reporter.runs, agent: agent, reporter: reporter)
     }
 
+    package func readinessResponder(isForMembers: Bool) -> ReadinessResponder {
+        ReadinessResponder(records: records, agent: agent, reporter: reporter, isForMembers: isForMembers)
+    }
+
     var clock: any MonotonicClock { environment.value.clock.monotonic }
 
     package func configure(_ next: FleetEnvironment) {

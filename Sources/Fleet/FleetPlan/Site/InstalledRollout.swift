@@ -10,17 +10,26 @@ package struct InstalledRollout: Codable, Sendable, Equatable {
     package private(set) var rejected: Rollout.Content?
     /// The settings of a revision that the active settings would keep from being fetched. They apply instead.
     var earlySettings: String?
+    /// The images that were active before, the latest first, so that a pod of an old revision can still start.
+    /// Nil if there are none.
+    private var formerImages: [Rollout.Image]?
 
     init(activating revision: Rollout, isNewest: Bool, after last: InstalledRollout?) {
         active = revision
         previous = last?.active.content == revision.content ? last?.previous : last?.active
         rejected = isNewest && last?.rejected != revision.content ? nil : last?.rejected
+        var seen = Set(revision.content.images)
+        let former = (last?.imagesByRecency ?? []).filter { seen.insert($0).inserted }
+        formerImages = former.isEmpty ? nil : Array(former.prefix(Rollout.imageLimit))
     }
 
     /// The distributed settings that are in effect.
     package var settings: String? { earlySettings ?? active.content.settings }
 
     var contents: [Rollout.Content] { [active.content] + (previous.map { [$0.content] } ?? []) }
+
+    /// The images that are or were active, the latest first. It may have duplicates.
+    var imagesByRecency: [Rollout.Image] { contents.flatMap(\.images) + (formerImages ?? []) }
 
     /// Rejects the content of `newest`, or accepts it again if `revision` has that content.
     package mutating func rollBack(from newest: Rollout, to revision: Int?) throws(CommandFailure) {

@@ -154,6 +154,12 @@ package struct FleetEnvironment: Sendable {
     package var reportPolicy: ReportPolicy { ReportPolicy(inventory: inventory, siteKeys: siteKeys) }
     package var hasHeadOfficeRoles: Bool { node.cluster?.gossip.roles.contains(.headOffice) == true }
 
+    /// The other nodes of the zone that are up.
+    var neighbors: [MemberView] {
+        let zone = node.cluster?.gossip.credentials.zone
+        return members.filter { $0.zone == zone && $0.isUp }
+    }
+
     /// The other nodes of this head office, also unreachable ones. Without an inventory, signers are independent.
     package var headOfficePeers: [MemberView] {
         guard hasHeadOfficeRoles, !node.inventory.isEmpty else { return [] }

@@ -26,6 +26,8 @@ struct RolloutInstaller {
     var surveyBytes: Int64 = 0
     /// Whether the attempt has ended early, so that the next one downloads under the revision's bandwidth limit.
     var hasNewLimits = false
+    /// Why the attempt has failed, if it has. The plan itself fails only for lack of space.
+    private(set) var failureKind = FailureKind.noSpace
 
     var prefetcher: Prefetcher { environment.prefetcher }
     var store: ChunkStore { prefetcher.store }
@@ -34,8 +36,7 @@ struct RolloutInstaller {
 
     private static func view(_ environment: FleetEnvironment) -> SiteView {
         var view = SiteView(node: environment.node.key.id, name: environment.name, site: environment.site)
-        let zone = environment.node.cluster?.gossip.credentials.zone
-        view.neighbors = environment.members.filter { $0.zone == zone && $0.isUp }.map(\.node)
+        view.neighbors = environment.neighbors.map(\.node)
         view.acceptsSettings = environment.settings.acceptsSettings
         view.time = environment.clock.weekTime(in: environment.timeZone)
         return view
@@ -60,8 +61,8 @@ struct RolloutInstaller {
             }
             do { outcome = try await perform(step, of: plan) } catch {
                 if Task.isCancelled { throw CancellationError() }
-                outcome =
-                    (error as? ContentFailure)?.kind == .denied ? .denied("\(error)") : .failed("\(error)")
+                failureKind = (error as? ContentFailure)?.kind ?? .unavailable
+                outcome = failureKind == .denied ? .denied("\(error)") : .failed("\(error)")
             }
         }
     }

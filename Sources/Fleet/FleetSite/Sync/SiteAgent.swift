@@ -3,6 +3,7 @@ import FleetPlan
 import Gossip
 import Logging
 import Prefetch
+import PullThrough
 import SiteClients
 import Support
 import Workloads
@@ -10,6 +11,8 @@ import Workloads
 /// Installs the rollouts that other nodes have signed, and keeps checking that they are still complete.
 actor SiteAgent {
     nonisolated let progress = Watched(SiteProgress())
+    /// Why the last attempt of each rollout has failed.
+    nonisolated let failureKinds = Watched<[String: FailureKind]>([:])
     private let node: NodeID
     private let library: RolloutLibrary
     private let records: SiteRecords
@@ -203,6 +206,8 @@ actor SiteAgent {
                 try? await waitForSettings()
                 seen = wakeUps.value
             }
+            let failureKind = result.state == .failed ? installer.failureKind : nil
+            failureKinds.update { $0[rollout.name] = failureKind }
             let detailed = addingFigures(to: result, of: rollout)
             let pause = progress.update {
                 $0.finish(detailed, of: rollout, interval: current.settings.interval)
