@@ -104,9 +104,9 @@ struct KubernetesRunCommand: AsyncParsableCommand {
                 Terminal.printError("edgenode: warning: starting with the last good configuration, \(file)")
             }
             return try await RunCommand.parse(Self.arguments(lastGood.file ?? options.config))
-                .serve(signals: { signals })
+                .serve(signals: signals)
         }
-        try await RunCommand.parse(Self.arguments(options.config)).serve(signals: { signals }) {
+        try await RunCommand.parse(Self.arguments(options.config)).serve(signals: signals) {
             guard let files else { return }
             do { try await StateFile.onThread { try lastGood.save(files) } } catch {
                 Terminal.printError("edgenode: warning: cannot save a copy of the configuration: \(error)")

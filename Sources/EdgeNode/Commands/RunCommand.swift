@@ -25,11 +25,13 @@ struct RunCommand: AsyncParsableCommand {
 
     @OptionGroup var options: ConfigurationOptions
 
-    func run() async throws { try await serve(signals: Signals.events) }
+    func run() async throws { try await serve(signals: Signals.events()) }
 
     /// Runs the node until a stop signal.
     /// - Parameter onStart: called whenever the node has started.
-    func serve(signals subscribe: () -> AsyncStream<Signals.Event>, onStart: () async -> Void = {})
+    func serve(
+        signals subscribe: @autoclosure () -> AsyncStream<Signals.Event>, onStart: () async -> Void = {}
+    )
         async throws
     {
         HeapTuning.apply()
