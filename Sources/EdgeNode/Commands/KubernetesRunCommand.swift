@@ -1,4 +1,5 @@
 import ArgumentParser
+import ContainerdConfig
 import FleetModel
 import NodeConfig
 import NodeEnvironment
@@ -21,6 +22,8 @@ struct KubernetesRunCommand: AsyncParsableCommand {
 
     /// How long to wait for a node that does not use `TakeoverLock`, such as that of a 0.4.0 pod.
     private static let storeTimeout = Duration.seconds(120)
+    /// How long a sidecar that fails can delay the node's start.
+    private static let sidecarTimeout = Duration.seconds(10)
 
     @OptionGroup var options: ConfigurationOptions
     @Option(help: ArgumentHelp("The DaemonSet of this pod.", valueName: "name")) var daemonSet: String
@@ -69,6 +72,12 @@ struct KubernetesRunCommand: AsyncParsableCommand {
             return false
         }
 
+        // Without the sidecar's first pass, the node would not know the machine's mirrors and CAs.
+        if let report = ContainerdReport.path {
+            let deadline = ContinuousClock.now + Self.sidecarTimeout
+            guard try await wait(until: { (try? ContainerdReport.read(report)) != nil || .now >= deadline })
+            else { return }
+        }
         let lock = TakeoverLock(folder)
         let isValid = isConfigurationValid()
         var isResuming = false
