@@ -241,6 +241,8 @@ package final class PeerConnections: PeerCaller, ExchangeTransport {
     {
         let (limits, counters) = (limits, counters)
         do {
+            // `connect(host:port:)` would queue even a numeric address behind lookups that a dead DNS server blocks.
+            let address = try SocketAddress(ipAddress: endpoint.host, port: Int(endpoint.port))
             let channel = try await ClientBootstrap(group: group)
                 .connectTimeout(.seconds(2))
                 .channelOption(.tcpOption(.tcp_nodelay), value: 1)
@@ -253,7 +255,7 @@ package final class PeerConnections: PeerCaller, ExchangeTransport {
                                 loop: channel.eventLoop))
                     }
                 }
-                .connect(host: endpoint.host, port: Int(endpoint.port)).get()
+                .connect(to: address).get()
             let (bound, ready) = try await channel.eventLoop.submit {
                 let handler = try channel.pipeline.syncOperations.handler(type: SessionHandler.self)
                 return (NIOLoopBound(handler, eventLoop: channel.eventLoop), handler.ready.futureResult)
