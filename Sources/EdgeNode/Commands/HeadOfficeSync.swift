@@ -56,10 +56,11 @@ struct HeadOfficeSync {
     /// Keeps a pod with an empty inventory from refusing the sites that the other pod knows, and from adding them again.
     private func hasCaughtUp(_ node: NodeClient, sites: [HeadOfficeValues.Site]) async throws -> Bool {
         guard reconciler.isNew || appliedSites.isEmpty && !sites.isEmpty else { return true }
-        if reconciler.isNew,
-            (try? await node.cluster())?.peers.contains(where: { $0.state == "alive" }) != true
-        {
-            return false
+        if reconciler.isNew {
+            // Gossip alone does not show that the inventory can be transferred.
+            let peers = (try? await node.connectivityProbes()) ?? []
+            let isConnected = peers.contains { $0.there.stream != nil && $0.back?.stream != nil }
+            guard isConnected else { return false }
         }
         // Nodes take turns only once they have an inventory, so the first pod adds the first site.
         let delay = Duration.seconds(configuration.node.name.hasSuffix("-0") ? 10 : 25)
