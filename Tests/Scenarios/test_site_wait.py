@@ -2,13 +2,18 @@
 
 import json
 import shutil
+import socket
+import socketserver
+import struct
 import subprocess
 import tempfile
+import threading
 from contextlib import nullcontext
 from pathlib import Path
+from unittest import mock
 
 from harness import PROGRAM, ROOT, wait_until
-from kubernetes_cluster import poll
+from kubernetes_cluster import CONTROL, KUBELET, poll
 from kubernetes_images import application
 from kubernetes_release import NODE_IMAGE, ChartScenario, HeadOffice
 from layer_updates import APP, builds
@@ -18,7 +23,7 @@ from requirements import PREVIOUS, needs_enrolling_release, needs_kubelets
 from rollouts import RolloutScenario
 from sites import SiteScenario
 from upstreams import Image
-from wan import PORT, Host, WanScenario
+from wan import PORT, Host, WanScenario, inside
 
 PAGE = "docs/how-to/wait-for-a-rollout.md"
 RELEASED = ROOT / "Tests/Data/releases/former-images"
@@ -198,6 +203,25 @@ class Downloads(RolloutScenario):
 
 @needs_kubelets
 class Pods(ChartScenario):
+    def serve_dns(self):
+        """The cluster has no DNS server. This one knows only the Service's full name, so the pod needs its search list."""
+        address = self.cluster.api("GET", "/api/v1/namespaces/edgenode/services/edgenode")["spec"]["clusterIP"]
+        name = b"\x08edgenode\x08edgenode\x03svc\x07cluster\x05local\x00"
+
+        class Handler(socketserver.DatagramRequestHandler):
+            def handle(self):
+                query = self.rfile.read()
+                question = query[12:query.index(0, 12) + 5]
+                has_answer = question == name + struct.pack("!HH", 1, 1)
+                flags = 0x8180 if question.startswith(name) else 0x8183
+                record = struct.pack("!HHHIH", 0xC00C, 1, 1, 5, 4) + socket.inet_aton(address)
+                self.wfile.write(query[:2] + struct.pack("!5H", flags, 1, has_answer, 0, 0) + question + record * has_answer)
+
+        with inside(f"/proc/{self.cluster.control.pid}/ns/net"):
+            server = self.enterContext(socketserver.UDPServer((CONTROL, 53), Handler))
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        self.addCleanup(server.shutdown)
+
     def apply(self, heading, version):
         manifest = recipe(PAGE, heading).replace("till:1.4", f"till:{version}")
         self.assertIn(NODE_IMAGE, manifest)
@@ -210,15 +234,18 @@ class Pods(ChartScenario):
         self.cluster.run("kubectl -n shop rollout status deployment/till --timeout=200s")
 
     def test_the_documented_init_container_and_job(self):
+        self.enterContext(mock.patch.dict(KUBELET, clusterDomain="cluster.local"))
         self.start_cluster("trixie")
         office = HeadOffice(self.cluster)
         office.create_join_secret()
         self.release.install()
         self.release.wait_for("status", lambda output: office.registry in output)
+        self.serve_dns()
+        self.addCleanup(lambda: print(self.log("deployment/till")))
         self.cluster.run("kubectl create namespace shop && kubectl label namespace shop pod-security.kubernetes.io/enforce=restricted")
 
         self.apply("In an init container", "1")
-        poll(lambda: "knows no revision of till" in self.log("deployment/till"), "the init container waits")
+        poll(lambda: "knows no revision of till" in self.log("deployment/till"), "the init container waits", 120)
         for version in "1", "2":
             image = f"{office.registry}/site/till:{version}"
             office.push(image, application(version))
