@@ -37,11 +37,11 @@ class Templates(unittest.TestCase):
         result = helm_template(values(office, **others))
         self.assertEqual(result.returncode, 0, result.stderr)
         self.assertNotIn("helm.sh/hook", result.stdout)
-        return {item["kind"]: item for item in parse_yaml(result.stdout)}
+        return {item["kind"]: item for item in parse_yaml(result.stdout) if item["metadata"]["name"] == "cache"}
 
     def test_a_change_of_the_sites_restarts_no_pod(self):
         plain = self.render()
-        self.assertEqual(set(plain), {"ConfigMap", "Role", "RoleBinding", "Secret", "Service", "ServiceAccount", "StatefulSet"})
+        self.assertEqual(set(plain), {"ConfigMap", "Role", "RoleBinding", "Service", "ServiceAccount", "StatefulSet"})
         self.assertEqual(self.render({"sites": [{"name": "shop-oslo"}]})["StatefulSet"], plain["StatefulSet"])
         self.assertNotEqual(self.render(config={"store": {"capacity": "9 GiB"}})["StatefulSet"], plain["StatefulSet"])
         self.assertFalse({"tolerations", "priorityClassName", "affinity"} & set(plain["StatefulSet"]["spec"]["template"]["spec"]))
@@ -49,7 +49,7 @@ class Templates(unittest.TestCase):
     def test_the_node_listens_on_the_port_that_clients_use(self):
         objects = self.render({"port": 30443, "service": {"type": "NodePort"}})
         self.assertEqual(objects["Service"]["spec"]["ports"], [{"name": "http", "port": 30443, "targetPort": "http", "nodePort": 30443}])
-        self.assertIn("--listen=[::]:30443", objects["StatefulSet"]["spec"]["template"]["spec"]["initContainers"][0]["args"])
+        self.assertIn('listen = ["[::]:30443"]', objects["ConfigMap"]["data"]["cluster.toml"])
 
     def test_values_without_effect_are_refused(self):
         for given, message in (
@@ -172,7 +172,7 @@ class Keys(SiteScenario):
     def prepare(self, node, *hosts, check=True):
         node.write("namespace", self.namespace)
         names = [f"--name={host}" for host in hosts or ["edge.corp.example"]]
-        return node.command("kubernetes", "prepare-head-office", "--keys-secret=keys", "--secret-dir", node.folder, *names, check=check)
+        return node.command("kubernetes", "prepare-head-office", "--keys-secret=keys", "--registry=site", "--secret-dir", node.folder, *names, check=check)
 
     def identity(self, node):
         return json.loads(node.command("tls", "show", "--json").stdout)["pin"], node.command("tls", "show", "--ca").stdout
@@ -196,6 +196,15 @@ class Keys(SiteScenario):
         self.prepare(self.pod(0))
         self.assertIn("the volume has other TLS keys", self.prepare(pods[1], check=False).stderr)
         self.assertEqual(self.identity(pods[1]), identities[-1])
+
+    def test_a_hosted_table_in_the_values_replaces_the_default(self):
+        self.create_secret()
+        self.prepare(pod := self.pod(0))
+        self.assertIn('delete = ["role:admin"]', (pod.folder / "conf.d/setup.toml").read_text())
+        (pod.folder / "conf.d/setup.toml").unlink()
+        pod.write("conf.d/values.toml", '[[registry.hosted]]\nname = "site"\npush = ["token:ci"]\nexpire_untagged = "7d"\n')
+        self.prepare(pod)
+        self.assertNotIn("registry.hosted", (pod.folder / "conf.d/setup.toml").read_text())
 
     def test_a_new_volume_gets_the_keys_of_a_saved_secret(self):
         saved = json.loads((FIXTURE / "keys.json").read_text())

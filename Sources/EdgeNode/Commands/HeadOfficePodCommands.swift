@@ -38,8 +38,11 @@ struct PrepareHeadOfficeCommand: AsyncParsableCommand {
             hosts: wanted.name.compactMap { HostName($0) } + configuration.https.names,
             permitted: pod.compactMap { NameConstraint($0) })
         try await KubernetesClient.with(api, timeout: .seconds(30)) { try await keys.synchronize(with: $0) }
-        try await paths.setUp(wanted)
+        // Setup then adds only the hosted tables that the values lack, and nothing remains from a restored file.
         let setup = try SetupFile(beside: file)
+        unlink(setup.path)
+        try setup.create([])
+        try await paths.setUp(wanted)
         guard var document = try setup.document() else { return }
         for table in document.tables("registry.hosted") + document.tables("go.hosted") {
             try document.set("replicas", to: .integer(.init(replicas)), in: table)

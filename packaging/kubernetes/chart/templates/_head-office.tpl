@@ -90,6 +90,9 @@ labels: {{- include "edgenode.labelsWith" (list . (dict "app.kubernetes.io/compo
 {{- range prepend $office.formerHosts $office.host }}
   {{- $hosts = append $hosts (eq (int $office.port) 443 | ternary . (printf "%s:%d" . (int $office.port))) }}
 {{- end -}}
+[node]
+listen = ["[::]:{{ int $office.port }}"]
+
 [cluster]
 kubernetes_secret = "{{ .Release.Name }}-cluster"
 
@@ -97,6 +100,7 @@ kubernetes_secret = "{{ .Release.Name }}-cluster"
 hosts = {{ toJson (uniq $hosts) }}
 
 [access]
+status = "viewer"
 # Behind a Service, a client from the internet can have a private address.
 require_login = true
 {{- if $office.ingress.enabled }}

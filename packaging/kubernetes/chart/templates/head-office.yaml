@@ -97,7 +97,6 @@ spec:
             - --pod={{ .Release.Name }}-0
             - --pod={{ .Release.Name }}-1
             - --replicas={{ int $office.replicas }}
-            - "--listen=[::]:{{ $port }}"
             {{- range uniq (prepend $office.formerHosts $office.host) }}
             - --name={{ . }}
             {{- end }}
