@@ -168,7 +168,7 @@ class OpenAPIResponses(SiteScenario):
             for operation in ("getStatus", "getFleet", "getMetrics", "checkLiveness", "checkReadiness"):
                 api(operation)
         self.assertIn("till", self.control(shop)("getStatus")["node"]["site"]["rollouts"])
-        self.assertEqual(self.control(shop)("getReadiness", {"rollout": "till", "image": "absent:1", "all-nodes": "true"})["state"], "unknown")
+        self.assertEqual(self.control(shop)("getReadiness", {"rollout": "till", "image": "absent:1", "all-nodes": True})["state"], "unknown")
         self.api("getReadiness", {"rollout": "till", "image": "UPPER"}, status=400)
         self.api("listPeers")
         for query in component("DiagnosticQuery")["examples"]:
