@@ -7,6 +7,7 @@ import re
 import shutil
 import unittest
 
+from buckets import PROGRAMS, SECRET
 from harness import PROGRAM, ROOT, basic
 from kubernetes_cluster import Cluster, is_ready, poll
 from kubernetes_distributions import K3s
@@ -15,6 +16,7 @@ from kubernetes_images import (
     OFFICE_ADDRESS,
     PASSWORD,
     PRIVATE_REGISTRY,
+    PUBLIC_ADDRESS,
     USER,
     application,
 )
@@ -22,6 +24,7 @@ from kubernetes_office import NAMESPACE, PAGE, OfficeCluster
 from kubernetes_release import PRIVATE, ChartScenario, Release
 from machines import recipe
 from requirements import needs_kubelets
+from test_chart import parse_yaml
 from upstreams import digest_of
 
 KUBECTL = f"kubectl -n {NAMESPACE}"
@@ -29,6 +32,12 @@ KUBECTL = f"kubectl -n {NAMESPACE}"
 
 def app(version):
     return f"{OFFICE}/site/app:{version}"
+
+
+def bucket_settings(**changes):
+    [values] = parse_yaml(recipe(PAGE, "Use a bucket, and back up"))
+    values["config"]["bucket"].update(endpoint=f"http://{PUBLIC_ADDRESS}:9000", **changes)
+    return values["config"]
 
 
 @needs_kubelets
@@ -132,21 +141,19 @@ class Operations(unittest.TestCase):
         self.assert_serves_all_versions()
 
     def restore_backup(self):
-        self.office.workers[0].run("install -d -o 65532 /var/lib/backups")
-        volume = {"name": "backups", "persistentVolumeClaim": {"claimName": "backups"}}
-        storage = {"accessModes": ["ReadWriteOnce"], "storageClassName": "backups"}
-        self.office.api("POST", "/api/v1/persistentvolumes", {"metadata": {"name": "backups"}, "spec": storage | {
-            "capacity": {"storage": "1Gi"}, "hostPath": {"path": "/var/lib/backups"},
-        }})
-        self.office.api("POST", f"/api/v1/namespaces/{NAMESPACE}/persistentvolumeclaims", {"metadata": {"name": "backups"}, "spec": storage | {
-            "resources": {"requests": {"storage": "1Gi"}},
-        }})
-        self.office.upgrade(extraVolumes=[volume], extraVolumeMounts=[{"name": "backups", "mountPath": "/backups"}])
-        self.office.command("backup --keep 14 /backups/office")
+        """Hosted content is not in the bucket yet, so it must come from the backup."""
+        self.office.internet.run("mkdir -p /var/lib/minio/{releases,backups}")
+        self.office.internet.start("minio", f"""
+            env MINIO_ROOT_USER=edgenode MINIO_ROOT_PASSWORD={SECRET} MINIO_BROWSER=off MINIO_UPDATE=off MINIO_CI_CD=on
+            {PROGRAMS}/minio server --quiet --address {PUBLIC_ADDRESS}:9000 /var/lib/minio""")
+        self.change_secret({"bucket.secret": SECRET})
+        self.office.upgrade(config=bucket_settings(url=None))
+        self.office.follow("Use a bucket, and back up", 1)
         self.office.add_volume(self.office.workers[0])
         self.office.follow("Run two replicas")
-        self.office.upgrade(headOffice={"restoreFrom": "/backups/office"})
-        self.office.upgrade(headOffice={"restoreFrom": ""})
+        self.office.upgrade(headOffice={"restoreFrom": "s3://backups/office"})
+        self.office.upgrade(headOffice={"restoreFrom": ""}, config=bucket_settings())
+        self.office.wait_for("status", lambda output: re.search(r"bucket +available", output))
         self.office.wait_until_served()
         self.assert_serves_all_versions()
         self.roll_out()

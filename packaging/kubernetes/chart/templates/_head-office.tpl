@@ -135,6 +135,7 @@ volumeMounts:
   - {name: values, mountPath: /run/values, readOnly: true}
   - {name: secret, mountPath: /run/secrets/edgenode, readOnly: true}
   - {name: report, mountPath: /run/report}
+  - {name: temporary, mountPath: /var/tmp}
   {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 2 }}{{ end }}
 {{- end }}
 

@@ -148,6 +148,8 @@ spec:
         # Each new pod writes conf.d/setup.toml from the values.
         - {name: setup, emptyDir: {medium: Memory}}
         - {name: report, emptyDir: {medium: Memory}}
+        # A backup in a bucket passes each blob through a temporary file.
+        - {name: temporary, emptyDir: {}}
         {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   volumeClaimTemplates:
     - apiVersion: v1
