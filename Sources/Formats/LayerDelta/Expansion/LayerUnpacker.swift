@@ -23,7 +23,8 @@ struct LayerUnpacker: ~Copyable {
     private static let step = 1 << 20
     private static let ahead = Int64(DeflateRun.lengthLimit + 2 * DeflateRun.lookaheadLimit)
 
-    private let blob: any BlobSource
+    // With `let`, Swift 6.2 rejects the mutating calls in the initializer.
+    private var blob: any BlobSource
     private var phase = Phase.copy
     /// The number of the blob's bytes that the output so far stands for.
     private(set) var offset: Int64 = 0
