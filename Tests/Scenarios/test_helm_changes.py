@@ -15,7 +15,12 @@ from kubernetes_release import (
     HeadOffice,
     node_image,
 )
-from requirements import PREVIOUS, needs_enrolling_release, needs_kubelets, needs_previous
+from requirements import (
+    PREVIOUS,
+    needs_enrolling_release,
+    needs_kubelets,
+    needs_previous,
+)
 
 
 class Changes(ChartScenario):
