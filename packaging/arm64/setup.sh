@@ -24,6 +24,8 @@ set_up_sysroot() {
     find "$directory/usr/lib" -type l -lname '/*' | while read -r link; do
         ln -sfnr "$directory$(readlink "$link")" "$link"
     done
+    # swiftc looks for swiftrt.o here. build.sh mounts the link's target.
+    ln -s /runtime/swift_static "$directory/usr/lib/swift_static"
     echo "${packages[*]}" >"$directory/.stamp"
 }
 
