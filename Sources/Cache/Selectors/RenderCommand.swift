@@ -45,9 +45,9 @@ struct RenderCommand {
             throw Failure(reason: "root does not run \(programs[0][0]) under sudo or on another user's files")
         }
         for words in programs where words.last != "compose" || Self.succeeds(words + ["version"]) {
+            let allArguments = Array(words.dropFirst()) + options + arguments
             let invocation = ChildProcess.Invocation(
-                program: words[0], arguments: words.dropFirst() + options + arguments, time: Self.timeout,
-                hasNoTerminal: true)
+                program: words[0], arguments: allArguments, time: Self.timeout, hasNoTerminal: true)
             let result: (output: [UInt8], ending: ChildProcess.Ending)
             do { result = try ChildProcess.run(invocation, limit: Self.outputLimit) } catch {
                 if error == .missing { continue }
