@@ -60,6 +60,14 @@ struct DeltaMessageTests {
         #expect(bases.count == 1 && !queuedBases.isEmpty)
     }
 
+    @Test func refusalCodesAreStable() throws {
+        let tests = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
+        let bytes = Array(try Data(contentsOf: tests.appending(path: "Data/releases/delta-no-memory/status")))
+        #expect(try DeltaStatus(parsing: bytes) == .refused(.noMemory))
+        #expect(DeltaStatus.refused(.noMemory).encoded == bytes)
+        #expect(try DeltaStatus(parsing: [3, 255]) == .refused(.failed))
+    }
+
     @Test func parsedMessagesRoundTrip() throws {
         var request = self.request
         request.format = .v2
