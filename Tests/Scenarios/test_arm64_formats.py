@@ -1,0 +1,200 @@
+"""The arm64 program, under qemu-user, opens what earlier releases wrote on amd64, and its encoders give the same bytes."""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tarfile
+import unittest
+from pathlib import Path
+
+from emulation import ARM64, TwoArchitectures, emulate, needs_arm64
+from full_stores import data_directory
+from harness import ROOT, Node, basic
+from ports import free_port
+from rollouts import site_of
+from test_layer_deltas import HOSTED
+from upstreams import digest_of
+
+RELEASES = ROOT / "Tests/Data/releases"
+STORES = ("48882de", "f94722c8", "0.3.0", "0.4.0")
+
+# The scenarios that open each directory of RELEASES.
+SCENARIOS = {
+    "0.4.0-fleet": ["test_released_fleet.Upgrade"],
+    "862ec42a": ["test_released_state.Cluster", "test_released_state.OneNode", "test_released_state.Bucket"],
+    "base-offer": ["test_delta_bases.Pulls.test_the_offer_of_a_release_is_understood"],
+    "bucket": ["test_bucket.OneNode.test_the_first_layout_opens"],
+    "bucket-owners": ["test_bucket_owners.Owners.test_the_first_layout_with_owners_opens"],
+    "client-names": ["test_site_names.Names.test_released_names_and_certificates_apply"],
+    "containerd-hosts": ["test_containerd_hosts.Files.test_released_blocks_are_removed"],
+    "credential-hashes": ["test_pull_secrets.SavedCredentials.test_old_hashes_of_a_release_last_only_for_kept_images"],
+    "fleet-replicas": [
+        "test_head_office.Restored.test_the_released_backup_is_restored",
+        "test_head_office.Restored.test_the_released_setup_file_is_restored_with_the_identity",
+    ],
+    "former-images": ["test_site_wait.Refusals.test_reads_the_released_record_of_former_images"],
+    "head-office": ["test_copies.HeadOffice.test_the_released_backup_is_restored", "test_copies.Log.test_the_released_position_is_read"],
+    "head-office-chart": [
+        "test_chart_office.Sites.test_the_saved_state_revokes_the_token_of_an_earlier_secret",
+        "test_chart_office.Keys.test_a_new_volume_gets_the_keys_of_a_saved_secret",
+    ],
+    "head-office-nodes": ["test_second_node.SecondNode.test_its_token_expires_and_those_of_sites_outlast_the_new_name"],
+    "holds": ["test_protection.Pins.test_the_released_name_sets_and_owners_are_read"],
+    "hosted-log": ["test_hosted_upgrade.ReleasedLog", "test_backup.OneNode.test_a_released_backup_is_restored"],
+    "identity-copy": ["test_identity_recovery.DamagedFiles.test_the_released_copies_open"],
+    "key-rotation": ["test_key_rotation.Rotation.test_the_released_formats_open"],
+    "kubernetes-secret": ["test_pod_cluster.PodCluster.test_a_new_pod_joins_with_a_released_secret"],
+    "last-good-configuration": ["test_pod_takeover.Takeover.test_a_released_copy_of_the_configuration_is_used"],
+    "layer-delta": ["test_layer_deltas.ReleasedBundle"],
+    "link-bytes": ["test_wan_usage.StoredReports.test_a_report_has_the_traffic_and_its_period"],
+    "login": ["test_identity_login.Revocation.test_the_first_formats_open"],
+    "login-2": ["test_identity_uncertain.Sessions.test_the_second_formats_open"],
+    "login-proofs": ["test_containerd_logins.Files.test_proofs_are_private_limited_to_their_registry_and_removed"],
+    "protections": ["test_protection.Pins.test_the_released_records_are_read"],
+    "registry-authority": ["test_registry_tunnel.Protocol.test_a_stored_ca_is_kept"],
+    "registry-hosts": ["test_image_names.Requests.test_stored_names_of_an_earlier_release_apply"],
+    "rollout": ["test_rollouts.Offline.test_the_released_formats_open"],
+    "rollout-history and rollout-withdrawn": ["test_revisions.History.test_stored_formats_open"],
+    "runners": ["test_release_runner.Runner.test_the_released_formats_open"],
+    "saved-proxy": ["test_repeated_enrollment.Repetition.test_a_released_enrollment_has_its_proxy"],
+    "signed-package": ["test_upgrade_rollout.Signatures.test_a_released_signature_covers_the_version_the_architecture_and_the_layer"],
+    "site-authority": [
+        "test_site_authority.Nodes.test_a_released_enrollment_serves_its_certificate",
+        "test_site_authority.HeadOffice.test_the_released_inventory_yields_the_same_ca",
+    ],
+    "site-config": ["test_site_config.Checks.test_the_stored_format_opens"],
+    "site-enrollment": ["test_site_join.Join.test_a_released_enrollment_yields_the_same_keys"],
+    "site-inventory": ["test_site_inventory.Storage.test_the_fixture_merges_to_the_same_state_in_either_order"],
+    "site-receipt": ["test_receipts.Released"],
+    "site-reports": ["test_site_reports.ConfiguredByHand.test_a_stored_table_keeps_its_clones"],
+    "site-scopes": ["test_site_scope.HeadOffice.test_the_fixture_keeps_its_scopes_after_a_change_by_release_0_4_0"],
+    "tls-grants": ["test_tls_grants.Grants.test_the_released_format_opens"],
+    "vulnerabilities": ["test_vulnerabilities.Released"],
+    "whole-layers": ["test_full_disks.Reasons.test_the_released_formats_open"],
+}
+# The fixtures that the class Fixtures opens itself, because only Swift tests do so on amd64.
+OPENED_HERE = {*STORES, "distributed-settings", "inventory-fields", "layer-delta-2", "site-clients"}
+# Messages of a past conversation, which no running node accepts, and a file that only the clients' script reads.
+NOT_OPENED = {"client-refresh", "delta-status", "diagnostics", "long-poll", "pack", "zip-delta"}
+
+
+class Coverage(unittest.TestCase):
+    def test_every_fixture_is_listed_for_arm64(self) -> None:
+        listed = {name for names in SCENARIOS for name in names.split(" and ")} | OPENED_HERE | NOT_OPENED
+        self.assertEqual({path.name for path in RELEASES.iterdir() if path.is_dir()}, listed)
+
+
+@needs_arm64
+class FixtureScenarios(unittest.TestCase):
+    """Has one test for each entry of SCENARIOS, in which every node and command is the arm64 program."""
+
+    def run_scenarios(self, names: list[str]) -> None:
+        environment = os.environ | {"EDGENODE": emulate(self), "PYTHONPATH": str(Path(__file__).parent)}
+        command = [sys.executable, "-B", "-m", "unittest", "--verbose", *names]
+        result = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+        self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
+        if skipped := [line for line in result.stderr.splitlines() if "... skipped" in line]:
+            self.skipTest(skipped[0])
+
+
+for fixture, scenarios in SCENARIOS.items():
+    method = "test_" + "".join(letter if letter.isalnum() else "_" for letter in fixture)
+    setattr(FixtureScenarios, method, lambda self, names=scenarios: self.run_scenarios(names))
+
+
+@needs_arm64
+class Fixtures(TwoArchitectures):
+    def arm64_node(self, configuration: str | None = None) -> Node:
+        self.programs = [self.arm64]
+        return self.node(configuration)
+
+    def released_node(self, release: str, archive: Path | None = None) -> Node:
+        """Returns a stopped node with the release's configuration, whose upstreams are unreachable."""
+        node = self.arm64_node()
+        for file in (RELEASES / release / "etc").iterdir():
+            node.write(file.name, file.read_text().replace("/etc/edgenode", str(node.folder)))
+        node.environment["EDGENODE_CLUSTER_LISTEN"] = f"127.0.0.1:{free_port()}"
+        if archive:
+            with tarfile.open(archive) as files:
+                files.extractall(node.folder / "archive")
+            data_directory(node).parent.mkdir(parents=True)
+            next((node.folder / "archive").iterdir()).rename(data_directory(node))
+        return node
+
+    def assert_serves(self, node: Node, lines: list[str]) -> None:
+        self.assertTrue(lines)
+        for path, _, digest, content_type in (line.split("\t") for line in lines if not line.startswith("#")):
+            reply = node.ask("GET", path, basic("alice", "sample user password"))
+            self.assertEqual((reply.status, digest_of(reply.body), reply.headers["Content-Type"]), (200, f"sha256:{digest}", content_type), path)
+
+    def test_the_stores_serve_what_their_release_served(self) -> None:
+        for release in STORES:
+            archives = [path for path in sorted((RELEASES / release / "data").glob("*.tar.gz")) if path.name != "member.tar.gz"]
+            self.assertTrue(archives)
+            for archive in archives:
+                with self.subTest(release=release, archive=archive.name):
+                    node = self.released_node(release, archive)
+                    node.start()
+                    self.assert_serves(node, archive.with_name(archive.name.replace(".tar.gz", ".txt")).read_text().splitlines())
+                    self.assertTrue(node.command("verify").stdout.endswith(": 0 corrupt\n"))
+                    node.stop()
+
+    def test_the_first_bundle_is_imported(self) -> None:
+        node, bundle = self.released_node("48882de"), RELEASES / "48882de/site.bundle"
+        node.command("import", "--trust", bundle.read_bytes().split()[4].decode(), bundle)
+        node.start()
+        served = (RELEASES / "48882de/data/closed.txt").read_text().splitlines()
+        self.assert_serves(node, [line for line in served if "kit/@v/v1.2.0." in line or "library/docker/" in line])
+
+    def test_the_deltas_of_format_2_are_applied(self) -> None:
+        node, folder = self.arm64_node(HOSTED), RELEASES / "layer-delta-2"
+        self.expect(node.upload("site/app", (folder / "base.zst").read_bytes()), 201)
+        files = sorted(folder.glob("*.delta"))
+        self.assertEqual(len(files), 8)
+        for file in files:
+            with self.subTest(file.name):
+                delta = file.read_bytes()
+                target = f"sha256:{delta[8:40].hex()}"
+                self.expect(node.upload("site/app", delta), 201)
+                self.expect(node.ask("POST", f"/v2/site/app/_deltas/{target}?upload={digest_of(delta)}"), 201)
+                self.assertEqual(digest_of(node.ask("GET", f"/v2/site/app/blobs/{target}").body), target)
+
+    def node_with(self, fixture: str, name: str) -> Node:
+        """Returns a stopped node that has the fixture as `fleet/NAME`."""
+        node = self.arm64_node()
+        node.configure("")
+        (data_directory(node) / "fleet").mkdir(parents=True)
+        shutil.copyfile(RELEASES / fixture, data_directory(node) / "fleet" / name).chmod(0o600)
+        return node
+
+    def test_the_fields_of_an_inventory_are_read(self) -> None:
+        node = self.node_with("inventory-fields/second.jsonl", "inventory.jsonl")
+        node.start()
+        [site] = json.loads(node.command("site", "list", "--json").stdout)["sites"]
+        self.assertEqual((site["name"], site["labels"], site["time_zone"]), ("shop", ["ring=late"], "Europe/Paris"))
+
+    def test_saved_settings_apply(self) -> None:
+        node = self.node_with("distributed-settings/fleet/settings.json", "settings.json")
+        self.assertIn('rate = "8 Mbit/s"', node.command("config", "show").stdout)
+
+    def test_a_report_with_pulls_is_read(self) -> None:
+        node = self.node_with("site-clients/reports", "reports")
+        node.start()
+        [pull] = site_of(node, "shop-a")["nodes"][0]["health"]["failed_pulls"]
+        self.assertEqual((pull["name"], pull["clients"]), ("site/till:typo", 1))
+
+
+@needs_arm64
+class Encoders(unittest.TestCase):
+    def test_the_deflate_streams_have_the_recorded_digests(self) -> None:
+        program = ARM64.with_name("EncoderDigests")
+        if not program.exists():
+            self.skipTest(f"needs {program}; make arm64")
+        files = sorted((ROOT / "Tests/Data/deflate").glob("*.txt"))
+        self.assertTrue(files)
+        for file in files:
+            with self.subTest(file.name):
+                output = subprocess.check_output([emulate(self, program), file], text=True)
+                self.assertEqual(output.splitlines(), file.read_text().splitlines())
