@@ -75,6 +75,21 @@ class Takeover(Scenario):
         self.assertEqual((old.stop(), old.starts), (0, 3))
         self.assert_serves(last)
 
+    def test_the_old_pod_resumes_with_its_own_configuration(self):
+        def is_saved(size):
+            with contextlib.suppress(FileNotFoundError):
+                return size in (self.data / "last-good-configuration/conf.d/20-config.toml").read_text()
+
+        old = self.pod("old", '[store]\ncapacity = "3 GiB"\n')
+        self.assert_serves(old)
+        new = self.pod("new", '[store]\ncapacity = "4 GiB"\n')
+        self.assert_serves(new)
+        wait_until(lambda: is_saved("4 GiB"), "the new configuration is saved")
+        self.assertEqual(new.stop(), 0)
+        self.assert_serves(old, 2)
+        self.assertIn("last-good-configuration", old.log)
+        self.assertTrue(is_saved("3 GiB"))
+
     def test_an_invalid_configuration_never_stops_the_node(self):
         typo = '[store]\nreserve_free = "20%"\n'
         first = self.pod("first", typo)

@@ -22,7 +22,7 @@ struct KubernetesRunCommand: AsyncParsableCommand {
 
     /// How long to wait for a node that does not use `TakeoverLock`, such as that of a 0.4.0 pod.
     private static let storeTimeout = Duration.seconds(120)
-    /// How long a sidecar that fails can delay the node's start.
+    /// How long a sidecar that fails can delay the node's start. The chart's readiness probe must start later.
     private static let sidecarTimeout = Duration.seconds(10)
 
     @OptionGroup var options: ConfigurationOptions
@@ -81,6 +81,7 @@ struct KubernetesRunCommand: AsyncParsableCommand {
         let lock = TakeoverLock(folder)
         let isValid = isConfigurationValid()
         var isResuming = false
+        var files: LastGoodConfiguration.Files?
         while try await wait(until: { lock.acquire(isTakeover: isValid && !isResuming) }) {
             defer { lock.release() }
             let deadline = ContinuousClock.now + Self.storeTimeout
@@ -97,30 +98,41 @@ struct KubernetesRunCommand: AsyncParsableCommand {
                 stopper.cancel()
                 node.finish()
             }
-            // The ConfigMap may be the reason why the other pod failed.
-            try await serve(LastGoodConfiguration(folder), isPreferred: isResuming, signals: nodeSignals)
+            files = try await serve(LastGoodConfiguration(folder), resuming: files, signals: nodeSignals)
             isResuming = true
         }
     }
 
-    /// Serves with the current configuration if it is valid, unless the last good one is preferred.
+    /// Serves with the current configuration if it is valid, or else with the last good one.
+    /// - Parameter earlier: the files with which this pod served before a takeover. They take precedence, because the
+    ///   ConfigMap and the last good copy may both be those of an upgrade that is being rolled back.
+    /// - Returns: the files with which it served.
     private func serve(
-        _ lastGood: LastGoodConfiguration, isPreferred: Bool, signals: AsyncStream<Signals.Event>
-    ) async throws {
-        let files = try? LastGoodConfiguration.read(options.config ?? ConfigurationFile.systemWide)
-        guard !isPreferred, isConfigurationValid() else {
-            if let file = lastGood.file {
-                Terminal.printError("edgenode: warning: starting with the last good configuration, \(file)")
-            }
-            return try await RunCommand.parse(Self.arguments(lastGood.file ?? options.config))
-                .serve(signals: signals)
-        }
-        try await RunCommand.parse(Self.arguments(options.config)).serve(signals: signals) {
+        _ lastGood: LastGoodConfiguration, resuming earlier: LastGoodConfiguration.Files?,
+        signals: AsyncStream<Signals.Event>
+    ) async throws -> LastGoodConfiguration.Files? {
+        func save(_ files: LastGoodConfiguration.Files?) async {
             guard let files else { return }
             do { try await StateFile.onThread { try lastGood.save(files) } } catch {
                 Terminal.printError("edgenode: warning: cannot save a copy of the configuration: \(error)")
             }
         }
+
+        await save(earlier)
+        let current = try? LastGoodConfiguration.read(options.config ?? ConfigurationFile.systemWide)
+        guard earlier == nil || earlier == current, isConfigurationValid() else {
+            let file = lastGood.file
+            if let file {
+                Terminal.printError("edgenode: warning: starting with the last good configuration, \(file)")
+            }
+            let copy = file.flatMap { try? LastGoodConfiguration.read($0) }
+            try await RunCommand.parse(Self.arguments(file ?? options.config)).serve(signals: signals)
+            return earlier ?? copy
+        }
+        try await RunCommand.parse(Self.arguments(options.config)).serve(signals: signals) {
+            await save(current)
+        }
+        return current
     }
 
     /// Prints the errors of `config check`.
