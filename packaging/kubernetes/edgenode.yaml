@@ -221,8 +221,8 @@ spec:
             timeoutSeconds: 10
           readinessProbe:
             httpGet: {host: 127.0.0.1, path: /readyz, port: 4890, scheme: HTTP}
-            # Allows the previous pod to close the port.
-            initialDelaySeconds: 3
+            # The previous pod answers until the takeover, which waits up to 10 seconds for the sidecar.
+            initialDelaySeconds: 13
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 6

@@ -71,8 +71,8 @@ spec:
             timeoutSeconds: 10
           readinessProbe:
             httpGet: {host: 127.0.0.1, path: /readyz, port: {{ .Values.port }}, scheme: {{ .Values.scheme }}}
-            # Allows the previous pod to close the port.
-            initialDelaySeconds: 3
+            # The previous pod answers until the takeover, which waits up to 10 seconds for the sidecar.
+            initialDelaySeconds: {{ if .Values.containerd.configure }}13{{ else }}3{{ end }}
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 6
