@@ -103,7 +103,7 @@ struct GitArchive {
 
     private var shortName: [UInt8] {
         let (name, prefix) = (pending[..<100].prefix { $0 != 0 }, pending[345..<500].prefix { $0 != 0 })
-        return prefix.isEmpty ? Array(name) : prefix + [UInt8(ascii: "/")] + name
+        return prefix.isEmpty ? Array(name) : Array(prefix) + [UInt8(ascii: "/")] + Array(name)
     }
 
     private static func number(_ field: ArraySlice<UInt8>) -> Int64? {
