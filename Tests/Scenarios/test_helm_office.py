@@ -210,7 +210,7 @@ class Fleet(ChartScenario):
 
     def install(self):
         self.office.install()
-        self.cluster.run(f"cd {ROOT}\n" + recipe("docs/how-to/install-on-k3s.md", "Install on K3s"))
+        self.cluster.run(f"cd {ROOT}\n" + recipe("docs/how-to/install-on-k3s.md", "Install on K3s, RKE2, k0s, MicroK8s or Talos"))
         self.office.follow("Join a site")
         shutil.move(self.office.directory / "join.yaml", self.cluster.directory)
         self.cluster.run(recipe(PAGE, "Join a site", 1))
