@@ -63,6 +63,7 @@ build: ## Build the release binary, .build/release/edgenode
 arm64: ## Experimental: cross-build the release binary for Debian 12 on arm64, .build-arm64/release/edgenode
 	@scripts/setup.sh
 	@packaging/arm64/build.sh
+	@packaging/arm64/build.sh --product EncoderDigests >/dev/null
 
 install: ## Install the binary, systemd unit, man page and completions (prefix=/usr/local); before sudo, run make build
 	@DESTDIR="$(DESTDIR)" packaging/install.sh "$(prefix)"

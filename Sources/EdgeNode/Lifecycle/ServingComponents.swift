@@ -264,15 +264,14 @@ struct ServingComponents: Sendable {
             Router.Route(
                 .exact(PackResponder.path), about: "what a site lacks of a revision",
                 PackResponder(fleet.service, content: Router(contentRoutes))))
-        others +=
-            (identity.map { $0.loginRoutes + $0.nodeRoutes } ?? [])
-            + ClientConfigResponder.routes(clientOffer, access: access, observer: fleet.clients)
-            + ContentsResponder.routes(contents, access: access)
-            + OperatorResponder(
-                administration: pins, cluster: persistent.cluster, access: access, audit: persistent.audit
-            ).routes
-            + FleetResponder.routes(fleet.service, audit: persistent.audit) + [fetch]
-            + NewMachineGate.guarding(contentRoutes, fleet.service.site)
+        if let identity { others += identity.loginRoutes + identity.nodeRoutes }
+        others += ClientConfigResponder.routes(clientOffer, access: access, observer: fleet.clients)
+        others += ContentsResponder.routes(contents, access: access)
+        let operators = OperatorResponder(
+            administration: pins, cluster: persistent.cluster, access: access, audit: persistent.audit)
+        others += operators.routes
+        others += FleetResponder.routes(fleet.service, audit: persistent.audit) + [fetch]
+        others += NewMachineGate.guarding(contentRoutes, fleet.service.site)
         var routes = persistent.pullCheck.adding(to: pages + others)
         if configuration.access.settings.anonymousNetworks != nil {
             routes = PublicRoutes.closingOthers(routes, access: access)
