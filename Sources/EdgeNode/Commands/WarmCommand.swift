@@ -149,8 +149,9 @@ extension NodeClient {
     static func forNode(of configuration: NodeConfiguration) throws -> NodeClient {
         do {
             if let running = try configuration.nodeIfRunning() { return running }
-        } catch let failure where failure.status == .noPermission {
+        } catch {
             // Users who cannot read the node's files can still use its client address.
+            guard error.status == .noPermission else { throw error }
         }
         return NodeClient(base: configuration.frontURL(hostName: "127.0.0.1"))
     }
