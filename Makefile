@@ -60,7 +60,7 @@ build: ## Build the release binary, .build/release/edgenode
 	@scripts/setup.sh
 	@packaging/build-program.sh
 
-arm64: ## Experimental: cross-build the release binary for Debian 12 on arm64, .build-arm64/release/edgenode
+arm64: ## Cross-build the release binary for Debian 12 on arm64, .build-arm64/release/edgenode
 	@scripts/setup.sh
 	@packaging/arm64/build.sh
 	@packaging/arm64/build.sh --product EncoderDigests >/dev/null
@@ -79,7 +79,7 @@ image: $(cross) ## Build a container image in dist/ (arch=arm64 cross-builds, op
 chart: ## Package the Helm chart in dist/ (repository=REGISTRY/NAME sets its default image)
 	@packaging/release.sh chart '$(repository)'
 
-multiarch-image: ## Combine the images in dist/ into one multi-architecture image
+multiarch-image: ## Build one image for amd64 and arm64, from the archives in dist/ and those that it lacks
 	@packaging/release.sh multiarch-image
 
 push-image: ## Push the multi-architecture image with skopeo (repository=REGISTRY/NAME)

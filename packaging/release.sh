@@ -30,10 +30,13 @@ chart() {
 }
 
 multiarch_image() {
-    local images=("${multiarch_image}_"*.tar)
-    [ "${#images[@]}" -gt 0 ] ||
-        fail "dist/ contains no image of version $version." \
-            "Run make image on a machine of each architecture, and copy the archives to dist/."
+    local architecture images
+    for architecture in "$(dpkg --print-architecture)" arm64; do
+        [ -e "${multiarch_image}_$architecture.tar" ] || make --no-print-directory image "arch=$architecture" options=
+    done
+    images=("${multiarch_image}_"*.tar)
+    [ -e "${multiarch_image}_amd64.tar" ] ||
+        say "note: the image lacks amd64. To include it, run make image on an amd64 machine and copy the archive to dist/."
     rm -rf "$multiarch_image"
     python3 packaging/merge_images.py "$multiarch_image" "${images[@]}"
 }

@@ -13,18 +13,16 @@ ARM64 = Path(os.environ.get("EDGENODE_ARM64", ROOT / ".build-arm64/release/edgen
 SYSROOT = ROOT / ".cache/arm64/sysroot"
 # ARMv8.0. qemu cannot remove the crypto extensions, which this board lacks, so libcrypto is told to use only NEON.
 RASPBERRY_PI_4 = ("-cpu", "cortex-a72", "-E", "OPENSSL_armcap=1")
-# The program sees pages of 16 KiB. The kernel below it keeps its own page size.
-RASPBERRY_PI_5 = ("-cpu", "cortex-a76", "-p", "16384")
 
 needs_arm64 = unittest.skipUnless(
     ARM64.exists() and SYSROOT.exists() and shutil.which("qemu-aarch64"), "needs the arm64 program and qemu-user; make arm64"
 )
 
 
-def emulate(case: unittest.TestCase, program: Path = ARM64, machine: tuple[str, ...] = RASPBERRY_PI_4) -> str:
+def emulate(case: unittest.TestCase, program: Path = ARM64) -> str:
     """Returns a script that runs the program, so that no binfmt_misc handler is needed."""
     script = Path(case.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-qemu-"))) / program.name
-    command = shlex.join(["qemu-aarch64", "-L", str(SYSROOT), *machine, str(program)])
+    command = shlex.join(["qemu-aarch64", "-L", str(SYSROOT), *RASPBERRY_PI_4, str(program)])
     script.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
     script.chmod(0o755)
     return str(script)

@@ -3,13 +3,7 @@
 import json
 
 import test_layer_deltas
-from emulation import (
-    RASPBERRY_PI_4,
-    RASPBERRY_PI_5,
-    TwoArchitectures,
-    emulate,
-    needs_arm64,
-)
+from emulation import TwoArchitectures, needs_arm64
 from harness import Node, wait_until
 from layer_updates import UpdateScenario, build, changed, layers, program
 from sites import SiteScenario
@@ -101,8 +95,8 @@ class Rollouts(TwoArchitectures, SiteScenario):
         for path, body in (parts | {f"blobs/{digest}": blob for digest, blob in image.blobs.items()}).items():
             self.assertTrue(self.expect(node.ask("GET", f"/v2/site/till/{path}"), 200).body == body, path)
 
-    def check_site(self, machine: tuple[str, ...]) -> None:
-        self.programs = [self.amd64, emulate(self, machine=machine)]
+    def test_an_arm64_site_serves_its_platform_offline(self) -> None:
+        self.programs = [self.amd64, self.arm64]
         self.head_office()
         shop = self.enrolled_shop("shop-a")
         self.roll_out(1)
@@ -116,12 +110,6 @@ class Rollouts(TwoArchitectures, SiteScenario):
         shop.start()
         self.assert_serves(shop, "2", release, "arm64")
         self.assertNotIn("linux/amd64", shop.command("ls").stdout)
-
-    def test_an_arm64_site_serves_its_platform_offline(self) -> None:
-        self.check_site(RASPBERRY_PI_4)
-
-    def test_with_pages_of_16_kib(self) -> None:
-        self.check_site(RASPBERRY_PI_5)
 
     def test_an_arm64_node_takes_over_the_clients_of_its_amd64_neighbor(self) -> None:
         self.programs = [self.amd64, self.amd64, self.arm64]

@@ -72,8 +72,8 @@ class Machine(unittest.TestCase):
             "etc/machine-id": "1" * 32 + "\n",
             "etc/systemd/system/test.service": UNIT,
             "test/run": STEPS,
-            "test/token": "c" * 40,
-            "test/admin-token": "a" * 40,
+            "test/token": "edgenode_" + "c" * 40,
+            "test/admin-token": "edgenode_" + "a" * 40,
         }
         for name, content in files.items():
             (root / name).parent.mkdir(parents=True, exist_ok=True)
