@@ -115,7 +115,7 @@ class Rollouts(TwoArchitectures, SiteScenario):
         self.programs = [self.amd64, self.amd64, self.arm64]
         self.head_office()
         first = self.enrolled_shop("shop-a")
-        self.expect(first.ask("GET", "/client-config?name=till&platform=linux/amd64", source="127.0.0.7"), 200)
+        self.expect(first.ask("GET", "/client-config?name=till&platform=linux/amd64", headers={"Accept": "*/*"}, source="127.0.0.7"), 200)
         second = self.join(first.token, "shop-a-2")
         release = self.roll_out(1)
         wait_until(lambda: "linux/amd64" in second.command("ls").stdout, "the arm64 node has the platform of the till")

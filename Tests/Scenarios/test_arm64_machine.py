@@ -30,10 +30,12 @@ ExecStart=/bin/bash -x /test/run
 StandardOutput=tty
 """
 STEPS = f"""
-set -euo pipefail
+set -Eeuo pipefail
 trap 'journalctl --no-pager -n 30 -u edgenode' ERR
 cd /test
 echo "page size $(getconf PAGESIZE), $(getconf GNU_LIBC_VERSION)"
+# The root file system is smaller than the free space that a node leaves.
+mount --mkdir -t tmpfs -o size=20G tmpfs /var/lib/edgenode
 dpkg --install edgenode_*_arm64.deb
 edgenode setup --name localhost --token-file token --admin-token-file admin-token
 request() {{
