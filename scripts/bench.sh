@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Measures the node beside what people use instead and writes docs/benchmarks.md, which says what and how.
 #
-#   bench.sh [--quick|--long] [SECTION...]      hot-small hot-large cold clients rush ingest hosted-push cluster dedup gossip scale updates
-#                                        update-kinds update-links fleet enrollment security bucket kubernetes journey link
+#   bench.sh [--quick|--long] [SECTION...]      hot-small hot-large cold clients rush far ingest hosted-push cluster dedup gossip scale
+#                                        updates update-kinds update-links fleet enrollment security bucket kubernetes journey link
 #
 # Installs the programs to compare with from Debian; what cannot be had is left out of the comparison. Sections that
 # make networks of their own need root. EDGENODE and GOSSIPTRACE name other binaries than those of
-# this checkout.
+# this checkout. If a section fails, the others still run, and the exit status is 1.
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
 # want PROGRAM PACKAGE: installs the package when there is no such program; its absence is no failure.
@@ -45,9 +45,9 @@ want nft nftables
 # One that was there before stays.
 if [ -n "${forbidden:-}" ]; then rm -f /usr/sbin/policy-rc.d && trap - EXIT; fi
 
-# Real clients, modules and images, and MinIO. A section that lacks them is left out.
-"$root/scripts/setup-tests.sh" demo || say "skipping the sections that need real clients"
-"$root/scripts/setup-checkers.sh" || say "skipping the section that needs MinIO"
+# Real clients, modules and images, and MinIO. A section that lacks them fails.
+"$root/scripts/setup-tests.sh" demo || say "the sections that need real clients will fail"
+"$root/scripts/setup-checkers.sh" || say "the section that needs MinIO will fail"
 "$root/scripts/setup-proxies.sh" || say "skipping the cases that need proxies"
 
 if [ -z "${EDGENODE:-}" ]; then

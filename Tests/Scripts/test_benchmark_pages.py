@@ -81,6 +81,13 @@ class BenchmarksPageTests(unittest.TestCase):
         self.assertIn("| link down: slowest pull (s) | 2 | 1 | **4** | 2.00 |", page({"edgenode, full stores": [1.0]}))
         self.assertIn("link down: slowest pull with full stores (0.50)", page({"edgenode, full stores": [8.0]}))
 
+    def test_a_result_with_too_few_rounds_is_flagged(self) -> None:
+        for rounds in 3, 5:
+            table = {"title": "Seconds of the client", "unit": "s", "better": "less", "cases": {"go mod tidy": {"edgenode": [2.0] * rounds}}}
+            page = render({"far": {**recorded_results()["clients"], "tables": [table]}})["benchmarks.md"]
+            self.assertIn("| `go mod tidy` (s) | 2 |", page)
+            self.assertEqual("Rounds recorded: " in page, rounds < 5)
+
     def test_the_page_is_generated_from_the_recorded_samples(self) -> None:
         for path, text in render(recorded_results()).items():
             self.assertEqual((DOCS / path).read_text(), text, "edit scripts/bench/page.md, then run: PYTHONPATH=scripts python3 -m bench --page")

@@ -1,6 +1,6 @@
 """python3 -m bench [--quick|--long] [--docs FOLDER] [SECTION...]: runs the sections and writes the page. See scripts/bench.sh.
 
-`--page` only writes the page, from the results that are kept."""
+`--page` only writes the page, from the results that are kept. If a section fails, the others still run, and the exit status is 1."""
 
 import argparse
 import importlib
@@ -20,7 +20,7 @@ SECTIONS = {
     "hosted-push": "hosted_push", "cluster": "cluster", "dedup": "dedup", "gossip": "gossip", "scale": "scale",
     "updates": "updates", "fleet": "fleet", "enrollment": "enrollment", "security": "security", "bucket": "bucket",
     "kubernetes": "kubernetes", "update-kinds": "update_kinds", "update-links": "update_links", "journey": "journey",
-    "link": "link",
+    "link": "link", "far": "far",
 }
 
 
@@ -62,11 +62,11 @@ def main():
         report.write(results.load(kept), docs)
     print(f"{docs}/benchmarks.md", file=sys.stderr)
     if failed:
-        print(f"These sections did not run and keep their earlier results: {' '.join(failed)}", file=sys.stderr)
+        sys.exit(f"These sections failed and keep their earlier results: {' '.join(failed)}")
 
 
 def measure(name, quick, root, kept, long):
-    """One section, in a folder of its own; a section that cannot run is named and left out."""
+    """One section, in a folder of its own; returns whether it succeeded."""
     print(f"{name} ...", file=sys.stderr, flush=True)
     folder = tempfile.mkdtemp(prefix="edgenode-bench-", dir=os.environ.get("TMPDIR", "/tmp"))
     os.chmod(folder, 0o755)
@@ -80,10 +80,10 @@ def measure(name, quick, root, kept, long):
         print(f"  done in {time.monotonic() - start:.0f} s", file=sys.stderr, flush=True)
         return True
     except processes.Failed as reason:
-        print(f"  left out: {reason}", file=sys.stderr, flush=True)
+        print(f"  failed: {reason}", file=sys.stderr, flush=True)
     except Exception:
         traceback.print_exc()
-        print("  left out: the bench itself failed", file=sys.stderr, flush=True)
+        print("  failed: an error in the benchmark itself", file=sys.stderr, flush=True)
     finally:
         processes.stop_all()
         shutil.rmtree(folder, ignore_errors=True)

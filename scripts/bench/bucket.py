@@ -18,7 +18,7 @@ from .hosting import PARALLEL_UPLOADS, Blob, Client, Image, push_in_parallel
 from .hot_small import Comparison
 from .processes import Failed, Program, free_port, run
 from .results import OURS, Result
-from .rounds import alternate
+from .rounds import ROUNDS, alternate
 
 KEY, SECRET = "bench-access-key", "bench-secret-key"
 REDIRECTING, WITHOUT = "docker-registry, redirects", "edgenode without a bucket"
@@ -89,7 +89,7 @@ def transfers(bench: Any, result: Result, site: Servers) -> None:
     for shape, shares in SHAPES.items():
         bench.say(f"{size // 10**6} MB in {shape}")
         images = []
-        for number in range(bench.choose(3, 1)):
+        for number in range(bench.choose(ROUNDS, 1)):
             blobs = [(content.blob(size * share // 100), size * share // 100) for share in shares]
             images.append(Image(str(number), [Blob(f"sha256:{name}", length, Path(content.blob_file(name))) for name, length in blobs]))
         for case, programs, transfer in ("push", writers, push_in_parallel), ("cold pull", readers, pull):

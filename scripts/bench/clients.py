@@ -9,7 +9,7 @@ from . import images, servers
 from .cpu import Meter
 from .processes import Failed, Program, free_port, run
 from .results import OURS, Result
-from .rounds import alternate
+from .rounds import ROUNDS, alternate
 
 RELEASE = "1.27.3"
 ROUND_TRIP = 0.02
@@ -40,7 +40,7 @@ require (
 class Modules:
     """The stand-in upstream of the tests with its module tree, behind a relay."""
 
-    def __init__(self, bench):
+    def __init__(self, bench, round_trip=ROUND_TRIP):
         self.cache = f"{bench.root}/.cache"
         self.go = f"{self.cache}/go/{RELEASE}/bin/go"
         self.tree = f"{self.cache}/tree/{RELEASE}/modules"
@@ -57,7 +57,7 @@ class Modules:
         with open(description) as file:
             self.about = json.load(file)["proxies"]["modules"]
         port = self.about["url"].split(":")[2].split("/")[0]
-        self.relay = servers.relay(port, ROUND_TRIP)
+        self.relay = servers.relay(port, round_trip)
         for key in ("url", "databaseURL"):
             self.about[key] = self.about[key].replace(f":{port}", f":{self.relay.port}")
 
@@ -79,8 +79,8 @@ url = "{self.about['databaseURL']}"
         proxy.port = port
         return proxy.wait_for_port(port, seconds=60)
 
-    def download(self, proxy, number=0):
-        """Seconds of a `go mod download` by a client that holds nothing; several at once by number."""
+    def new_client(self, proxy, number=0):
+        """The home directory and environment of a client with an empty cache. Its module is in `module`."""
         home = f"{self.folder}/home-{number}"
         shutil.rmtree(home, ignore_errors=True)
         shutil.copytree(self.sources, f"{home}/module")
@@ -89,6 +89,11 @@ url = "{self.about['databaseURL']}"
         environment = {"HOME": home, "PATH": "/usr/bin:/bin", "GOENV": "off", "GOPATH": f"{home}/go", "GOPROXY": proxy,
                        "GOSUMDB": "off", "GOFLAGS": "-mod=mod -modcacherw", "GOTOOLCHAIN": "local", "GOTELEMETRY": "off",
                        "GOWORK": "off", "GOCACHE": f"{home}/cache"}
+        return home, environment
+
+    def download(self, proxy, number=0):
+        """Seconds of a `go mod download` by a client that holds nothing; several at once by number."""
+        home, environment = self.new_client(proxy, number)
         begin = time.perf_counter()
         listed = run([self.go, "mod", "download", "-json"], 300, cwd=f"{home}/module", env=environment)
         seconds = time.perf_counter() - begin
@@ -105,7 +110,7 @@ def measure(bench):
     used = result.table("CPU of the server", "s")
     modules = Modules(bench)
     counts, numbers = set(), iter(range(10**6))
-    rounds = bench.choose(3, 1)
+    rounds = bench.choose(ROUNDS, 1)
 
     def timed(case, competitors):
         """Runs each competitor's (server or None, proxy) made by its function."""

@@ -30,8 +30,8 @@ class Containerd:
         if os.getuid():
             raise Failed("it needs root")
 
-    def fetch(self, mirror, upstream):
-        """Seconds of a fetch through the mirror at that port, by a containerd that has nothing."""
+    def fetch(self, mirror, upstream, command=("content", "fetch")):
+        """Seconds and bytes of a ctr command through the mirror at that port, by a containerd that has nothing."""
         shutil.rmtree(self.folder, ignore_errors=True)
         servers.write(f"{self.folder}/hosts.d/registry.test/hosts.toml", f"""server = "http://127.0.0.1:{upstream}"
 [host."http://127.0.0.1:{mirror}"]
@@ -50,7 +50,7 @@ address = "{self.socket}"
                      environment=self.environment, prefix=own) as daemon:
             daemon.wait_until(lambda: os.path.exists(self.socket))
             begin = time.perf_counter()
-            run([f"{self.programs}/usr/bin/ctr", "--address", self.socket, "content", "fetch", "--platform", "linux/amd64",
+            run([f"{self.programs}/usr/bin/ctr", "--address", self.socket, *command, "--platform", "linux/amd64",
                  "--hosts-dir", f"{self.folder}/hosts.d", self.image], 300, env=self.environment)
             seconds = time.perf_counter() - begin
             taken = sum(os.path.getsize(os.path.join(place, name))
@@ -85,7 +85,8 @@ def measure(bench, result, wall, used, rounds, round_trip):
             seconds, taken = containerd.fetch(relay.port, relay.port)
             sizes.add(taken)
             return {"wall": seconds}
-        server = mirrors[name](f"{bench.folder}/mirror-cold-{next(numbers)}") if cold else kept[name]
+        folder = f"{bench.folder}/mirror-cold-{next(numbers)}"
+        server = mirrors[name](folder) if cold else kept[name]
         try:
             # Whatever a mirror cannot answer is not to come from upstream behind its back.
             with Meter(server) as meter:
@@ -98,6 +99,7 @@ def measure(bench, result, wall, used, rounds, round_trip):
         finally:
             if cold:
                 server.stop()
+                shutil.rmtree(folder, ignore_errors=True)
 
     for name in [] if bench.quick else kept:
         one(False, False, name)
@@ -107,7 +109,7 @@ def measure(bench, result, wall, used, rounds, round_trip):
         if case == "offline":
             relay.stop()
             origin.stop()
-        for name, found in alternate(names, 1 if case == "offline" else rounds, lambda name, _: one(case == "cold", case == "offline", name)).items():
+        for name, found in alternate(names, rounds, lambda name, _: one(case == "cold", case == "offline", name)).items():
             wall.add(f"image, {case}", name, found["wall"])
             used.add(f"image, {case}", name, found.get("cpu"))
     result.notes.append(f"The image has {' or '.join(f'{size / 1e6:.0f} MB' for size in sorted(sizes))} of compressed content.")

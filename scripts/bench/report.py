@@ -24,12 +24,15 @@ from typing import Any, NamedTuple
 from . import headline_chart, link_chart
 from .report_rows import Results, Row, markdown_table, number, printed, ratio
 from .results import OURS
+from .rounds import ROUNDS
 
 BLOCK = re.compile(r"^```(\w+) *(.*)\n((?:.*\n)*?)```$", re.MULTILINE)
 UPDATE_QUANTITIES = ("Bytes over the link, by the layer", "Time, by that of the whole layer", "Peak resident memory")
 BY_URL, WITH_HEAD_OFFICE = "edgenode, parent by URL", "edgenode with a head office"
 FULL_STORES = "edgenode, full stores"
 PATCH_TOOLS = ("xdelta3", "zstd")
+# By section, the pattern of "QUANTITY: CASE" for the rows that a normal run measures ROUNDS times.
+REPEATED_ROWS = {"clients": "", "rush": "", "far": "", "bucket": "(Time|CPU time):", "scale": "CPU per request:"}
 Lines = list[list[str]]
 
 
@@ -90,7 +93,21 @@ class Page:
             sentences.insert(1, f"**From another build or machine:** edgenode {build.version}, {build.processor}, {data['date'][:10]}.")
         if data["quick"]:
             sentences.append("**This was a quick run, too short for comparisons.**")
+        elif counts := self.short_sample_counts():
+            sentences.append(f"Rounds recorded: {' or '.join(map(str, counts))} instead of {ROUNDS}.")
         return " ".join(sentences)
+
+    def short_sample_counts(self) -> list[int]:
+        """Returns the numbers of samples in this section's rows that have fewer than the method states."""
+        if self.section not in REPEATED_ROWS:
+            return []
+        counts = {
+            len(samples[OURS])
+            for table in self.results[self.section]["tables"]
+            for case, samples in table["cases"].items()
+            if OURS in samples and re.match(REPEATED_ROWS[self.section], f"{table['title']}: {case}")
+        }
+        return sorted(count for count in counts if count < ROUNDS)
 
     def note_loss(self, label: str, advantage: str) -> None:
         if advantage and float(advantage) < 1:

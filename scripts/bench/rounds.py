@@ -2,6 +2,9 @@
 
 import statistics
 
+# Rounds for timings that vary too much for three.
+ROUNDS = 5
+
 
 def alternate(competitors, count, measure):
     """Calls measure(name, round) for each name in turn, `count` times, each round beginning with another one.

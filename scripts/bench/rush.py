@@ -6,7 +6,7 @@ import shutil
 from . import cpu, images, servers
 from .clients import ROUND_TRIP, Modules
 from .results import OURS, Result
-from .rounds import alternate
+from .rounds import ROUNDS, alternate
 
 
 def measure(bench):
@@ -48,7 +48,7 @@ def measure(bench):
         shutil.rmtree(folder, ignore_errors=True)
         return found
 
-    for name, found in alternate(["direct", OURS, "nginx and docker-registry"], bench.choose(1, 1, long=3), one).items():
+    for name, found in alternate(["direct", OURS, "nginx and docker-registry"], bench.choose(ROUNDS, 1), one).items():
         for case in ("cold", "warm"):
             wall.add(case, name, found.get(case))
             used.add(case, name, found.get(f"{case} cpu"))

@@ -16,7 +16,7 @@ from .generated_store import add_go_mods, go_mod
 from .hosted_push import peak_memory
 from .processes import Failed, Program
 from .results import OURS, Result
-from .rounds import alternate
+from .rounds import ROUNDS, alternate
 
 MISSES = 40
 
@@ -141,7 +141,7 @@ def many_objects(bench, count, is_largest, start_up, memory, index, latency, fil
         return {"cpu": meter.seconds / found["requests"]}
 
     if is_largest:
-        for name, samples in alternate([OURS, "nginx, files"], bench.choose(3, 1), one).items():
+        for name, samples in alternate([OURS, "nginx, files"], bench.choose(ROUNDS, 1), one).items():
             used.add(case, name, samples["cpu"])
     else:
         load.wrk(node.port, some, 64, 6, folder)
