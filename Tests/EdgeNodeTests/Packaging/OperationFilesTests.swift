@@ -54,7 +54,7 @@ struct OperationFilesTests {
             Self.helm, "template", "other", file("kubernetes/chart"), "--set", "secret=logins", "--set",
             "imagePullSecrets[0].name=hub", "--set", "port=80", "--set", "scheme=HTTPS")
         #expect(all.status == 0, "\(all.errors)")
-        #expect(all.output.contains("secretName: logins") && all.output.contains("hostPort: 80}"))
+        #expect(all.output.contains("secretName: logins") && all.output.contains("targetPort: 80}"))
         try await validate(try folder.write(all.output, to: "all.yaml"))
     }
 
