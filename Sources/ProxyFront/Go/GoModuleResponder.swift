@@ -29,6 +29,7 @@ public final class GoModuleResponder: Responder {
     private let review: VisibilityReview
     private let names: NamePuller
     let zips: ModuleZips
+    let readAhead: ModuleReadAhead
     let deltas: ZipDeltaEndpoint?
     let sumDatabases: SumDBs?
     /// Accepts published modules. Nil if this node hosts none.
@@ -93,6 +94,7 @@ public final class GoModuleResponder: Responder {
                 timeout: configuration.refreshTimeout, missFor: configuration.missFor,
                 missForAtLeast: configuration.missForAtLeast ?? configuration.missFor,
                 missesAtMost: configuration.missesAtMost), coordinator: coordinator, logger: logger)
+        readAhead = ModuleReadAhead(sources: sources)
         zips = ModuleZips(
             sources: sources,
             misses: ScopedNegativeCache(
@@ -321,14 +323,21 @@ public final class GoModuleResponder: Responder {
                 return .failure(failed(.notCached, resource, admission))
             }
         }
+        let readsAhead = cached == nil ? await readAhead(after: resource, request) : false
         if resource.kind == .zip { return await zip(resource, cached, request, admission) }
-        let file = RequestedFile(resource: resource, admission: admission, sources: sources) {
+        let file = RequestedFile(
+            resource: resource, admission: admission, sources: sources, readAhead: readAhead
+        ) {
             admission == .command ? admission : await self.admission(of: request, to: $0)
         }
         switch await names.answer(
             file, cached: cached, mayAsk: !request.forbidsFetching, isRefresh: request.wantsRenewal)
         {
-        case .found(let content, let stale): return .content(await stored(content), stale: stale)
+        case .found(let content, let stale):
+            if readsAhead, resource.kind == .mod {
+                await readAheadRequirements(in: content, of: resource.module, request)
+            }
+            return .content(await stored(content), stale: stale)
         case .failed(let failure, let isKept):
             // The upstream may have lost the commit of a version whose other files are cached.
             if resource.kind == .info, resource.version != nil, file.verdict(of: failure) == .missing,

@@ -15,6 +15,7 @@ struct RequestedFile: NamedResource {
     let resource: GoResource
     let admission: Admission
     let sources: ModuleSources
+    let readAhead: ModuleReadAhead
     /// Returns the client's admission to another module, or nil if it has no access.
     let admit: @Sendable (ModulePath) async -> Admission?
     /// Reserves memory for a large download until it is stored or the request ends.
@@ -63,10 +64,11 @@ struct RequestedFile: NamedResource {
         as requester: UpstreamIdentity, over cached: NamedContent?
     ) async throws(FetchFailure) -> NamedContent {
         let lookup = resource.identity.map { check.begin($0) }
-        let given = await fromPeers(lookup)
+        let early = await readAhead.take(name)
+        let given = early == nil ? await fromPeers(lookup) : nil
         if let given, given.reference.verified != .unverified { return given }
         do {
-            return try await fromUpstream(lookup, mayWait: cached == nil)
+            return try await fromUpstream(lookup, early: early, mayWait: cached == nil)
         } catch {
             let failure = FetchFailure(error)
             // An unverified file from a peer is better than none.
@@ -75,23 +77,15 @@ struct RequestedFile: NamedResource {
         }
     }
 
-    /// - Parameter mayWait: whether to wait for an upstream in backoff, because nothing else can be served.
-    private func fromUpstream(_ lookup: SumCheck.Pending?, mayWait: Bool) async throws -> NamedContent {
-        let asked = upstreams
-        let locations = asked.list.fallbacks
-        let (answer, index) = try await sources.pool.first(of: locations, mayWait: mayWait) {
-            upstream, deadline throws(UpstreamFailure) in
-            var request = UpstreamRequest(upstream.base.appending(resource.path), limit: resource.limit)
-            request.keptFrom = asked.keptFrom
-            (request.timeout, request.restDeadline) = (sources.responseTimeout, deadline)
-            let answer = try await BufferedResponse(
-                reading: try await sources.pool.get(request, from: upstream), limit: resource.limit)
-            if let rejectionReason = ModuleFileValidator.rejectionReason(to: answer.bytes, as: resource) {
-                throw .unusable(upstream: upstream.name, reason: "\(resource.path): \(rejectionReason)")
+    /// - Parameter early: the upstream's response, if it was read ahead.
+    private func fromUpstream(_ lookup: SumCheck.Pending?, early: ModuleDownload?, mayWait: Bool) async throws
+        -> NamedContent
+    {
+        let received =
+            if let early { early } else {
+                try await sources.download(resource, limit: resource.limit, mayWait: mayWait)
             }
-            return answer
-        }
-        let origin = Origin.upstream(locations[index].member.name)
+        let (answer, origin) = (received.response, received.origin)
         let (verified, sum) = try await verify(answer.bytes, from: origin, lookup)
         var content = content(
             answer.bytes, from: .upstream, origin, verified, sum, isPrivate: answer.metadata.authenticated)

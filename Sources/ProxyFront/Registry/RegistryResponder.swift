@@ -26,6 +26,7 @@ public final class RegistryResponder: Responder {
     private let manifests: ManifestEndpoint
     private let blobs: BlobEndpoint
     let lookup: ImageLookup
+    private let readAhead: LayerReadAhead?
     private let catalog: CatalogEndpoint
     private let deltas: DeltaEndpoint?
     /// Handles the registries that accept pushes. Nil if there are none.
@@ -98,6 +99,7 @@ public final class RegistryResponder: Responder {
                 localAddresses: settings.localAddresses.compactMap { NetworkAddress($0) }),
             access: access, manifests: manifests, blobs: blobs, lists: lists,
             hosted: hosted, audit: audit, failures: failures)
+        readAhead = settings.readsAhead ? LayerReadAhead(lookup: lookup, coordinator: coordinator) : nil
         deltas = hosting.deltas.map { [lookup] in
             DeltaEndpoint(sender: $0.sender, store: coordinator.store, lookup: lookup)
         }
@@ -354,9 +356,12 @@ public final class RegistryResponder: Responder {
     /// without waiting.
     private func hot(_ admitted: AdmittedRequest) -> Response? {
         switch admitted.asked.endpoint {
-        case .manifest(let reference): manifests.hot(reference, admitted)
-        case .blob(let digest): blobs.hot(digest, admitted)
-        default: nil
+        case .manifest(let reference): return manifests.hot(reference, admitted)
+        case .blob(let digest):
+            let response = blobs.hot(digest, admitted)
+            if response != nil, admitted.request.method == .get { readAhead?.noteHit(digest) }
+            return response
+        default: return nil
         }
     }
 
@@ -380,12 +385,14 @@ public final class RegistryResponder: Responder {
         switch admitted.asked.endpoint {
         case .manifest(let reference):
             let (content, stale) = try await lookup.manifest(reference, admitted)
+            if stale == nil { readAhead?.noteManifest(content.object, admitted) }
             var response = await manifests.serve(content, admitted, stale: stale)
             if admitted.upstream.hosted != nil {
                 hosted?.addTagTime(of: reference, admitted, to: &response.headers)
             }
             return response
         case .blob(let digest):
+            readAhead?.noteMiss(digest, admitted)
             return blobs.serve(try await lookup.blob(digest, admitted), digest, admitted)
         case .tags(let page):
             let found = try await lookup.tags(page, admitted)

@@ -1,5 +1,6 @@
 import GoModule
 import PullThrough
+import Support
 import Upstream
 
 /// The data source of a `SumDBClient`. It tries the store first, then imports and peers, then the database.
@@ -16,6 +17,8 @@ struct StoreFirstSource: SumDBSource {
     let sumStore: SumDBStore
     let peers: (any PeerClient)?
     let borrowed = ImportedTiles()
+    /// Concurrent lookups need the same tiles at the right edge of the tree.
+    private let tileDownloads = SingleFlight<Tile, Result<[UInt8], any Error>>()
 
     func get(_ path: String, limit: Int64) async throws -> [UInt8] { try await answer(path, limit).bytes }
 
@@ -61,7 +64,13 @@ struct StoreFirstSource: SumDBSource {
         if let cached = await sumStore.tile(tile) { return cached }
         if let lent = await borrowed.tile(tile) { return lent }
         if let given = await tileFromPeers(tile) { return given }
-        return try await get(SumDBRequest.tile(tile).requestPath, limit: Int64(tile.byteCount ?? 16 << 20))
+        let download = RequestChain.carrying { () -> Result<[UInt8], any Error> in
+            let limit = Int64(tile.byteCount ?? 16 << 20)
+            do { return .success(try await get(SumDBRequest.tile(tile).requestPath, limit: limit)) } catch {
+                return .failure(error)
+            }
+        }
+        return try await tileDownloads.run(tile, download).0.get()
     }
 
     func save(_ tiles: [(tile: Tile, hashes: [UInt8])]) async { await sumStore.keep(tiles) }

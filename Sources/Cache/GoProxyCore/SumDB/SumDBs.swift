@@ -44,6 +44,10 @@ public final class SumDBs: SumAuthority {
         database(for: module)?.configuration.isWellKnown ?? false
     }
 
+    public func sharesDatabase(_ first: ModulePath, _ second: ModulePath) -> Bool {
+        covers(first) && database(for: first) === database(for: second)
+    }
+
     public func lookup(_ module: ModuleIdentity) async -> SumLookup {
         guard let database = database(for: module.path) else {
             return .notFound("no checksum database is configured for \(module.path)")

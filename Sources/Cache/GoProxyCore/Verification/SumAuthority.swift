@@ -19,8 +19,11 @@ public protocol SumAuthority: Sendable {
     func recordsOnlyPublic(_ module: ModulePath) -> Bool
     /// Queries the module's database. The query has its own timeouts, and concurrent callers share it.
     func lookup(_ module: ModuleIdentity) async -> SumLookup
+    /// Returns whether one database covers both modules.
+    func sharesDatabase(_ first: ModulePath, _ second: ModulePath) -> Bool
 }
 
 extension SumAuthority {
     public func recordsOnlyPublic(_ module: ModulePath) -> Bool { false }
+    public func sharesDatabase(_ first: ModulePath, _ second: ModulePath) -> Bool { false }
 }

@@ -10,6 +10,11 @@ public final class ContentMetrics: MetricGroup {
         "edgenode_early_ranges_total", "Ranges served before the whole object was verified.")
     public let mismatches = Counter(
         "edgenode_mismatches_total", "Objects discarded because of a digest or checksum mismatch.")
+    public let readAhead = Counter(
+        "edgenode_read_ahead_bytes_total",
+        "Bytes of module files and layers fetched before a client's request.")
+    public let readAheadUsed = Counter(
+        "edgenode_read_ahead_used_bytes_total", "Bytes that were read ahead and then requested by a client.")
 
     public init() {}
 }

@@ -1,0 +1,142 @@
+import ChunkStore
+import DequeModule
+import GoModule
+import GoProxyCore
+import PullThrough
+import Support
+import Synchronization
+import Upstream
+
+/// Downloads `.info` and `.mod` files before the go command requests them (docs/reference/go-modules.md).
+///
+/// A response stays in memory, unverified, until a request takes it in place of its own download. A file that nobody
+/// requests therefore never reaches the store, where it would change the version lists that are served offline.
+final class ModuleReadAhead: Sendable {
+    struct Candidate: Sendable {
+        let resource: GoResource
+        /// Whether the client may well select another version of the module.
+        var isGuess = false
+    }
+
+    private struct Entry {
+        let candidate: Candidate
+        let expiry: ContinuousClock.Instant
+        /// Nil while the entry is queued.
+        var download: OneShot<ModuleDownload?>?
+    }
+
+    private struct State {
+        var entries: [ReferenceName: Entry] = [:]
+        var queue: Deque<ReferenceName> = []
+        var workers = 0
+        var requestedFiles = ExpiringCache<ReferenceName, Bool>(limit: entryLimit)
+        var requestedModules = ExpiringCache<ModulePath, Bool>(limit: entryLimit)
+        /// When the latest misses of different modules happened.
+        var misses: Deque<ContinuousClock.Instant> = []
+    }
+
+    private static let lifetime = Duration.seconds(120)
+    private static let entryLimit = 1024
+    /// The limit for guesses that no client has requested. Each can cost a tile of the checksum database, 8 KiB.
+    private static let guessLimit = 32
+    private static let sizeLimit: Int64 = 16 << 10
+    /// Each worker needs a connection, whose TLS handshake costs as much as many files.
+    private static let workerLimit = 8
+    /// The number of modules that must miss within `lifetime`. Fewer would not repay the connections.
+    private static let threshold = 4
+
+    private let sources: ModuleSources
+    private let state = Mutex(State())
+
+    init(sources: ModuleSources) { self.sources = sources }
+
+    /// Records a cache miss, and returns whether enough modules have missed for read-ahead to pay.
+    func noteMiss(_ resource: GoResource) -> Bool {
+        let now = ContinuousClock.now
+        return state.withLock { state in
+            if state.requestedModules.value(for: resource.module, now: now) == nil {
+                state.misses.append(now)
+                if state.misses.count > Self.threshold { state.misses.removeFirst() }
+            }
+            state.requestedFiles.set(true, for: resource.name, until: now + Self.lifetime)
+            state.requestedModules.set(true, for: resource.module, until: now + Self.lifetime)
+            return state.misses.count == Self.threshold && now - state.misses[0] < Self.lifetime
+        }
+    }
+
+    /// Queues files that the client is allowed to read.
+    func add(_ candidates: [Candidate]) {
+        let now = ContinuousClock.now
+        let newWorkers = state.withLock { state in
+            for (name, entry) in state.entries where entry.expiry <= now { state.entries[name] = nil }
+            var guesses = state.entries.values.count { $0.candidate.isGuess }
+            for candidate in candidates where state.entries.count < Self.entryLimit {
+                let resource = candidate.resource
+                guard state.entries[resource.name] == nil, state.queue.count < Self.entryLimit,
+                    state.requestedFiles.value(for: resource.name, now: now) == nil
+                else { continue }
+                if candidate.isGuess {
+                    guard guesses < Self.guessLimit,
+                        state.requestedModules.value(for: resource.module, now: now) == nil
+                    else { continue }
+                    guesses += 1
+                }
+                state.entries[resource.name] = Entry(candidate: candidate, expiry: now + Self.lifetime)
+                state.queue.append(resource.name)
+            }
+            let count = min(state.queue.count, Self.workerLimit - state.workers)
+            state.workers += count
+            return count
+        }
+        for _ in 0..<newWorkers { RequestChain.detached { await self.work() } }
+    }
+
+    /// Returns the response for a file, waiting for it if it is on its way. Nil if the caller must download the file.
+    func take(_ name: ReferenceName) async -> ModuleDownload? {
+        guard let entry = state.withLock({ $0.entries.removeValue(forKey: name) }), entry.expiry > .now,
+            let download = try? await entry.download?.value()
+        else { return nil }
+        sources.coordinator.metrics.readAheadUsed.add(download.response.bytes.count)
+        return download
+    }
+
+    private func work() async {
+        while let (resource, result) = next() {
+            guard await isMissing(resource) else {
+                state.withLock { $0.entries[resource.name] = nil }
+                result.fulfil(nil)
+                continue
+            }
+            let lookup = resource.identity.flatMap { sources.check.begin($0).lookup }
+            // After a failure, the client's own request finds the cause and reports it.
+            let download = try? await sources.download(resource, limit: Self.sizeLimit, mayWait: false)
+            sources.coordinator.metrics.readAhead.add(download?.response.bytes.count ?? 0)
+            result.fulfil(download)
+            _ = try? await lookup?.value()
+        }
+    }
+
+    /// Starts the next queued entry, or retires the calling worker.
+    private func next() -> (GoResource, OneShot<ModuleDownload?>)? {
+        state.withLock { state in
+            while let name = state.queue.popFirst() {
+                guard let entry = state.entries[name], entry.download == nil else { continue }
+                let result = OneShot<ModuleDownload?>()
+                state.entries[name]?.download = result
+                return (entry.candidate.resource, result)
+            }
+            state.workers -= 1
+            return nil
+        }
+    }
+
+    /// Returns whether a file would have to come from an upstream, and that upstream responds.
+    private func isMissing(_ resource: GoResource) async -> Bool {
+        let upstreams = sources.authoritativeUpstreams(about: resource.module)
+        guard sources.outage(for: resource.module) == nil, !upstreams.contains(where: sources.pool.isSilent),
+            (try? await sources.coordinator.store.peekReference(resource.name)) == nil
+        else { return false }
+        guard let peers = sources.coordinator.peers, await sources.isVerifiable(resource) else { return true }
+        return await peers.cached([resource.name], isVerifiable: true).isEmpty
+    }
+}

@@ -1,0 +1,205 @@
+"""A node fetches small module files and layers before a client requests them, and nothing that it must not."""
+
+import json
+import os
+import subprocess
+import tempfile
+import threading
+import time
+import urllib.error
+import urllib.request
+from pathlib import Path
+
+from harness import ROOT, Scenario, wait_until
+from layer_updates import metric
+from networks import isolate
+from requirements import needs_root, needs_tools
+from upstreams import Image, Registry, Server, descriptor, digest_of, module_zip
+
+GO = ROOT / ".cache/go/1.27.3/bin/go"
+UPSTREAM = ROOT / ".cache/bin/1.27.3/upstream"
+AS_GO = {"User-Agent": "Go-http-client/1.1"}
+LEAVES = [f"a.test/{number}" for number in range(6)]
+REQUIREMENTS = ["z.test/open", "z.test/denied", "z.test/private"]
+
+
+class Relay(Server):
+    """Records the requests to another server."""
+
+    def __init__(self, target):
+        self.target = target
+        super().__init__()
+
+    def answer(self, request):
+        try:
+            with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(self.target + request.path) as response:
+                return response.status, {}, response.read()
+        except urllib.error.HTTPError as error:
+            return error.code, {}, error.read()
+
+    def paths(self, text):
+        return [path for _, path, _ in self.requests if text in path]
+
+
+def settle(node):
+    """Waits until the node has stopped reading ahead."""
+
+    def is_steady():
+        before = metric(node, "read_ahead_bytes_total")
+        time.sleep(1)
+        return metric(node, "read_ahead_bytes_total") == before
+
+    wait_until(is_steady, "read-ahead ends")
+
+
+@needs_root
+@needs_tools("go/1.27.3/bin/go", "bin/1.27.3/upstream")
+class Modules(Scenario):
+    def setUp(self):
+        isolate(self)
+        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-")))
+        for path in LEAVES + REQUIREMENTS:
+            self.publish(path)
+        self.publish("m.test/lib", "go 1.21\n" + "".join(f"require {path} v1.0.0\n" for path in REQUIREMENTS))
+        words = [UPSTREAM, "-state", self.folder / "state", "-padding", "600", "-tree", f"modules={self.folder / 'tree'}"]
+        process = self.enterContext(subprocess.Popen(words, stdout=subprocess.PIPE, text=True))
+        self.addCleanup(process.kill)
+        self.about = json.loads(process.stdout.readline())["proxies"]["modules"]
+        self.relay = self.serve(Relay(self.about["url"].removesuffix("/modules")))
+
+    def publish(self, path, directives=""):
+        folder = self.folder / "tree" / path / "@v"
+        folder.mkdir(parents=True)
+        (folder / "list").write_text("v1.0.0\n")
+        (folder / "v1.0.0.info").write_text('{"Version":"v1.0.0","Time":"2020-01-01T00:00:00Z"}')
+        (folder / "v1.0.0.mod").write_text(f"module {path}\n{directives}")
+        (folder / "v1.0.0.zip").write_bytes(module_zip(path))
+
+    def start(self, private="z.test/private"):
+        database = self.about["databaseURL"].replace(self.relay.target, self.relay.url)
+        return self.node(f"""
+            [go]
+            upstreams = "{self.relay.url}/modules"
+            private = ["{private}"]
+            [[sumdb]]
+            name = "{self.about["databaseName"]}"
+            key = "{self.about["databaseKey"]}"
+            url = "{database}"
+            [[policy]]
+            module = "z.test/denied"
+            action = "deny"
+        """)
+
+    def load_graph(self, node, headers=AS_GO):
+        for path in *LEAVES, "m.test/lib":
+            self.expect(node.ask("GET", f"/{path}/@v/v1.0.0.mod", headers=headers), 200)
+        settle(node)
+
+    def test_go_uses_what_was_read_ahead_and_nothing_is_downloaded_twice(self):
+        node = self.start()
+        modules = [*LEAVES, "m.test/lib", "z.test/open"]
+        (self.folder / "go.mod").write_text("module main.test/app\ngo 1.21\n" + "".join(f"require {path} v1.0.0\n" for path in modules))
+        variables = {"HOME": str(self.folder), "GOPROXY": node.url, "GOSUMDB": "off", "GOFLAGS": "-modcacherw", "GOTOOLCHAIN": "local"}
+        subprocess.run([GO, "mod", "download", *modules], cwd=self.folder, env=variables, check=True, timeout=120)
+
+        self.assertGreater(metric(node, "read_ahead_used_bytes_total"), 0)
+        expected = [f"/modules/{path}/@v/v1.0.0.{kind}" for path in modules for kind in ("info", "mod", "zip")]
+        self.assertCountEqual(self.relay.paths("/@v/"), expected)
+
+    def test_only_allowed_public_requirements_are_requested(self):
+        node = self.start()
+        self.load_graph(node)
+        wait_until(lambda: self.relay.paths("lookup/z.test/open"), "the checksum is looked up")
+        self.assertEqual(self.relay.paths("/modules/z.test"), ["/modules/z.test/open/@v/v1.0.0.mod"])
+        self.assertEqual(self.relay.paths("denied") + self.relay.paths("private") + self.relay.paths(".zip"), [])
+
+    def test_a_private_go_mod_is_not_followed(self):
+        self.load_graph(self.start(private="m.test"))
+        self.assertEqual(self.relay.paths("z.test"), [])
+
+    def test_other_clients_cause_no_read_ahead(self):
+        self.load_graph(self.start(), headers={})
+        self.assertEqual(self.relay.paths("z.test") + self.relay.paths(".info"), [])
+
+    def test_a_file_that_nobody_requested_is_not_offered_offline(self):
+        node = self.start()
+        self.load_graph(node)
+        wait_until(lambda: metric(node, "read_ahead_bytes_total") > metric(node, "read_ahead_used_bytes_total"), "files are unused")
+        self.relay.down = True
+        self.assertEqual(self.expect(node.ask("GET", "/m.test/lib/@v/list"), 200).body, b"v1.0.0\n")
+        self.assertNotEqual(node.ask("GET", "/z.test/open/@v/list").status, 200)
+
+    def test_a_changed_file_is_refused(self):
+        self.relay.hook = lambda request: request.path.endswith("open/@v/v1.0.0.mod") and (200, {}, b"module z.test/open\ngo 1.5\n")
+        node = self.start()
+        self.load_graph(node)
+        wait_until(lambda: self.relay.paths("open/@v/v1.0.0.mod"), "the file is read ahead")
+        self.assertIn(b"SECURITY ERROR", self.expect(node.ask("GET", "/z.test/open/@v/v1.0.0.mod"), 502).body)
+
+    def test_a_failure_does_not_reach_the_client(self):
+        self.relay.hook = lambda request: "z.test/open/@v" in request.path and (404, {}, b"not found")
+        node = self.start()
+        self.load_graph(node)
+        wait_until(lambda: self.relay.paths("open/@v/v1.0.0.mod"), "the file is read ahead")
+        self.relay.hook = lambda request: None
+        self.expect(node.ask("GET", "/z.test/open/@v/v1.0.0.mod"), 200)
+
+
+class Layers(Scenario):
+    def start(self, more="", **fields):
+        self.layers = [os.urandom(size) for size in (1000, 1000, 1000, 100_000, 5 << 20, 100_000)]
+        kind = "application/vnd.oci.image.layer.v1.tar"
+        image = Image("app", layers=[descriptor(layer, kind) for layer in self.layers], **fields)
+        image.blobs |= {digest_of(layer): layer for layer in self.layers}
+        self.registry = self.serve(Registry())
+        self.registry.add("app", "1", image)
+        self.cache = self.node(self.registry.table("registry.test") + more)
+        self.expect(self.cache.ask("GET", "/v2/registry.test/app/manifests/1"), 200)
+
+    def pull(self, *numbers, headers=None):
+        for number in numbers:
+            reply = self.cache.ask("GET", f"/v2/registry.test/app/blobs/{digest_of(self.layers[number])}", headers=headers)
+            self.assertTrue(self.expect(reply, 200, 206).body == self.layers[number], number)
+
+    def downloads(self):
+        paths = [path for method, path, _ in self.registry.requests if method == "GET"]
+        return [number for number, layer in enumerate(self.layers) for path in paths if digest_of(layer) in path]
+
+    def test_small_layers_above_two_requested_ones_are_fetched_once(self):
+        self.start()
+        self.pull(1)
+        settle(self.cache)
+        self.assertEqual(self.downloads(), [1])
+        self.pull(2)
+        wait_until(lambda: metric(self.cache, "read_ahead_bytes_total") == 200_000, "two layers are read ahead")
+        self.assertEqual((self.downloads(), metric(self.cache, "read_ahead_used_bytes_total")), ([1, 2, 3, 5], 0))
+        self.pull(3, 4, 5)
+        self.assertEqual((self.downloads(), metric(self.cache, "read_ahead_used_bytes_total")), ([1, 2, 3, 4, 5], 200_000))
+
+    def test_a_client_joins_a_download_in_progress(self):
+        self.start()
+        release = threading.Event()
+        self.addCleanup(release.set)
+        self.registry.hook = lambda request: digest_of(self.layers[3]) in request.path and not release.wait(60)
+        self.pull(0, 1)
+        wait_until(lambda: 3 in self.downloads(), "the layer is read ahead")
+        threading.Timer(0.5, release.set).start()
+        self.pull(3)
+        self.assertEqual(self.downloads().count(3), 1)
+
+    def assert_nothing_is_read_ahead(self, headers=None):
+        self.pull(0, 1, headers=headers)
+        settle(self.cache)
+        self.assertEqual(set(self.downloads()), {0, 1})
+
+    def test_not_on_a_metered_link(self):
+        self.start("[bandwidth]\nmetered = true\n")
+        self.assert_nothing_is_read_ahead()
+
+    def test_not_for_a_client_that_requests_ranges(self):
+        self.start()
+        self.assert_nothing_is_read_ahead({"Range": "bytes=0-999"})
+
+    def test_not_for_an_artifact(self):
+        self.start(config=descriptor(b"{}", "application/vnd.oci.empty.v1+json"))
+        self.assert_nothing_is_read_ahead()
