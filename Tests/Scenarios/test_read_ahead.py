@@ -10,7 +10,7 @@ import urllib.error
 import urllib.request
 from pathlib import Path
 
-from harness import ROOT, Scenario, wait_until
+from harness import ROOT, Scenario, basic, token, token_table, wait_until
 from layer_updates import metric
 from networks import isolate
 from requirements import needs_root, needs_tools
@@ -75,7 +75,7 @@ class Modules(Scenario):
         (folder / "v1.0.0.mod").write_text(f"module {path}\n{directives}")
         (folder / "v1.0.0.zip").write_bytes(module_zip(path))
 
-    def start(self, private="z.test/private"):
+    def start(self, private="z.test/private", more=""):
         database = self.about["databaseURL"].replace(self.relay.target, self.relay.url)
         return self.node(f"""
             [go]
@@ -88,6 +88,8 @@ class Modules(Scenario):
             [[policy]]
             module = "z.test/denied"
             action = "deny"
+            reason = "not approved"
+            {more}
         """)
 
     def load_graph(self, node, headers=AS_GO):
@@ -114,7 +116,9 @@ class Modules(Scenario):
         self.assertEqual(self.relay.paths("denied") + self.relay.paths("private") + self.relay.paths(".zip"), [])
 
     def test_a_private_go_mod_is_not_followed(self):
-        self.load_graph(self.start(private="m.test"))
+        node = self.start("m.test", token_table("ci", "admin"))
+        self.load_graph(node, AS_GO | {"Authorization": basic("ci", token("ci"))})
+        self.assertTrue(self.relay.paths("m.test/lib/@v/v1.0.0.info"))
         self.assertEqual(self.relay.paths("z.test"), [])
 
     def test_other_clients_cause_no_read_ahead(self):

@@ -15,7 +15,9 @@ extension GoModuleResponder {
     /// - Returns: whether the client's requests are being read ahead.
     func readAhead(after resource: GoResource, _ request: Request) async -> Bool {
         guard request.method == .get, !request.forbidsFetching, request.query == nil,
-            request.headers["User-Agent"]?.hasPrefix("Go-http-client/") == true,
+            let agent = request.headers["User-Agent"],
+            // Older versions of the go command send the default name of Go's HTTP library.
+            agent.hasPrefix("GoCommand/") || agent.hasPrefix("Go-http-client/"),
             let version = resource.version, readAhead.noteMiss(resource)
         else { return false }
         let module = ModuleIdentity(path: resource.module, version: version)
