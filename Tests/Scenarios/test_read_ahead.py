@@ -10,7 +10,7 @@ import urllib.error
 import urllib.request
 from pathlib import Path
 
-from harness import ROOT, Scenario, basic, token, token_table, wait_until
+from harness import ROOT, Scenario, token, token_table, wait_until
 from layer_updates import metric
 from networks import isolate
 from requirements import needs_root, needs_tools
@@ -116,8 +116,8 @@ class Modules(Scenario):
         self.assertEqual(self.relay.paths("denied") + self.relay.paths("private") + self.relay.paths(".zip"), [])
 
     def test_a_private_go_mod_is_not_followed(self):
-        node = self.start("m.test", token_table("ci", "admin"))
-        self.load_graph(node, AS_GO | {"Authorization": basic("ci", token("ci"))})
+        node = self.start("m.test", token_table("ci") + '[[access.rule]]\ncontent = "go"\nwho = "token:ci"\ngrant = "private"\n')
+        self.load_graph(node, AS_GO | {"Authorization": token("ci")})
         self.assertTrue(self.relay.paths("m.test/lib/@v/v1.0.0.info"))
         self.assertEqual(self.relay.paths("z.test"), [])
 

@@ -22,7 +22,7 @@ The `source` of a response is `local` if the content was in the store, `in_fligh
 another request had started, and otherwise the `peer` or `upstream` from which it was fetched. A request is rejected as
 `proxying` if the client uses the node as a forward proxy."""),
     ("Store", "store|disk|image|evict", ""),
-    ("Downloads", "received|link|ingests|unverified|stale|early|mismatches", """\
+    ("Downloads", "received|link|read|ingests|unverified|stale|early|mismatches", """\
 In the label `from`, `neighbour` is a peer in the same zone. All other sources count as
 [WAN traffic](bandwidth.md#measuring-wan-traffic)."""),
     ("Layer deltas", "layer", """\
