@@ -22,8 +22,7 @@ package struct Prober: Sendable {
         let deadline: GossipTime
         /// The target's boot number, for which the ping was encrypted.
         let boot: UInt32
-        /// Whether no datagram had arrived from the target when the ping was sent. A sync over TCP does not show that
-        /// the target knows this node: a ping can overtake the reply.
+        /// Whether the target may not have known this node when the ping was sent.
         let isFirstContact: Bool
         var isIndirect = false
         /// The number of helpers that have not even sent a nack.
@@ -165,7 +164,7 @@ package struct Prober: Sendable {
                 target: target, isRemote: isRemote, number: number, sent: cluster.now,
                 timeout: cluster.now + timeout,
                 deadline: cluster.now + deadline, boot: cluster[target].link.boot,
-                isFirstContact: cluster[target].lastDatagram == nil))
+                isFirstContact: Self.isFirstContact(with: target, cluster)))
         // Each probe exchanges the inventory heads of both nodes, which repairs lost updates.
         cluster[target].link.sentSequence = nil
         var messages = [.ping(number)] + cluster.hints(for: target)
@@ -175,6 +174,14 @@ package struct Prober: Sendable {
             messages.append(cluster.accusation(of: target, by: cluster.own.tag))
         }
         cluster.send(messages, to: target)
+    }
+
+    /// A recent sync over TCP does not show that a member knows this node, because a ping can overtake the reply.
+    /// An older one does, and excusing a probe would then delay the detection of a crash by a whole round.
+    private static func isFirstContact(with target: Int, _ cluster: ClusterView) -> Bool {
+        guard cluster[target].lastDatagram == nil else { return false }
+        guard let synced = cluster[target].lastHeard else { return true }
+        return cluster.now - synced < cluster.configuration.probeInterval * 2
     }
 
     /// Handles the timeouts of this node's probes and of relayed probes.

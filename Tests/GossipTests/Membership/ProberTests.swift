@@ -19,6 +19,21 @@ import Testing
                 }
             }
             bench.run(for: .seconds(10))
+            self.init(bench)
+        }
+
+        /// A node that has just synced with its only member, and has received no datagram from it.
+        static func synced() throws -> Scene {
+            var bench = try CoreBench(0)
+            bench.widest = 0
+            for seeds in [[], [CoreBench.endpoint(0)]] {
+                bench.add(try bench.cluster.credentials(), seeds: seeds) { $0.sealsDatagrams = false }
+            }
+            for _ in 0..<500 where bench.state(of: 1, seenBy: 0) == nil { bench.run(for: .milliseconds(10)) }
+            return Scene(bench)
+        }
+
+        private init(_ bench: CoreBench) {
             self.bench = bench
             (cluster, prober) = (bench.cores[0].cluster, Prober(firstProbe: bench.now))
         }
@@ -86,6 +101,16 @@ import Testing
             #expect(failure == .unanswered(member))
         }
         #expect(scene.prober.health == health)
+    }
+
+    @Test(arguments: [(0, true), (3, false)])
+    func excusesFirstPingOnlySoonAfterSync(seconds: Int, isExcused: Bool) throws {
+        var scene = try Scene.synced()
+        let (member, _) = try scene.probe(after: .seconds(seconds))
+        _ = try scene.after(.seconds(seconds + 1)) { prober, cluster in
+            let failure = prober.follow(&cluster)
+            #expect(failure == (isExcused ? .unmet(member) : .unanswered(member)))
+        }
     }
 
     @Test(arguments: [true, false])
