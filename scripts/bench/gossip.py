@@ -1,36 +1,61 @@
 """Section 8: what it costs to stay a cluster, and how fast news spreads, beside serf."""
 
+import contextlib
 import json
 import os
 import shutil
+import subprocess
 import sys
+import time
 
 from . import gossip_model
 from .processes import Failed, run
 from .results import OURS, Result
+from .rounds import ROUNDS, alternate
 
 COUNT = 20
+
+
+def ask(site: "subprocess.Popen[str]", command: str) -> dict[str, float]:
+    print(command, file=site.stdin, flush=True)
+    if not (line := site.stdout.readline()):
+        raise Failed("a cluster failed; its error is above")
+    return json.loads(line)
 
 
 def measure(bench):
     if os.getuid():
         raise Failed("a network namespace needs root")
     count = bench.choose(COUNT, 4)
-    idle, rounds = bench.choose(30, 2), bench.choose(3, 1)
+    idle, rounds = bench.choose(30, 2), bench.choose(ROUNDS, 1)
     result = Result()
     traffic = result.table("Idle traffic of a member", "bytes/s")
     join = result.table("A new member is known to all", "s")
     death = result.table("A crash is declared by all", "s")
-    for kind in (OURS, "serf"):
-        if kind == "serf" and not shutil.which("serf"):
-            result.missing.append("serf: it is not installed")
-            continue
-        bench.say(kind)
-        found = json.loads(run(["unshare", "--net", sys.executable, "-m", "bench.gossip_site", kind, str(count), str(idle),
-                                str(rounds), f"{bench.folder}/{kind}"], 1500))
-        traffic.add(f"{count} members", kind, found["idle"])
-        join.add(f"{count} members", kind, found["join"])
-        death.add(f"{count} members", kind, found["death"])
+    kinds = [OURS, "serf"] if shutil.which("serf") else [OURS]
+    if "serf" not in kinds:
+        result.missing.append("serf: it is not installed")
+    case = f"{count} members"
+    with contextlib.ExitStack() as stack:
+        sites = {}
+        for kind in kinds:
+            sites[kind] = stack.enter_context(subprocess.Popen(
+                ["unshare", "--net", sys.executable, "-m", "bench.gossip_site", kind, str(count), f"{bench.folder}/{kind}"],
+                stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
+            ask(sites[kind], "traffic")
+        bench.say("idle traffic")
+        # The first period is not counted, because new members still synchronize in it.
+        counters = {kind: [] for kind in kinds}
+        for _ in range(rounds + 1):
+            time.sleep(idle)
+            for kind in kinds:
+                counters[kind].append(ask(sites[kind], "traffic"))
+        for kind, found in counters.items():
+            traffic.add(case, kind, [(b["bytes"] - a["bytes"]) / (b["time"] - a["time"]) for a, b in zip(found, found[1:])])
+        bench.say("joins and crashes")
+        for kind, found in alternate(kinds, rounds, lambda kind, _: ask(sites[kind], "round")).items():
+            join.add(case, kind, found["join"])
+            death.add(case, kind, found["death"])
     if bench.long:
         simulate(bench, result)
         reduce(bench, result)

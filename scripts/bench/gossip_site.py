@@ -1,9 +1,9 @@
 """A cluster of processes on the loopback of a network namespace of its own, for bench.gossip:
 
-unshare --net python3 -m bench.gossip_site edgenode|serf COUNT IDLE_SECONDS ROUNDS FOLDER
+unshare --net python3 -m bench.gossip_site edgenode|serf COUNT FOLDER
 
-Prints one JSON object: bytes a second and node while idle, seconds until everybody knows a new member, seconds until
-everybody calls a killed one dead. All bytes on the loopback count, headers included; nothing asks while it is idle.
+Answers each line of its input with a JSON object. `round` gives the seconds until all nodes know a new member, and until all
+consider it dead after it is killed. `traffic` gives the bytes per node on the loopback so far, headers included.
 """
 
 import base64
@@ -107,37 +107,39 @@ def received():
         return int(re.search(r"lo:\s*(\d+)", counters.read())[1])
 
 
-def main(kind, count, idle, rounds, folder):
+def join_and_crash(site: "Nodes | Serf", count: int, new: int) -> dict[str, float]:
+    known = {one: site.dead(one) for one in site.members}
+    begin = site.start(new)
+    others = [one for one in site.members if one != new]
+    join = wait("the new one is known", lambda: all(site.alive(one) == count for one in others), begin)
+    time.sleep(3)
+    victim = site.members.pop(new)
+    begin = time.monotonic()
+    os.kill(victim.pid, signal.SIGKILL)
+    death = wait("the killed one is dead", lambda: all(site.dead(one) > known[one] for one in others), begin)
+    victim.stop()
+    time.sleep(3)
+    return {"join": join, "death": death}
+
+
+def main(kind, count, folder):
     run(["ip", "link", "set", "lo", "up"])
     site = {"edgenode": Nodes, "serf": Serf}[kind](folder)
-    found = {"idle": [], "join": [], "death": []}
     for number in range(1, count + 1):
         site.start(number)
     begin = time.monotonic()
     wait("everybody knows everybody", lambda: all(site.alive(one) == count - 1 for one in site.members), begin)
-    time.sleep(min(idle, 10))
-    before, begin = received(), time.monotonic()
-    time.sleep(idle)
-    found["idle"].append((received() - before) / (time.monotonic() - begin) / count)
-    for round_ in range(rounds):
-        known = {one: site.dead(one) for one in site.members}
-        new = count + 1 + round_
-        begin = site.start(new)
-        others = [one for one in site.members if one != new]
-        found["join"].append(wait("the new one is known", lambda: all(site.alive(one) == count for one in others), begin))
-        time.sleep(3)
-        victim = site.members.pop(new)
-        begin = time.monotonic()
-        os.kill(victim.pid, signal.SIGKILL)
-        found["death"].append(wait("the killed one is dead", lambda: all(site.dead(one) > known[one] for one in others), begin))
-        victim.stop()
-        time.sleep(3)
-    print(json.dumps(found))
+    for new, command in enumerate(sys.stdin, count + 1):
+        if command.strip() == "round":
+            found = join_and_crash(site, count, new)
+        else:
+            found = {"bytes": received() / count, "time": time.monotonic()}
+        print(json.dumps(found), flush=True)
 
 
 if __name__ == "__main__":
     try:
-        kind, count, idle, rounds, folder = sys.argv[1:]
-        main(kind, int(count), float(idle), int(rounds), folder)
+        kind, count, folder = sys.argv[1:]
+        main(kind, int(count), folder)
     except Failed as reason:
         sys.exit(str(reason))
