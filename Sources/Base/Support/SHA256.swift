@@ -17,11 +17,17 @@ public struct SHA256: Sendable {
 
     /// Returns the hash of the input so far. The hasher can still be updated afterwards.
     public func finalize() -> [UInt8] {
-        var state = state
-        return [UInt8](unsafeUninitializedCapacity: Self.byteCount) { buffer, count in
-            SHA256_Final(buffer.baseAddress, &state)
+        [UInt8](unsafeUninitializedCapacity: Self.byteCount) { buffer, count in
+            finalize(into: UnsafeMutableRawBufferPointer(buffer))
             count = Self.byteCount
         }
+    }
+
+    /// Like `finalize()`, without allocating.
+    package func finalize(into output: UnsafeMutableRawBufferPointer) {
+        precondition(output.count >= Self.byteCount, "the output has room for a hash")
+        var state = state
+        SHA256_Final(output.assumingMemoryBound(to: UInt8.self).baseAddress, &state)
     }
 
     /// The hash of `bytes`.

@@ -21,6 +21,8 @@ struct ModuleZipNames {
     private var nodes: [Node] = []
     private var seen: [Key: Int] = [:]
     private var folderCount = 0
+    /// The directory of the last file that was recorded, with its trailing slash. Most files follow a sibling.
+    private var lastFolder: (path: ArraySlice<UInt8>, node: Int) = ([], -1)
 
     init(module: ModuleIdentity, limits: ZipLimits) {
         self.init(prefix: Array("\(module.description)/".utf8), limits: limits)
@@ -44,33 +46,38 @@ struct ModuleZipNames {
             path = path.dropLast()
             if path.isEmpty { return }
         }
-        let elements = path.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
+        let (start, parent) =
+            path.starts(with: lastFolder.path) ? (lastFolder.path.count, lastFolder.node) : (0, -1)
+        let elements = path.dropFirst(start).split(
+            separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
         for element in elements {
             if let violation = PathElementRules.violation(in: element, kind: .fileName) {
                 return anomalies.add(ZipAnomaly(.forbiddenName(reason: violation.description), entry: name))
             }
         }
-        let text = String(decoding: path, as: UTF8.self)
-        if let conflict = insert(elements, isFolder: isFolder) {
+        if let conflict = insert(elements, below: parent, isFolder: isFolder) {
             return anomalies.add(ZipAnomaly(conflict, entry: name))
         }
         if isFolder { return }
-        let base = path.suffix(6)
-        if base.map(ASCII.lowercased).elementsEqual("go.mod".utf8),
+        lastFolder = (path.dropLast(elements[elements.count - 1].count), nodes[nodes.count - 1].parent)
+        let isGoMod = path.elementsEqual("go.mod".utf8)
+        if path.suffix(6).lazy.map(ASCII.lowercased).elementsEqual("go.mod".utf8),
             path.count == 6 || path.dropLast(6).last == UInt8(ascii: "/"),
-            text != "go.mod"
+            !isGoMod
         {
             anomalies.add(ZipAnomaly(.misplacedGoMod, entry: name))
         }
-        if text == "go.mod" || text == "LICENSE", unpacked > limits.rootFileByteCount {
+        if unpacked > limits.rootFileByteCount, isGoMod || path.elementsEqual("LICENSE".utf8) {
             anomalies.add(ZipAnomaly(.rootFileTooLarge, entry: name))
         }
     }
 
     /// Records a path.
     /// - Returns: the path's conflict with the earlier paths, or nil if there is none.
-    private mutating func insert(_ elements: [ArraySlice<UInt8>], isFolder: Bool) -> ZipAnomaly.Kind? {
-        var parent = -1
+    private mutating func insert(_ elements: [ArraySlice<UInt8>], below folder: Int, isFolder: Bool)
+        -> ZipAnomaly.Kind?
+    {
+        var parent = folder
         var collides = false
         for (index, bytes) in elements.enumerated() {
             let node = Node(

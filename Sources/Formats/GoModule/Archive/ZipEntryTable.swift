@@ -1,3 +1,5 @@
+import Glibc
+
 /// The metadata of a zip's entries, stored in a few flat arrays to keep the memory use of large zips low.
 package struct ZipEntryTable: Sendable {
     struct Entry: Sendable {
@@ -43,24 +45,26 @@ package struct ZipEntryTable: Sendable {
     /// Returns the h1 of the files. If entries share a name, the last one's contents are used for all of
     /// them, as in the reference implementation.
     package func sum() -> ModuleHash {
-        let order = (0..<count).sorted { left, right in
-            let (a, b) = (name(left), name(right))
-            return a.elementsEqual(b) ? left < right : a.lexicographicallyPrecedes(b)
+        let order = names.withUnsafeBytes { names in
+            (0..<count).sorted { left, right in
+                guard let base = names.baseAddress else { return left < right }
+                let (a, b) = (entries[left].nameRange, entries[right].nameRange)
+                let difference = memcmp(base + a.lowerBound, base + b.lowerBound, min(a.count, b.count))
+                return difference == 0 ? (a.count, left) < (b.count, right) : difference < 0
+            }
         }
-        var files: [(name: [UInt8], digest: [UInt8])] = []
-        files.reserveCapacity(count)
-        for index in order.reversed() {
-            let name = Array(name(index))
-            let isRepeated = files.last.map { $0.name == name } ?? false
-            files.append((name, isRepeated ? files[files.count - 1].digest : Array(digest(index))))
+        var contents = order
+        for position in order.indices.dropLast().reversed()
+        where name(order[position]) == name(order[position + 1]) {
+            contents[position] = contents[position + 1]
         }
-        return ModuleHash(files: files)
+        return ModuleHash(sortedFiles: zip(order, contents).lazy.map { (name($0), digest($1)) })
     }
 
     /// Returns the go.mod checksum of the file at `path`, or nil unless exactly one entry has that name.
     func sumOfGoMod(named path: [UInt8]) -> ModuleHash? {
         let found = entries.indices.filter { name($0).elementsEqual(path) }
         guard found.count == 1 else { return nil }
-        return ModuleHash(files: [(name: Array("go.mod".utf8), digest: Array(digest(found[0])))])
+        return ModuleHash(sortedFiles: [(ArraySlice("go.mod".utf8), digest(found[0]))])
     }
 }

@@ -18,30 +18,24 @@ public struct ModuleHash: Hashable, Sendable, CustomStringConvertible {
     /// Returns the checksum of a go.mod file, which is the `/go.mod h1:` value in go.sum.
     public static func goMod(_ file: some Collection<UInt8>) -> ModuleHash {
         let digest = SHA256.hash(Array(file))
-        return ModuleHash(files: [(name: Array("go.mod".utf8), digest: digest)])
+        return ModuleHash(sortedFiles: [(ArraySlice("go.mod".utf8), digest[...])])
     }
 
-    /// Computes the checksum of files, given in any order by their full names in the zip and their SHA-256
+    /// Computes the checksum of files, sorted bytewise by their full names in the zip, from their SHA-256
     /// digests. A repeated name counts each time.
-    init(files: [(name: [UInt8], digest: [UInt8])]) {
+    init(sortedFiles: some Sequence<(ArraySlice<UInt8>, ArraySlice<UInt8>)>) {
         var hash = SHA256()
-        var line: [UInt8] = []
-        for file in files.sorted(by: { $0.name.lexicographicallyPrecedes($1.name) }) {
-            line.removeAll(keepingCapacity: true)
-            for byte in file.digest {
-                line.append(Self.digits[Int(byte >> 4)])
-                line.append(Self.digits[Int(byte & 15)])
-            }
-            line.append(UInt8(ascii: " "))
-            line.append(UInt8(ascii: " "))
-            line += file.name
-            line.append(UInt8(ascii: "\n"))
+        var line = [UInt8](repeating: UInt8(ascii: " "), count: 2 * SHA256.byteCount + 2)
+        for (name, digest) in sortedFiles {
+            line.withUnsafeMutableBytes { Hex.write(Array(digest), to: $0) }
             hash.update(line)
+            name.withUnsafeBytes { hash.update($0) }
+            hash.update(Self.newline)
         }
         bytes = hash.finalize()
     }
 
-    private static let digits = Array("0123456789abcdef".utf8)
+    private static let newline = [UInt8(ascii: "\n")]
 
     /// `h1:<base64>`
     public var description: String { "h1:" + Base64.encode(bytes) }

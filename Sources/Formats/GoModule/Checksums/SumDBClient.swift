@@ -26,12 +26,16 @@ public final class SumDBClient: Sendable {
     /// The maximum number of tiles verified in one batch (2 MiB), not counting the tiles needed to verify
     /// them.
     private static let tilesInBatch = 256
+    /// The maximum number of tiles that are remembered as authentic (512 KiB).
+    private static let knownTileLimit = 64
 
     public let verifier: NoteVerifier
     private let source: any SumDBSource
     private let newest: Mutex<SignedTreeHead?>
     /// Whether saving the newest head failed.
     private let isUnsaved = Mutex(false)
+    /// The tiles last authenticated, and their head. Lookups share the tiles near the root and at the right edge.
+    private let knownTiles = Mutex<(head: TreeHead?, tiles: [Tile: [UInt8]])>((nil, [:]))
 
     /// - Parameter head: the newest head from an earlier run; nil on the first start.
     public init(verifier: NoteVerifier, head: SignedTreeHead?, source: any SumDBSource) {
@@ -161,7 +165,16 @@ public final class SumDBClient: Sendable {
     private func hashes(of nodes: [TreeNode], in head: TreeHead) async throws -> [TreeHash] {
         let plan = TilePlan(head: head, nodes: nodes)
         let data = try await plan.tiles.concurrentMap(atOnce: Self.tilesAtOnce) { try await self.fetch($0) }
-        let hashes = try plan.authenticate(data)
+        let hashes = try plan.authenticate(
+            data, known: knownTiles.withLock { $0.head == head ? $0.tiles : [:] })
+        knownTiles.withLock { known in
+            if known.head != head || known.tiles.count + data.count > Self.knownTileLimit {
+                known = (head, [:])
+            }
+            for (tile, bytes) in zip(plan.tiles, data).prefix(Self.knownTileLimit) {
+                known.tiles[tile] = bytes
+            }
+        }
         await source.save(zip(plan.tiles, data).map { (tile: $0, hashes: $1) })
         return hashes
     }

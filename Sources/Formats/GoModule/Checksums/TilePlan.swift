@@ -47,21 +47,26 @@ struct TilePlan {
 
     /// Verifies that all tiles belong to the signed tree, and returns the hashes of the plan's nodes.
     ///
-    /// - Parameter data: the bytes of `tiles`, in the same order.
+    /// - Parameters:
+    ///   - data: the bytes of `tiles`, in the same order.
+    ///   - known: tiles that were authenticated under the same head before. Equal bytes are not hashed again.
     /// - Throws: `SumDBError.wrongTileSize` or `.inconsistentTiles`. None of the tiles can be trusted then.
-    func authenticate(_ data: [[UInt8]]) throws(SumDBError) -> [TreeHash] {
+    func authenticate(_ data: [[UInt8]], known: [Tile: [UInt8]]) throws(SumDBError) -> [TreeHash] {
         precondition(data.count == tiles.count, "there is data for every tile of the plan")
         for (tile, bytes) in zip(tiles, data) where bytes.count != tile.byteCount {
             throw .wrongTileSize(tile, found: bytes.count)
         }
-        var peakHashes: [TreeHash] = []
-        for peak in peaks { peakHashes.append(try hash(of: peak, in: data)) }
-        guard TreeNode.fold(peakHashes) == head.hash else { throw .inconsistentTiles(size: head.size) }
-        for index in peakTileCount..<max(peakTileCount, tiles.count) {
+        let unknown = tiles.indices.filter { known[tiles[$0]] != data[$0] }
+        if known.isEmpty || unknown.contains(where: { $0 < peakTileCount }) {
+            var peakHashes: [TreeHash] = []
+            for peak in peaks { peakHashes.append(try hash(of: peak, in: data)) }
+            guard TreeNode.fold(peakHashes) == head.hash else { throw .inconsistentTiles(size: head.size) }
+        }
+        for index in unknown where index >= peakTileCount {
             let tile = tiles[index]
             guard let level = tile.level else { throw .inconsistentTiles(size: head.size) }
             let root = TreeNode(level: (level + 1) * height, number: tile.number)
-            guard try hash(of: root, in: data) == Self.hash(data[index][...]) else {
+            guard try hash(of: root, in: data) == .root(of: data[index][...]) else {
                 throw .inconsistentTiles(size: head.size)
             }
         }
@@ -79,14 +84,7 @@ struct TilePlan {
         let start = Int((node.number << levelInTile) - (tile.number << Int64(height))) * TreeHash.byteCount
         let end = start + TreeHash.byteCount << Int(levelInTile)
         guard end <= data[index].count else { throw .inconsistentTiles(size: head.size) }
-        return Self.hash(data[index][start..<end])
-    }
-
-    /// Returns the root hash of a run of adjacent hashes, whose count is a power of two.
-    private static func hash(_ bytes: ArraySlice<UInt8>) -> TreeHash {
-        if let hash = TreeHash(bytes) { return hash }
-        let middle = bytes.startIndex + bytes.count / 2
-        return .node(hash(bytes[..<middle]), hash(bytes[middle...]))
+        return .root(of: data[index][start..<end])
     }
 
     /// Returns the widest tile in the tree that contains the node's hash, or the hashes that it is computed

@@ -35,11 +35,27 @@ public struct TreeHash: Hashable, Sendable, CustomStringConvertible {
 
     /// The hash of the node over two subtrees.
     public static func node(_ left: TreeHash, _ right: TreeHash) -> TreeHash {
-        var input: [UInt8] = [1]
-        input.reserveCapacity(65)
-        input += left.bytes
-        input += right.bytes
-        return TreeHash(hash: SHA256.hash(input))
+        root(of: (left.bytes + right.bytes)[...])
+    }
+
+    /// The hash of the subtree over a run of adjacent hashes, whose count is a power of two.
+    static func root(of run: ArraySlice<UInt8>) -> TreeHash {
+        var level = Array(run)
+        var start = SHA256()
+        start.update([1])
+        // Each level overwrites the first half of the one below it.
+        level.withUnsafeMutableBytes { level in
+            var size = level.count
+            while size > byteCount {
+                for offset in stride(from: 0, to: size, by: 2 * byteCount) {
+                    var hash = start
+                    hash.update(UnsafeRawBufferPointer(rebasing: level[offset..<offset + 2 * byteCount]))
+                    hash.finalize(into: UnsafeMutableRawBufferPointer(rebasing: level[(offset / 2)...]))
+                }
+                size /= 2
+            }
+        }
+        return TreeHash(hash: Array(level.prefix(byteCount)))
     }
 
     /// The base64 form, as tree heads are written.
