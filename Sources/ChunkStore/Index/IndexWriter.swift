@@ -64,10 +64,11 @@ package final class IndexWriter: Sendable {
     ///   - cost: the bytes that the operation writes, used to limit the group's size.
     ///   - frees: whether the operation only deletes. It then succeeds even if the disk has no space to
     ///     record it, but a crash before space is available may undo it.
+    ///   - delay: how long the operation may wait to share a commit with others.
     /// - Throws: errors from `prepare` or `apply`, in which case the operation has no effect, or the failure
     ///   of the group's sync or commit.
     package func perform<Prepared, Value: Sendable>(
-        cost: Int = 0, frees: Bool = false,
+        cost: Int = 0, frees: Bool = false, delay: Duration? = nil,
         prepare: @escaping @Sendable (WriteStage) throws -> Prepared,
         apply: @escaping @Sendable (WriteStage, Prepared) throws -> Value,
         visible: @escaping @Sendable (Value) -> Void = { _ in }
@@ -76,7 +77,8 @@ package final class IndexWriter: Sendable {
             do {
                 return try await indexRepair.repairing {
                     try await performOnce(
-                        cost: cost, frees: frees, prepare: prepare, apply: apply, visible: visible)
+                        cost: cost, frees: frees, delay: delay, prepare: prepare, apply: apply,
+                        visible: visible)
                 }
             } catch is StartOver {
                 continue
@@ -89,14 +91,14 @@ package final class IndexWriter: Sendable {
     /// Like `perform`, but never retries.
     /// - Parameter rebuilds: whether `prepare` replaces the index.
     func performOnce<Prepared, Value: Sendable>(
-        cost: Int = 0, frees: Bool = false, rebuilds: Bool = false,
+        cost: Int = 0, frees: Bool = false, rebuilds: Bool = false, delay: Duration? = nil,
         prepare: @escaping @Sendable (WriteStage) throws -> Prepared,
         apply: @escaping @Sendable (WriteStage, Prepared) throws -> Value,
         visible: @escaping @Sendable (Value) -> Void
     ) async throws -> Value {
         try await withCheckedThrowingContinuation { continuation in
             enqueue(
-                cost: cost, frees: frees, rebuilds: rebuilds, delay: nil, prepare: prepare, apply: apply,
+                cost: cost, frees: frees, rebuilds: rebuilds, delay: delay, prepare: prepare, apply: apply,
                 visible: visible
             ) { continuation.resume(with: $0) }
         }

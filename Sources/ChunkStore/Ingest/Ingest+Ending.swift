@@ -58,8 +58,11 @@ extension Ingest {
     /// Makes the sealed blob durable and visible, with references to it. Sets the references' digest and
     /// size.
     ///
-    /// - Parameter staysWhole: whether the blob must never be chunked because its structure is untrustworthy,
-    ///   such as an archive that different readers interpret differently.
+    /// - Parameters:
+    ///   - staysWhole: whether the blob must never be chunked because its structure is untrustworthy, such as an
+    ///     archive that different readers interpret differently.
+    ///   - isGrouped: whether the commit waits up to `groupCommitDelay` for others. A small blob is then visible
+    ///     at once, and a crash before the commit loses it.
     ///
     /// The file is synced and renamed, the directory is synced, the rows are committed, and then the blob
     /// becomes visible.
@@ -67,7 +70,7 @@ extension Ingest {
     ///   earlier writeback error, nothing is published or left on disk, and the ingest's readers can still
     ///   read its bytes.
     public func publish(
-        _ references: [Reference] = [], staysWhole: Bool = false
+        _ references: [Reference] = [], staysWhole: Bool = false, isGrouped: Bool = false
     ) async throws -> StoredObject {
         let (digest, size, reserved) = try state.withLock { state -> (Digest, Int64, Int64) in
             if let failure = state.failure { throw failure }
@@ -76,13 +79,17 @@ extension Ingest {
             return (digest, size, state.reserved)
         }
         let references = references.map { $0.pointing(at: digest, size: size) }
+        // Only a finished commit shows that a full disk accepts writes again.
+        let isGrouped = isGrouped && blobWriter.health.refusal == nil
         do {
             let object = try await blobWriter.health.noting(size) {
                 if size <= Int64(environment.configuration.smallObjectLimit) {
-                    try await publishSmall(digest, size: size, reserved: reserved, references)
+                    try await publishSmall(
+                        digest, size: size, reserved: reserved, isGrouped: isGrouped, references)
                 } else {
                     try await publishFile(
-                        digest, size: size, reserved: reserved, staysWhole: staysWhole, references)
+                        digest, size: size, reserved: reserved, staysWhole: staysWhole, isGrouped: isGrouped,
+                        references)
                 }
             }
             ingests.forget(self)
@@ -98,18 +105,23 @@ extension Ingest {
     }
 
     private func publishSmall(
-        _ digest: Digest, size: Int64, reserved: Int64, _ references: [Reference]
+        _ digest: Digest, size: Int64, reserved: Int64, isGrouped: Bool, _ references: [Reference]
     ) async throws -> StoredObject {
         let bytes =
             isInMemory
             ? try await read(0..<size) : try await environment.pool.run { try self.assuredBytes(0..<size) }
-        let object = try await blobWriter.putRecord(bytes, digest: digest, references: references)
+        if isGrouped {
+            try await blobWriter.putRecordLater(bytes, digest: digest, references: references)
+        } else {
+            _ = try await blobWriter.putRecord(bytes, digest: digest, references: references)
+        }
         await discard(reserved)
-        return object
+        return StoredObject(digest: digest, size: size, body: .bytes(bytes))
     }
 
     private func publishFile(
-        _ digest: Digest, size: Int64, reserved: Int64, staysWhole: Bool, _ references: [Reference]
+        _ digest: Digest, size: Int64, reserved: Int64, staysWhole: Bool, isGrouped: Bool,
+        _ references: [Reference]
     ) async throws -> StoredObject {
         let (blobWriter, file, id) = (blobWriter, file, id)
         await keeping.drained()
@@ -119,6 +131,7 @@ extension Ingest {
         ingests.openBlobs.note(digest, file)
         let object = StoredObject(digest: digest, size: size, body: .file(file))
         return try await ingests.index.writer.perform(
+            delay: isGrouped ? environment.configuration.groupCommitDelay : nil,
             prepare: { stage -> Bool in
                 if try stage.connection.blob(digest) != nil { return true }
                 try stage.moveIntoPlace(stage.layout.partial(id), as: digest, size: size)

@@ -178,7 +178,8 @@ public final class FetchCoordinator: Sendable {
 
     /// - Parameter names: other names under which the body was requested.
     func publish(
-        _ ingest: Ingest, _ reference: Reference, names: [ReferenceName] = [], _ verdict: VerificationResult
+        _ ingest: Ingest, _ reference: Reference, names: [ReferenceName] = [], _ verdict: VerificationResult,
+        isGrouped: Bool = false
     ) async throws -> StoredObject {
         if verdict.isHostile {
             logger.warning(
@@ -190,7 +191,8 @@ public final class FetchCoordinator: Sendable {
             other.name = name
             return other
         }
-        let object = try await ingest.publish([reference] + others, staysWhole: verdict.isHostile)
+        let object = try await ingest.publish(
+            [reference] + others, staysWhole: verdict.isHostile, isGrouped: isGrouped)
         audit.record(.stored(reference, digest: object.digest))
         return object
     }

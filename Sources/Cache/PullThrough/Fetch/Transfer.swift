@@ -379,7 +379,9 @@ struct Transfer {
         do {
             let names = download.state.withLock { $0.otherNames }
             if request.expected == nil { coordinator.notePublished(download.transferID, as: digest) }
-            _ = try await coordinator.publish(ingest, reference, names: names, verdict)
+            // A build downloads many module zips in a row, and does not wait for their commits. A prefetch does.
+            let isGrouped = request.expected == nil && download.flow.priority == .client
+            _ = try await coordinator.publish(ingest, reference, names: names, verdict, isGrouped: isGrouped)
             request.stored(reference)
         } catch {
             // The readers have a verified body. Only the next request must fetch it again.
