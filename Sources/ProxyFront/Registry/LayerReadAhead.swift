@@ -1,4 +1,3 @@
-import Bandwidth
 import ChunkStore
 import HTTPFront
 import OCI
@@ -110,9 +109,8 @@ final class LayerReadAhead: Sendable {
             layers.append(layer)
             budget -= layer.size
         }
-        _ = try? await layers.concurrentMap(atOnce: Self.downloadLimit) { layer in
-            try await Flow.$isPrefetch.withValue(true) { try await self.fetch(layer, admitted) }
-        }
+        // These are not prefetches, which would wait for the very client that is about to request them.
+        _ = try? await layers.concurrentMap(atOnce: Self.downloadLimit) { try await self.fetch($0, admitted) }
     }
 
     /// Returns false if another request has already started the read-ahead of the client's pull.
