@@ -13,6 +13,8 @@ extension HTTPClient.Configuration {
         configuration.connectionPool.concurrentHTTP1ConnectionsPerHostSoftLimit = connectionsPerHost
         // A refused connection is a definite result; retrying until the deadline would hide it.
         configuration.connectionPool.retryConnectionEstablishment = false
+        // The default tracer records nothing, but parses each URL again.
+        configuration.tracing.tracer = nil
         return configuration
     }
 }
