@@ -2,10 +2,12 @@
 
 import json
 import os
+import re
 import shutil
 import time
+from pathlib import Path
 
-from . import images, servers
+from . import images, servers, zip_cost
 from .cpu import Meter
 from .processes import Failed, Program, free_port, run
 from .results import OURS, Result
@@ -97,7 +99,8 @@ url = "{self.about['databaseURL']}"
         begin = time.perf_counter()
         listed = run([self.go, "mod", "download", "-json"], 300, cwd=f"{home}/module", env=environment)
         seconds = time.perf_counter() - begin
-        count = listed.count('"Zip"')
+        self.zips = [Path(self.tree, name) for name in re.findall(r'"Zip": ".*?/cache/download/(.*)"', listed)]
+        count = len(self.zips)
         if count < 70:
             raise Failed(f"go downloaded {count} modules only")
         shutil.rmtree(home)
@@ -167,6 +170,9 @@ def measure(bench):
             result.missing.append(f"the proxy in BENCH_GO_PROXY: {reason}")
     timed("cold", {**direct, OURS: fresh(modules.node), **{name: fresh(modules.other_proxy) for name in other},
                    **({} if bench.quick else {"nginx proxy_cache": fresh(cached, "/modules")})})
+    if plain := used.cases["go, cold"].get("nginx proxy_cache"):
+        used.add("go, cold, with verification", OURS, used.cases["go, cold"][OURS])
+        used.add("go, cold, with verification", "nginx proxy_cache", [seconds + zip_cost.seconds(modules.zips) for seconds in plain])
     node, proxy = modules.node(f"{bench.folder}/node"), cached(f"{bench.folder}/proxy")
     static = servers.nginx(f"{bench.folder}/static", f"root {modules.tree};")
     for url in [at(node)] if bench.quick else [at(node), at(proxy) + "/modules"]:
