@@ -77,7 +77,7 @@ SCENARIOS = {
 # The fixtures that the class Fixtures opens itself, because only Swift tests do so on amd64.
 OPENED_HERE = {*STORES, "distributed-settings", "inventory-fields", "layer-delta-2", "site-clients"}
 # Messages of a past conversation, which no running node accepts, and a file that only the clients' script reads.
-NOT_OPENED = {"client-refresh", "delta-no-memory", "delta-status", "diagnostics", "long-poll", "pack", "zip-delta"}
+NOT_OPENED = {"client-refresh", "delta-no-memory", "delta-status", "diagnostics", "long-poll", "module-batch", "pack", "zip-delta"}
 
 
 class Coverage(unittest.TestCase):

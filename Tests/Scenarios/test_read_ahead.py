@@ -1,7 +1,9 @@
 """A node fetches small module files and layers before a client requests them, and nothing that it must not."""
 
+import base64
 import json
 import os
+import random
 import subprocess
 import tempfile
 import threading
@@ -11,15 +13,18 @@ import urllib.request
 from pathlib import Path
 
 from harness import ROOT, Scenario, token, token_table, wait_until
-from layer_updates import metric
+from layer_updates import Balancer, metric
 from networks import isolate
 from requirements import needs_root, needs_tools
 from upstreams import Image, Registry, Server, descriptor, digest_of, module_zip
 
 GO = ROOT / ".cache/go/1.27.3/bin/go"
 UPSTREAM = ROOT / ".cache/bin/1.27.3/upstream"
+BATCH_FIXTURE = ROOT / "Tests/Data/releases/module-batch"
+BATCH_TYPE = "application/vnd.edgenode.module-batch.v1+json"
 AS_GO = {"User-Agent": "Go-http-client/1.1"}
 LEAVES = [f"a.test/{number}" for number in range(6)]
+MORE = [f"b.test/{number}" for number in range(14)]
 REQUIREMENTS = ["z.test/open", "z.test/denied", "z.test/private"]
 
 
@@ -54,12 +59,13 @@ def settle(node):
 
 @needs_root
 @needs_tools("go/1.27.3/bin/go", "bin/1.27.3/upstream")
-class Modules(Scenario):
+class ModuleScenario(Scenario):
     def setUp(self):
         isolate(self)
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-")))
-        for path in LEAVES + REQUIREMENTS:
+        for path in LEAVES + REQUIREMENTS + MORE:
             self.publish(path)
+        self.publish("m.test/large", "// comment\n" * 1000)
         self.publish("m.test/lib", "go 1.21\n" + "".join(f"require {path} v1.0.0\n" for path in REQUIREMENTS))
         words = [UPSTREAM, "-state", self.folder / "state", "-padding", "600", "-tree", f"modules={self.folder / 'tree'}"]
         process = self.enterContext(subprocess.Popen(words, stdout=subprocess.PIPE, text=True))
@@ -97,6 +103,8 @@ class Modules(Scenario):
             self.expect(node.ask("GET", f"/{path}/@v/v1.0.0.mod", headers=headers), 200)
         settle(node)
 
+
+class Modules(ModuleScenario):
     def test_go_uses_what_was_read_ahead_and_nothing_is_downloaded_twice(self):
         node = self.start()
         modules = [*LEAVES, "m.test/lib", "z.test/open"]
@@ -147,6 +155,103 @@ class Modules(Scenario):
         wait_until(lambda: self.relay.paths("open/@v/v1.0.0.mod"), "the file is read ahead")
         self.relay.hook = lambda request: None
         self.expect(node.ask("GET", "/z.test/open/@v/v1.0.0.mod"), 200)
+
+
+class Batches(ModuleScenario):
+    def start_child(self):
+        self.parent = self.start()
+        self.link = self.serve(Balancer(self.parent))
+        database = f'[[sumdb]]\nname = "{self.about["databaseName"]}"\nkey = "{self.about["databaseKey"]}"\n'
+        return self.node(f'[go]\n[upstream]\nparent = "{self.link.url}"\n{database}')
+
+    def get_all(self, node, kind):
+        for path in LEAVES + MORE:
+            expected = (self.folder / "tree" / path / f"@v/v1.0.0.{kind}").read_bytes()
+            self.assertEqual(self.expect(node.ask("GET", f"/{path}/@v/v1.0.0.{kind}", headers=AS_GO), 200).body, expected)
+
+    def sent(self, text):
+        return [path for _, path, _ in self.link.requests if text in path]
+
+    def test_files_and_their_checksums_share_a_request(self):
+        child, release = self.start_child(), threading.Event()
+        self.addCleanup(release.set)
+        self.link.hook = lambda request: "?batch=" in request.path and not release.wait(60)
+        self.get_all(child, "info")
+        release.set()
+        wait_until(lambda: metric(child, "read_ahead_bytes_total"), "files are read ahead")
+        settle(child)
+        self.get_all(child, "mod")
+        self.assertGreater(max(path.count(".mod") for path in self.sent("?batch=")), 1)
+        self.assertEqual(metric(child, "read_ahead_used_bytes_total"), metric(child, "read_ahead_bytes_total"))
+        # Read-ahead starts with the fourth module, and a slow parent leaves files out.
+        self.assertLess(len(self.sent("/lookup/")), len(MORE))
+        self.assertNotIn("unverified", child.log)
+
+    def test_an_older_parent_gets_single_requests(self):
+        child = self.start_child()
+
+        def ignore_query(request):
+            request.path = request.path.split("?batch=")[0]
+
+        self.link.hook = ignore_query
+        self.get_all(child, "info")
+        wait_until(lambda: metric(child, "read_ahead_bytes_total"), "files are read ahead")
+        settle(child)
+        batches = self.sent("?batch=")
+        self.get_all(child, "mod")
+        self.assertEqual(self.sent("?batch="), batches)
+        self.assertLessEqual(len(batches), 8)
+        self.assertGreater(metric(child, "read_ahead_used_bytes_total"), 0)
+
+    def test_a_corrupt_batch_does_not_reach_the_client(self):
+        child = self.start_child()
+        sample = (BATCH_FIXTURE / "response.json").read_bytes()
+        generator = random.Random(0)
+
+        def corrupt(request):
+            body = bytearray(sample[: generator.choice([len(sample), generator.randrange(1, len(sample))])])
+            body[generator.randrange(len(body))] = generator.randrange(256)
+            return "?batch=" in request.path and (200, {"Content-Type": BATCH_TYPE}, bytes(body))
+
+        self.link.hook = corrupt
+        self.get_all(child, "info")
+        self.get_all(child, "mod")
+        self.assertTrue(self.sent("?batch="))
+
+    def test_a_released_batch_is_used(self):
+        child = self.start_child()
+        reply = (200, {"Content-Type": BATCH_TYPE}, (BATCH_FIXTURE / "response.json").read_bytes())
+        self.link.hook = lambda request: "?batch=" in request.path and reply
+        self.load_graph(child)
+        wait_until(lambda: metric(child, "read_ahead_bytes_total"), "the file is read ahead")
+        self.assertIn(b"2020-01-01", self.expect(child.ask("GET", "/m.test/lib/@v/v1.0.0.info"), 200).body)
+        self.assertEqual(self.sent("m.test/lib/@v/v1.0.0.info"), self.sent("m.test/lib/@v/v1.0.0.info?batch="))
+
+    def test_a_batch_has_only_small_files_that_the_client_may_read(self):
+        parent = self.start()
+        self.expect(parent.ask("GET", "/z.test/open/@v/v1.0.0.mod"), 200)
+        others = [f"{path}/@v/v1.0.0.mod" for path in REQUIREMENTS] + ["a.test/0/@v/v1.0.0.zip", "a.test/0/@v/list", "../metrics"]
+        reply = self.expect(parent.ask("GET", "/z.test/absent/@v/v1.0.0.mod?batch=" + ",".join(others)), 200)
+        files = {file["path"]: base64.b64decode(file["content"]) for file in json.loads(reply.body)["files"]}
+        self.assertEqual(list(files), [others[0], f"sumdb/{self.about['databaseName']}/lookup/z.test/open@v1.0.0"])
+        self.assertEqual(files[others[0]], b"module z.test/open\n")
+        self.assertEqual(self.relay.paths("denied") + self.relay.paths("private") + self.relay.paths("a.test"), [])
+        self.expect(parent.ask("GET", f"/{others[0]}?batch=" + ",".join(others[:1] * 16)), 400)
+
+    def test_a_parent_fetches_no_guess(self):
+        parent = self.start()
+        self.expect(parent.ask("GET", "/a.test/0/@v/v1.0.0.info"), 200)
+        reply = self.expect(parent.ask("GET", "/a.test/1/@v/v1.0.0.mod?batch=a.test/0/@v/v1.0.0.info&cached=1"), 200)
+        self.assertEqual([file["path"] for file in json.loads(reply.body)["files"]], ["a.test/0/@v/v1.0.0.info"])
+        self.assertEqual(self.relay.paths("a.test/1"), [])
+
+    def test_a_large_go_mod_arrives_in_a_batch(self):
+        child = self.start_child()
+        size = len(self.expect(self.parent.ask("GET", "/m.test/large/@v/v1.0.0.mod"), 200).body)
+        for path in *LEAVES, "m.test/large":
+            self.expect(child.ask("GET", f"/{path}/@v/v1.0.0.info", headers=AS_GO), 200)
+        wait_until(lambda: metric(child, "read_ahead_bytes_total") >= size, "the file is read ahead")
+        self.assertEqual(self.sent("large/@v/v1.0.0.mod"), [path for path in self.sent("?batch=") if "large" in path])
 
 
 class Layers(Scenario):

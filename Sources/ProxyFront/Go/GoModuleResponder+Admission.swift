@@ -126,9 +126,14 @@ extension GoModuleResponder {
     }
 
     func refused(_ refusal: AccessDenial, _ subject: String, _ request: Request) -> GoProxyError {
-        audit.record(AuditEvent(.deny, subject, client: request.client, reason: refusal.reason))
-        failures.note(ContentTarget.text(subject), status: refusal.status.code, reason: refusal.reason)
+        recordDenial(of: subject, request, status: refusal.status.code, reason: refusal.reason)
         return GoProxyError(refusal)
+    }
+
+    private func recordDenial(of subject: String, _ request: Request, status: Int, reason: String) {
+        if Self.isInBatch { return }
+        audit.record(AuditEvent(.deny, subject, client: request.client, reason: reason))
+        failures.note(ContentTarget.text(subject), status: status, reason: reason)
     }
 
     /// Records a failed fetch and returns the error for it.
@@ -137,6 +142,7 @@ extension GoModuleResponder {
         _ failure: FetchFailure, _ resource: GoResource, _ admission: Admission, isKept: Bool = false
     ) -> GoProxyError {
         let error = self.error(for: failure, resource, admission, isKept: isKept)
+        if Self.isInBatch { return error }
         var reason = "\(failure)"
         if case .upstream(.refused(let refusal)) = failure {
             reason = "\(refusal.upstreamName) responded: \(refusal.words)"
@@ -168,8 +174,7 @@ extension GoModuleResponder {
     }
 
     package func denied(_ reason: String, _ resource: GoResource, _ request: Request) -> GoProxyError {
-        audit.record(AuditEvent(.deny, resource.name.text, client: request.client, reason: reason))
-        failures.note(ContentTarget.text(resource.name.text), status: 403, reason: reason)
+        recordDenial(of: resource.name.text, request, status: 403, reason: reason)
         return .denied(reason)
     }
 }

@@ -152,6 +152,7 @@ public final class GoModuleResponder: Responder {
             )
         }
         if let response = plain(request) { return .now(response) }
+        if let files = ModuleBatch.requests(in: request) { return batch(of: files) }
         if let target = targets.meaning(of: request) { return admitting(target, request) }
         let parsed: GoRequest
         do throws(GoRequestError) {

@@ -9,8 +9,8 @@ import Upstream
 
 /// Downloads `.info` and `.mod` files before the go command requests them (docs/reference/go-modules.md).
 ///
-/// A response stays in memory, unverified, until a request takes it in place of its own download. A file that nobody
-/// requests therefore never reaches the store, where it would change the version lists that are served offline.
+/// A response stays in memory, unverified, until a request takes it in place of its own download. A file that no
+/// client requests therefore never reaches the store, where it would change the version lists that are served offline.
 final class ModuleReadAhead: Sendable {
     struct Candidate: Sendable {
         let resource: GoResource
@@ -23,6 +23,12 @@ final class ModuleReadAhead: Sendable {
         let expiry: ContinuousClock.Instant
         /// Nil while the entry is queued.
         var download: OneShot<ModuleDownload?>?
+    }
+
+    private struct Job: Sendable {
+        let resource: GoResource
+        let isGuess: Bool
+        let result = OneShot<ModuleDownload?>()
     }
 
     private struct State {
@@ -39,16 +45,22 @@ final class ModuleReadAhead: Sendable {
     private static let entryLimit = 1024
     /// The limit for guesses that no client has requested. Each can cost a tile of the checksum database, 8 KiB.
     private static let guessLimit = 32
-    private static let sizeLimit: Int64 = 16 << 10
     /// Each worker needs a connection, whose TLS handshake costs as much as many files.
     private static let workerLimit = 8
     /// The number of modules that must miss within `lifetime`. Fewer would not repay the connections.
     private static let threshold = 4
 
     private let sources: ModuleSources
+    private let batches: ModuleBatchClient
+    /// These limit the connections for what a batch lacks: files that failed, and the tiles that verify its lookups.
+    private let downloads = AsyncSemaphore(workerLimit)
+    private let lookups = AsyncSemaphore(workerLimit)
     private let state = Mutex(State())
 
-    init(sources: ModuleSources) { self.sources = sources }
+    init(sources: ModuleSources) {
+        self.sources = sources
+        batches = ModuleBatchClient(sources: sources)
+    }
 
     /// Records a cache miss, and returns whether enough modules have missed for read-ahead to pay.
     func noteMiss(_ resource: GoResource) -> Bool {
@@ -101,32 +113,62 @@ final class ModuleReadAhead: Sendable {
     }
 
     private func work() async {
-        while let (resource, result) = next() {
-            guard await isMissing(resource) else {
-                state.withLock { $0.entries[resource.name] = nil }
-                result.fulfil(nil)
-                continue
+        while let jobs = next() {
+            let areMissing = try? await jobs.concurrentMap(atOnce: jobs.count) {
+                await self.isMissing($0.resource)
             }
-            let lookup = resource.identity.flatMap { sources.check.begin($0).lookup }
-            // After a failure, the client's own request finds the cause and reports it.
-            let download = try? await sources.download(resource, limit: Self.sizeLimit, mayWait: false)
-            sources.coordinator.metrics.readAhead.add(download?.response.bytes.count ?? 0)
-            result.fulfil(download)
-            _ = try? await lookup?.value()
+            let missing = zip(jobs, areMissing ?? []).filter(\.1).map(\.0.resource)
+            await batches.withPreloaded(missing, areGuesses: jobs[0].isGuess) { wanted in
+                _ = try? await jobs.concurrentMap(atOnce: jobs.count) { job in
+                    if wanted.contains(job.resource) { return await self.download(job) }
+                    if !missing.contains(job.resource) {
+                        self.state.withLock { $0.entries[job.resource.name] = nil }
+                    }
+                    job.result.fulfil(nil)
+                }
+            }
         }
     }
 
-    /// Starts the next queued entry, or retires the calling worker.
-    private func next() -> (GoResource, OneShot<ModuleDownload?>)? {
+    private func download(_ job: Job) async {
+        async let lookup: Void = lookUp(job.resource.identity)
+        // After a failure, the client's own request finds the cause and reports it.
+        let download = try? await downloads.withPermit {
+            try await sources.download(job.resource, limit: Int64(ModuleBatch.fileSizeLimit), mayWait: false)
+        }
+        sources.coordinator.metrics.readAhead.add(download?.response.bytes.count ?? 0)
+        job.result.fulfil(download)
+        await lookup
+    }
+
+    private func lookUp(_ module: ModuleIdentity?) async {
+        guard let module, sources.check.hasDatabase(module.path) else { return }
+        _ = try? await lookups.withPermit { await sources.check.authority.lookup(module) }
+    }
+
+    /// Starts the next queued entry, with those that can share its request to a parent. If there is none, it retires
+    /// the calling worker.
+    private func next() -> [Job]? {
         state.withLock { state in
-            while let name = state.queue.popFirst() {
-                guard let entry = state.entries[name], entry.download == nil else { continue }
-                let result = OneShot<ModuleDownload?>()
-                state.entries[name]?.download = result
-                return (entry.candidate.resource, result)
+            var jobs: [Job] = []
+            var parent: Upstream?
+            while jobs.count < ModuleBatch.fileLimit, let name = state.queue.first {
+                if let entry = state.entries[name], entry.download == nil {
+                    let source = batches.parent(for: entry.candidate.resource.module)
+                    let job = Job(resource: entry.candidate.resource, isGuess: entry.candidate.isGuess)
+                    if let first = jobs.first,
+                        source == nil || source != parent || job.isGuess != first.isGuess
+                    {
+                        break
+                    }
+                    parent = source
+                    state.entries[name]?.download = job.result
+                    jobs.append(job)
+                }
+                state.queue.removeFirst()
             }
-            state.workers -= 1
-            return nil
+            if jobs.isEmpty { state.workers -= 1 }
+            return jobs.isEmpty ? nil : jobs
         }
     }
 

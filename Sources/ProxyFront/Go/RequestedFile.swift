@@ -63,8 +63,9 @@ struct RequestedFile: NamedResource {
     func fetch(
         as requester: UpstreamIdentity, over cached: NamedContent?
     ) async throws(FetchFailure) -> NamedContent {
-        let lookup = resource.identity.map { check.begin($0) }
+        // The lookup may arrive in the same batch as the file.
         let early = await readAhead.take(name)
+        let lookup = resource.identity.map { check.begin($0) }
         let given = early == nil ? await fromPeers(lookup) : nil
         if let given, given.reference.verified != .unverified { return given }
         do {

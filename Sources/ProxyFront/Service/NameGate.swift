@@ -158,6 +158,10 @@ package struct NameGate: Responder {
     private func guess(_ request: Request) -> Guess? {
         if case .modules(_, let databases, let bypassesParents) = content {
             guard bypassesParents else { return nil }
+            // The first file of a batch says nothing about the others.
+            if ModuleBatch.requests(in: request) != nil {
+                return Guess(name: "the requested modules", check: NameCheck(maxAge: .seconds(1)))
+            }
             return (try? GoRequest(parsing: request.target, databases: databases)).flatMap(guess)
         }
         if request.method == .get || request.method == .head {

@@ -4,20 +4,6 @@ import Support
 import Synchronization
 import Upstream
 
-/// A response body in memory.
-final class MemoryBody: UpstreamBody {
-    private let rest: Mutex<[UInt8]>
-
-    init(_ bytes: [UInt8]) { rest = Mutex(bytes) }
-
-    func next() async throws(UpstreamFailure) -> ByteBuffer? {
-        let bytes = rest.withLock { exchange(&$0, with: []) }
-        return bytes.isEmpty ? nil : ByteBuffer(bytes: bytes)
-    }
-
-    func cancel() { rest.withLock { $0 = [] } }
-}
-
 /// A response body that is read from a range of a file.
 final class OpenFileBody: UpstreamBody {
     private static let piece: Int64 = 256 << 10
