@@ -80,6 +80,12 @@ extension ChunkStore {
     /// waiting for. Repeated calls extend the pause to at most two minutes. A write that needs space ends it.
     package func postponeIndexing() { maintenance.postponeIndexing() }
 
+    /// Pauses indexing, deduplication and the scrub in the same way while `servedBytes` grows fast. Their threads'
+    /// low priority does not protect clients on the same machine, which are scheduled in other control groups.
+    package func yieldToClients(servedBytes: @escaping @Sendable () -> Int) {
+        maintenance.yield(to: ClientLoad(servedBytes: servedBytes, now: monotonicNanoseconds()))
+    }
+
     /// The reason why new content is currently passed through without being stored, with advice for the
     /// operator. Nil if the store accepts writes.
     public var refusal: String? { health.refusal?.reason.description }

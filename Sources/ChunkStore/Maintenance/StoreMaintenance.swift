@@ -317,6 +317,10 @@ final class StoreMaintenance: Sendable {
 
     func postponeIndexing() { indexingRateLimit.postpone(by: quietTime) }
 
+    func yield(to load: ClientLoad) {
+        for throttle in [indexingRateLimit, scrubPace] { throttle.yield(to: load, pause: quietTime) }
+    }
+
     /// Indexes new blobs without waiting for the next round, because other versions of a module are cheaper to
     /// fetch once it is indexed.
     private func indexNewBlobs() async {

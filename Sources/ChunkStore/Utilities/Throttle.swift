@@ -8,7 +8,11 @@ final class Throttle: Sendable {
         /// The number of callers in `hurrying`. While there are any, the rate limit is suspended.
         var hurries = 0
         var postponement = Postponement()
+        var clients: (load: ClientLoad, pause: Duration)?
     }
+    /// How often paused work checks whether clients are still busy.
+    private static let sampleInterval = Duration.seconds(1)
+
     private let state: Monitor<State>
     /// Held while a blob is indexed, deduplicated or rehydrated in the background. A large layer occupies the
     /// thread for minutes.
@@ -34,9 +38,19 @@ final class Throttle: Sendable {
         let deadline = now + state.update(waking: .none) { $0.pace.spend(bytes, now: now) }
         return state.wait { state in
             if state.isStopped { return .done(false) }
+            let now = monotonicNanoseconds()
+            if state.clients?.load.sample(now: now) == true, let pause = state.clients?.pause {
+                state.postponement.extend(by: pause, now: now)
+            }
             let deadline = max(deadline, state.postponement.end)
-            return state.hurries > 0 || monotonicNanoseconds() >= deadline ? .done(true) : .until(deadline)
+            if state.hurries > 0 || now >= deadline { return .done(true) }
+            return .until(min(deadline, now + Self.sampleInterval.nanoseconds))
         }
+    }
+
+    /// Postpones the work by `pause` whenever clients keep the node busy.
+    func yield(to load: ClientLoad, pause: Duration) {
+        state.update(waking: .none) { $0.clients = (load, pause) }
     }
 
     /// Pauses the work for `duration` from now, unless a caller is waiting for it.

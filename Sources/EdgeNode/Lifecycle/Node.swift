@@ -178,6 +178,10 @@ package final class Node: Sendable {
         let control = try await listen(
             configuration.controlConfiguration, try reloader.controlResponder(), metrics: HTTPServerMetrics(),
             accessLog: nil)
+        // A response takes about as much CPU time as 10 kB of a body.
+        parts.persistent.store.yieldToClients { [front = parts.metrics.front] in
+            front.bytes.total + 10_000 * front.hits.total
+        }
         let server: HTTPServer
         do {
             let accessLog =

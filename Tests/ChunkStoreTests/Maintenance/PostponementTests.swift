@@ -1,3 +1,4 @@
+import Support
 import Testing
 
 @testable import ChunkStore
@@ -13,5 +14,27 @@ import Testing
         #expect(pause.end == 1120 * second)
         pause.extend(by: .seconds(5), now: 1306 * second)
         #expect(pause.end == 1311 * second)
+    }
+
+    @Test func onlyFastServingCountsAsBusy() {
+        let served = Watched(5_000_000)
+        var load = ClientLoad(servedBytes: { served.value }, now: second)
+        var samples: [Bool] = []
+        for (bytes, tenths) in [(900_000, 20), (1_100_000, 30), (200_000, 30), (0, 31), (0, 40)] {
+            served.update { $0 += bytes }
+            samples.append(load.sample(now: UInt64(tenths) * second / 10))
+        }
+        #expect(samples == [false, true, false, true, false])
+    }
+
+    @Test func workWaitsUntilClientsAreQuiet() async {
+        let throttle = Throttle(rate: 1 << 30)
+        let served = Watched(0)
+        let start = monotonicNanoseconds()
+        throttle.yield(
+            to: ClientLoad(servedBytes: { served.value }, now: start - second), pause: .milliseconds(300))
+        served.update { $0 = 1 << 40 }
+        await Thread.run { _ = throttle.spend(1) }
+        #expect(monotonicNanoseconds() - start >= 300_000_000)
     }
 }
