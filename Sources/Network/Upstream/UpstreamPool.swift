@@ -168,10 +168,7 @@ public final class UpstreamPool: Sendable {
         if request.url.origin != .cluster { await stream.waitForBandwidth() }
         let start = ContinuousClock.now
         let silence = request.silence ?? Self.silence
-        let watch = Task {
-            try await Task.sleep(for: silence)
-            suspect(upstream, since: start)
-        }
+        let watch = DeadlineTimer(at: start + silence) { self.suspect(upstream, since: start) }
         defer { watch.cancel() }
         do {
             let answer = try await transport.get(request)

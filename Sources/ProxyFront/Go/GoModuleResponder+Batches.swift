@@ -48,7 +48,7 @@ extension GoModuleResponder {
         var entries: [BatchEntry] = []
         var room = ModuleBatch.sizeLimit
         for result in results {
-            let ready = try? await result.value(until: deadline, clock: ContinuousClock())
+            let ready = try? await result.value(until: deadline)
             for entry in ready ?? [] where entry.file.encodedSize < room {
                 entries.append(entry)
                 room -= entry.file.encodedSize

@@ -42,14 +42,25 @@ package final class OneShot<Value: Sendable>: Sendable {
         while true {
             if let value = current { return value }
             try Task.checkCancellation()
-            await waitForChange()
+            await waitForChange(until: nil)
         }
     }
 
     /// Waits up to `timeout` for the value.
     /// - Throws: `TimedOut`, or `CancellationError`.
     package func value(within timeout: Duration) async throws -> Value {
-        try await value(until: .now + timeout, clock: ContinuousClock())
+        try await value(until: .now + timeout)
+    }
+
+    /// Waits for the value until `deadline`.
+    /// - Throws: `TimedOut`, or `CancellationError`.
+    package func value(until deadline: ContinuousClock.Instant) async throws -> Value {
+        while true {
+            if let value = current { return value }
+            try Task.checkCancellation()
+            guard deadline > .now else { throw TimedOut() }
+            await waitForChange(until: deadline)
+        }
     }
 
     /// Waits for the value until `clock` reaches `deadline`.
@@ -57,8 +68,7 @@ package final class OneShot<Value: Sendable>: Sendable {
     package func value(until deadline: ContinuousClock.Instant, clock: any MonotonicClock) async throws
         -> Value
     {
-        if let value = current { return value }
-        return try await withThrowingTaskGroup(of: Value.self) { group in
+        try await withThrowingTaskGroup(of: Value.self) { group in
             group.addTask { try await self.value() }
             group.addTask {
                 try await clock.sleep(until: deadline, tolerance: nil)
@@ -70,22 +80,30 @@ package final class OneShot<Value: Sendable>: Sendable {
         }
     }
 
-    private func waitForChange() async {
+    private func waitForChange(until deadline: ContinuousClock.Instant?) async {
         let id = state.withLock { state in
             state.nextWaiter += 1
             return state.nextWaiter
         }
+        let timer = deadline.map { DeadlineTimer(at: $0) { self.resume(id) } }
+        defer { timer?.cancel() }
         await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
                 let waits = state.withLock { state in
-                    guard state.value == nil, !Task.isCancelled else { return false }
+                    guard state.value == nil, !Task.isCancelled, deadline.map({ $0 > .now }) ?? true else {
+                        return false
+                    }
                     state.waiters[id] = continuation
                     return true
                 }
                 if !waits { continuation.resume() }
             }
         } onCancel: {
-            state.withLock { $0.waiters.removeValue(forKey: id) }?.resume()
+            resume(id)
         }
+    }
+
+    private func resume(_ waiter: UInt64) {
+        state.withLock { $0.waiters.removeValue(forKey: waiter) }?.resume()
     }
 }

@@ -40,6 +40,7 @@ package final class SerialQueue: Sendable {
 
     /// Waits until everything submitted so far has run.
     package func drained() async {
+        guard state.withLock({ $0.running }) else { return }
         await withCheckedContinuation { continuation in
             submit { continuation.resume() }
         }

@@ -217,6 +217,8 @@ package final class NamePuller: Sendable {
     /// is pending.
     private func isSilent(_ resource: some NamedResource, _ asked: OneShot<Reply>) async -> Bool {
         let start = ContinuousClock.now
+        // Most responses arrive long before an upstream counts as silent, and need no tasks to watch them.
+        if (try? await asked.value(within: .milliseconds(500))) != nil { return false }
         let isSilent = OneShot<Bool>()
         let waiting = Task { if (try? await asked.value()) != nil { isSilent.fulfil(false) } }
         let watching = Task { isSilent.fulfil(await resource.isSilent(since: start)) }
