@@ -10,12 +10,15 @@ import threading
 import time
 import urllib.error
 import urllib.request
+from functools import partial
 from pathlib import Path
 
+from cluster import ClusterScenario
 from harness import ROOT, Scenario, token, token_table, wait_until
 from layer_updates import Balancer, metric
 from networks import isolate
 from requirements import needs_root, needs_tools
+from sites import SiteScenario
 from upstreams import Image, Registry, Server, descriptor, digest_of, module_zip
 
 GO = ROOT / ".cache/go/1.27.3/bin/go"
@@ -23,6 +26,7 @@ UPSTREAM = ROOT / ".cache/bin/1.27.3/upstream"
 BATCH_FIXTURE = ROOT / "Tests/Data/releases/module-batch"
 BATCH_TYPE = "application/vnd.edgenode.module-batch.v1+json"
 AS_GO = {"User-Agent": "Go-http-client/1.1"}
+OPEN = '[[access.rule]]\ncontent = "go/*"\nwho = "anyone"\ngrant = "private"\n'
 LEAVES = [f"a.test/{number}" for number in range(6)]
 MORE = [f"b.test/{number}" for number in range(14)]
 REQUIREMENTS = ["z.test/open", "z.test/denied", "z.test/private"]
@@ -252,6 +256,42 @@ class Batches(ModuleScenario):
             self.expect(child.ask("GET", f"/{path}/@v/v1.0.0.info", headers=AS_GO), 200)
         wait_until(lambda: metric(child, "read_ahead_bytes_total") >= size, "the file is read ahead")
         self.assertEqual(self.sent("large/@v/v1.0.0.mod"), [path for path in self.sent("?batch=") if "large" in path])
+
+
+class Parents(SiteScenario, ClusterScenario):
+    modules = tuple(f"corp.example/m{number}" for number in range(6))
+
+    def publish(self, node, login=None):
+        for path in self.modules:
+            self.expect(node.ask("PUT", f"/{path}/@v/v1.0.0.zip", login, module_zip(path)), 201)
+
+    def assert_info_is_read_ahead(self, node, parent):
+        def has_mod(path):
+            return node.ask("GET", f"/{path}/@v/v1.0.0.mod", headers=AS_GO).status == 200
+
+        for path in self.modules:
+            wait_until(partial(has_mod, path), "the parent is known")
+        wait_until(lambda: metric(node, "read_ahead_bytes_total"), "files are read ahead")
+        settle(node)
+        parent.stop()
+        self.assertIn(b"v1.0.0", self.expect(node.ask("GET", f"/{self.modules[-1]}/@v/v1.0.0.info", headers=AS_GO), 200).body)
+        self.assertGreater(metric(node, "read_ahead_used_bytes_total"), 0)
+
+    def test_an_enrolled_site(self):
+        hq = self.head_office(options=["--modules", "corp.example"])
+        self.publish(hq, hq.ci)
+        self.assert_info_is_read_ahead(self.enrolled_shop("shop", more="[go]\n"), hq)
+
+    def test_a_parent_in_the_cluster(self):
+        source = self.node('[[go.hosted]]\nmodules = ["corp.example/*"]\npush = ["anyone"]\n' + OPEN)
+        self.publish(source)
+        parent, child = self.cluster(2, OPEN)
+        for node, more in (parent, f'parent = true\n[go]\nupstreams = "{source.url}"\n'), (child, '[go]\n[upstream]\nparent = "cluster"\n'):
+            node.stop()
+            node.write("cluster.toml", f"sumdb = []\n[registry]\npublic = false\n{node.base}{more}{OPEN}")
+            node.start()
+        self.wait_for_peers([parent, child])
+        self.assert_info_is_read_ahead(child, parent)
 
 
 class Layers(Scenario):

@@ -110,6 +110,8 @@ class HeadOffice(ScopeScenario):
                     self.expect(hq.ask("GET", f"{route}/{LIB}/@v/{version}.{file}", shop), status)
             for path in "@v/list", "@latest", "@v/v1.0.0.zip":
                 self.expect(hq.ask("GET", f"{route}/corp.example/payroll/{path}", shop), 403)
+        batch = self.read(shop, f"/{LIB}/@v/v1.2.0.mod?batch={LIB}/@v/v1.1.0.mod,corp.example/payroll/@v/v1.0.0.info")
+        self.assertEqual([(file["path"], file["isPublic"]) for file in batch["files"]], [(f"{LIB}/@v/v1.1.0.mod", False)])
         self.assertEqual(hq.ask("GET", f"/{LIB}/@v/list", shop).body, b"v1.0.0\nv1.1.0\n")
         self.assertEqual(self.read(shop, f"/{LIB}/@latest")["Version"], "v1.1.0")
         # go tries the path of a package as a module first.

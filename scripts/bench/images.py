@@ -5,7 +5,7 @@ import shutil
 import sysconfig
 import time
 
-from . import servers
+from . import machine, servers
 from .cpu import Meter
 from .debian_images import DebianImages
 from .processes import Failed, Program, run
@@ -81,6 +81,8 @@ def measure(bench, result, wall, used, rounds, round_trip):
     kept = {name: build(f"{bench.folder}/mirror-{number}") for number, (name, build) in enumerate(mirrors.items())}
 
     def one(cold, offline, name):
+        os.sync()
+        machine.take_memory(bench.choose(3 << 30, 1 << 20))
         if name == "direct":
             seconds, taken = containerd.fetch(relay.port, relay.port)
             sizes.add(taken)
