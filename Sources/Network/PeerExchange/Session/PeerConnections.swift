@@ -243,23 +243,23 @@ package final class PeerConnections: PeerCaller, ExchangeTransport {
         do {
             // `connect(host:port:)` would queue even a numeric address behind lookups that a dead DNS server blocks.
             let address = try SocketAddress(ipAddress: endpoint.host, port: Int(endpoint.port))
-            let channel = try await ClientBootstrap(group: group)
+            let (channel, bound, ready) = try await ClientBootstrap(group: group)
                 .connectTimeout(.seconds(2))
                 .channelOption(.tcpOption(.tcp_nodelay), value: 1)
                 .channelOption(.tcpOption(.userTimeout), value: SessionLimits.userTimeout)
-                .channelInitializer { channel in
+                .connect(to: address) { channel in
+                    // A peer can reject this node and close the channel before this task resumes.
                     channel.eventLoop.makeCompletedFuture {
-                        try channel.pipeline.syncOperations.addHandler(
-                            SessionHandler(
-                                .dialler(expecting), identity: identity, limits: limits, counters: counters,
-                                loop: channel.eventLoop))
+                        let handler = SessionHandler(
+                            .dialler(expecting), identity: identity, limits: limits, counters: counters,
+                            loop: channel.eventLoop)
+                        try channel.pipeline.syncOperations.addHandler(handler)
+                        return (
+                            channel, NIOLoopBound(handler, eventLoop: channel.eventLoop),
+                            handler.ready.futureResult
+                        )
                     }
                 }
-                .connect(to: address).get()
-            let (bound, ready) = try await channel.eventLoop.submit {
-                let handler = try channel.pipeline.syncOperations.handler(type: SessionHandler.self)
-                return (NIOLoopBound(handler, eventLoop: channel.eventLoop), handler.ready.futureResult)
-            }.get()
             let record = try await ready.get()
             if let expecting, record.node != expecting {
                 channel.close(promise: nil)
