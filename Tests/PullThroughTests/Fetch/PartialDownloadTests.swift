@@ -103,8 +103,13 @@ import Upstream
             halt.isOver.fulfil(())
             try await halt.isPassed.value()
 
-            let second = try await Self.read(source, "body", coordinator)
-            while try await second.next() != nil {}
+            do {
+                let second = try await Self.read(source, "body", coordinator)
+                while try await second.next() != nil {}
+            } catch FetchFailure.notCached {
+                // The transfer has already stored the body.
+                #expect(try await coordinator.store.reference(ReferenceName("test/body")) != nil)
+            }
             #expect(source.asked == [0])
         }
     }
