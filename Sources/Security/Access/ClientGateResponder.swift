@@ -19,8 +19,11 @@ package final class ClientGateResponder: Responder {
         func use(for client: String?) -> Bool {
             guard gate.source?.generation == generation else { return false }
             let known = gate.client(client)
-            return known.mayReuse && known.labels == labels && gate.delay(for: known) == nil
-                && inner.use(for: client)
+            guard known.mayReuse, known.labels == labels, gate.delay(for: known) == nil else { return false }
+            if inner.use(for: client) { return true }
+            // The request now goes to `respond`, which counts it.
+            known.full.subtract(gate.interval, ordering: .relaxed)
+            return false
         }
     }
 
