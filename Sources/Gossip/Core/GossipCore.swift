@@ -237,10 +237,24 @@ public struct GossipCore: Sendable {
         _ token: UInt64, _ result: Result<(NodeID, [UInt8]), ExchangeFailure>
     ) {
         switch cluster.exchanges.end(token) {
-        case .membershipSync(let endpoint): membershipSync.finish(at: endpoint, result, &cluster)
+        case .membershipSync(let endpoint):
+            membershipSync.finish(at: endpoint, result, &cluster)
+            if case .failure = result { suspectUnmet(at: endpoint) }
         case .page(let position):
             inventories.handlePage(try? result.get().1, of: position, &cluster)
         case nil: break
+        }
+    }
+
+    /// A failed first ping is excused until the sync that follows it fails too. Waiting for another ping would
+    /// take a whole round.
+    private mutating func suspectUnmet(at endpoint: Endpoint) {
+        for position in cluster.members.indices {
+            let member = cluster[position]
+            guard member.isIntroduced, member.lastDatagram == nil, member.isReached,
+                member.certifiedRecord.record.endpoints.contains(endpoint)
+            else { continue }
+            suspicions.suspectUnanswered(position, &cluster)
         }
     }
 

@@ -126,6 +126,21 @@ import Testing
         #expect(bench.events[0].contains(.suspected(bench.credentials[1].id)) == !recovers)
     }
 
+    @Test func suspectsUnmetMemberWhenSyncFailsToo() throws {
+        var bench = try CoreBench(2)
+        bench.widest = 0
+        bench.run(for: .milliseconds(1))
+        for _ in 0..<500 where bench.state(of: 1, seenBy: 0) == nil { bench.run(for: .milliseconds(10)) }
+        bench.silent = [1]
+        bench.forgetTraffic()
+        for _ in 0..<200 where !bench.sent.contains(where: { $0.from == 0 }) {
+            bench.run(for: .milliseconds(10))
+        }
+        // A second ping would fail only after two seconds.
+        bench.run(for: .milliseconds(1500))
+        #expect(bench.events[0].contains(.suspected(bench.credentials[1].id)))
+    }
+
     @Test func pingSentBeforeRestartCausesNoSuspicion() throws {
         var bench = try CoreBench(2)
         bench.run(for: .seconds(10))
