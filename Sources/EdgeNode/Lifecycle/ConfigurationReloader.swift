@@ -32,9 +32,13 @@ final class ConfigurationReloader: Sendable {
     /// The last `[access]` section that was read, if the reload failed for another reason. Removals from it
     /// still take effect.
     private let unappliedAccess = Mutex<AccessSection?>(nil)
+    private let files = Mutex(FileWatcher())
 
-    /// - Parameter reading: nil if there is no configuration file to reload.
-    init(_ parts: NodeComponents, reading: Reading?) {
+    /// - Parameters:
+    ///   - reading: nil if there is no configuration file to reload.
+    ///   - marks: the result of `marks(of:)` before `parts` read their secrets.
+    init(_ parts: NodeComponents, reading: Reading?, marks: [String: FileWatcher.Mark]) {
+        files.withLock { $0.add(marks) }
         self.parts = parts
         self.reading = reading
         logger = parts.persistent.output.logger("node")
@@ -135,6 +139,8 @@ final class ConfigurationReloader: Sendable {
             throw CommandFailure(.unavailable, "the node is starting or stopping")
         }
         let configuration = withLearnedNames(configuration)
+        let marks = try await NodeSecrets.threads.get().run { Self.marks(of: configuration) }
+        files.withLock { $0.add(marks) }
         try await parts.renew(configuration) {
             try await self.showCertificate(of: configuration, fronts.server)
         }
@@ -233,27 +239,27 @@ final class ConfigurationReloader: Sendable {
 
     private static let pollInterval = Duration.seconds(2)
 
+    /// Returns the state of the files that the configuration names. Blocks.
+    static func marks(of configuration: NodeConfiguration) -> [String: FileWatcher.Mark] {
+        let certificates = configuration.tls == nil ? [] : configuration.certificateFiles
+        let hosts = configuration.registry.containerdHostsDirectory.map { [$0] } ?? []
+        return FileWatcher.marks(of: configuration.secretFiles + certificates + hosts)
+    }
+
     /// Reloads certificates and credentials when their files change, until the task is cancelled.
     func follow() async {
-        var files = FileWatcher()
         // The first check finds what was removed while the node started.
         var isCheckDue = true
         // A certificate of the built-in CA may arrive before the first look at the files.
         if parts.configuration.tls == nil {
-            _ = files.changed(
-                FileWatcher.marks(of: parts.configuration.certificateFiles).mapValues { _ in
-                    FileWatcher.Mark()
-                })
+            files.withLock { $0.markChanged(parts.configuration.certificateFiles) }
         }
         // The chart's sidecar starts together with the node, and may have written its files since they were read.
         if let directory = parts.configuration.registry.containerdHostsDirectory {
             let configuration = parts.configuration
-            let state = try? await NodeSecrets.threads.get().run {
-                (marks: FileWatcher.marks(of: [directory]), current: configuration.withContainerdHosts())
-            }
-            if let state {
-                let isSame = state.current.registry.containerdHosts == configuration.registry.containerdHosts
-                _ = files.changed(isSame ? state.marks : [directory: FileWatcher.Mark()])
+            let current = try? await NodeSecrets.threads.get().run { configuration.withContainerdHosts() }
+            if let current, current.registry.containerdHosts != configuration.registry.containerdHosts {
+                files.withLock { $0.markChanged([directory]) }
             }
         }
         await PeriodicTask.run(every: Self.pollInterval) {
@@ -267,7 +273,7 @@ final class ConfigurationReloader: Sendable {
             let marks = try? await NodeSecrets.threads.get().run {
                 FileWatcher.marks(of: certificates + secrets)
             }
-            let changed = files.changed(marks ?? [:])
+            let changed = files.withLock { $0.changed(marks ?? [:]) }
             if !changed.isEmpty { await renew(changed, isSecret: changed.contains { secrets.contains($0) }) }
             if isCheckDue || !changed.isEmpty { isCheckDue = await !revokeRemoved() }
         }

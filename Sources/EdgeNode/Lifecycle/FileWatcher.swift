@@ -35,12 +35,19 @@ package struct FileWatcher {
         return marks
     }
 
+    /// Records the state of files just before they are first read, so that a change before the next check is found.
+    package mutating func add(_ marks: [String: Mark]) { used.merge(marks) { known, _ in known } }
+
+    /// Has the files reported as changed once they exist.
+    package mutating func markChanged(_ files: [String]) {
+        for file in files { used[file] = Mark() }
+    }
+
     /// Returns the files that changed since their last use but not since the last check, and marks them as
     /// used.
     package mutating func changed(_ marks: [String: Mark]) -> [String] {
         defer { last = marks }
-        // A file seen for the first time was just added to the configuration and was read with it.
-        for (file, mark) in marks where used[file] == nil { used[file] = mark }
+        add(marks)
         guard marks == last else { return [] }
         let changed = marks.filter { used[$0.key] != $0.value }.keys.sorted()
         for file in changed { used[file] = marks[file] }

@@ -94,6 +94,7 @@ package final class Node: Sendable {
         repair.installSiteFiles(for: &configuration)
         if case .corrupt(let failure) = configuration.mode.site { logger.error("\(failure)") }
         for conflict in configuration.siteConflicts { logger.warning("\(conflict)") }
+        let marks = ConfigurationReloader.marks(of: configuration)
         let secrets = try NodeSecrets.read(for: configuration)
         let bandwidth = BandwidthLimiter(configuration.bandwidth.rates)
         let kubernetes = KubernetesMembership(configuration, key: key, logger: output.logger("cluster"))
@@ -117,7 +118,7 @@ package final class Node: Sendable {
         if let trouble { parts.status.setStandalone(because: "\(trouble)") }
         do {
             try await parts.joinCluster()
-            let reloader = ConfigurationReloader(parts, reading: reading)
+            let reloader = ConfigurationReloader(parts, reading: reading, marks: marks)
             let restarts = RestartWatcher(
                 enrollment: EnrollmentWatcher(configuration, logger: logger), kubernetes: kubernetes,
                 cluster: cluster,

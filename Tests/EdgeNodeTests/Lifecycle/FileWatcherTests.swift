@@ -6,6 +6,16 @@ import Testing
 
 @Suite("File watching")
 struct FileWatcherTests {
+    @Test func reportsChangeBeforeFirstCheck() throws {
+        let folder = try TemporaryDirectory()
+        let file = try folder.write("a", to: "password")
+        var files = FileWatcher()
+        files.add(FileWatcher.marks(of: [file]))
+        _ = try folder.write("longer", to: "password")
+        files.add(FileWatcher.marks(of: [file]))
+        #expect((0..<3).map { _ in files.changed(FileWatcher.marks(of: [file])) } == [[], [file], []])
+    }
+
     @Test func reportsChangeOnceAfterWritesStop() throws {
         let folder = try TemporaryDirectory()
         let (certificate, key) = (try folder.write("a", to: "c"), try folder.write("a", to: "k"))
