@@ -84,10 +84,13 @@ extension ChunkStore {
         return try await index.readers.read { try $0.blob(digest)?.access }
     }
 
+    /// Commits the writes made without sync. Those that the disk rejects stay uncommitted.
+    package func commitPendingWrites() async { await blobWriter.commitPendingWrites() }
+
     /// Stores a small object in a pack, with references to it. Sets the references' digest and size.
     ///
     /// - Parameter sync: if true, the object is durable on return. If false, it is visible immediately and is
-    ///   committed within `Configuration.groupCommitDelay`; a crash before then loses it.
+    ///   committed later (see `Configuration.groupCommitDelay`); a crash before then loses it.
     /// - Returns: the object's SHA-256 digest.
     /// - Throws: `StoreError.noSpace`, or `.badConfiguration` if `bytes` exceeds the small object limit.
     @discardableResult

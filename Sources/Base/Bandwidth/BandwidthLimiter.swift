@@ -49,7 +49,11 @@ public final class BandwidthLimiter: Sendable {
     }
 
     /// The current limit in bytes per second, or 0 if unlimited.
-    public var rate: Int64 { state.withLock { $0.rates }.rate(at: .now) }
+    public var rate: Int64 {
+        let rates = state.withLock { $0.rates }
+        // Reading the local time costs a system call, and this runs for every read from an upstream.
+        return rates.rules.isEmpty ? rates.usual : rates.rate(at: .now)
+    }
 
     /// The preferred request size in bytes, for callers that can choose one.
     public var grain: Int64 { state.withLock { $0.shares.grain } }

@@ -100,9 +100,14 @@ final class BlobWriter: Sendable {
         submitLater(put)
     }
 
+    /// A commit syncs two files and logs about ten pages, however little it holds. A steady stream of small objects
+    /// that nobody waits for therefore causes at most one commit in this time.
+    private static let commitSpacing = Duration.milliseconds(500)
+
     private func submitLater(_ put: SmallPut) {
         index.writer.enqueue(
             cost: put.record.count, delay: environment.configuration.groupCommitDelay,
+            spacing: Self.commitSpacing,
             prepare: { try put.prepare($0) }, apply: { try put.apply($0, $1) },
             visible: { put.visible($0) }, finish: { self.finishPut(put, $0) })
     }

@@ -33,7 +33,7 @@ public struct StoreConfiguration: Sendable {
     public var memory: MemoryLimits
     /// Threads for blocking work (reads, hashing, SQLite readers).
     public var threads: Int
-    /// The maximum time that a `put(sync: false)` waits for its group commit.
+    /// How long a `put(sync: false)` waits for its group commit. Right after another commit, it waits up to 500 ms.
     public var groupCommitDelay: Duration
     /// A pack that would exceed this many bytes is sealed, and a new one is started.
     package var packSizeLimit: Int64 = 64 << 20

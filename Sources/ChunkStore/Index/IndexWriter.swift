@@ -24,6 +24,8 @@ package final class IndexWriter: Sendable {
         var cost = 0
         /// The earliest commit deadline of the queued operations; 0 means immediately.
         var deadline: UInt64?
+        /// When the last group was taken.
+        var lastGroup: UInt64 = 0
         var stopped = false
     }
 
@@ -115,8 +117,9 @@ package final class IndexWriter: Sendable {
 
     /// Like `perform`, but the operation may wait up to `delay` to be grouped with others. Nil commits
     /// immediately.
+    /// - Parameter spacing: how long after the previous commit the operation may wait, if that is later.
     func enqueue<Prepared, Value: Sendable>(
-        cost: Int, frees: Bool = false, rebuilds: Bool = false, delay: Duration?,
+        cost: Int, frees: Bool = false, rebuilds: Bool = false, delay: Duration?, spacing: Duration? = nil,
         prepare: @escaping @Sendable (WriteStage) throws -> Prepared,
         apply: @escaping @Sendable (WriteStage, Prepared) throws -> Value,
         visible: @escaping @Sendable (Value) -> Void,
@@ -142,6 +145,7 @@ package final class IndexWriter: Sendable {
             if queue.stopped { return false }
             queue.operations.append(operation)
             queue.cost += cost
+            let deadline = max(deadline, spacing.map { queue.lastGroup + $0.nanoseconds } ?? 0)
             queue.deadline = min(queue.deadline ?? deadline, deadline)
             return true
         }
@@ -166,6 +170,7 @@ package final class IndexWriter: Sendable {
                 if next.rebuilds { break }
             }
             queue.cost -= cost
+            queue.lastGroup = monotonicNanoseconds()
             if queue.operations.isEmpty { queue.deadline = nil }
             return .done(group)
         }

@@ -40,6 +40,7 @@ struct SumDBRecordImporter {
                 }
             }
             await database.advance()
+            await sumStore.store.commitPendingWrites()
             return intake
         }
     }

@@ -12,7 +12,7 @@ import Synchronization
 /// head is served. There may be a hundred thousand of them, and listing them must not delay startup.
 final class SumDBStore: Sendable {
     private let name: String
-    private let store: ChunkStore
+    let store: ChunkStore
     private let clock: StoreClock
     private let origin: Origin
     /// Whether reading a lookup requires access to the private content of its module.
@@ -69,8 +69,10 @@ final class SumDBStore: Sendable {
         return try await object.wholeBytes(atMost: .max)
     }
 
-    private func keep(_ rest: String, _ bytes: [UInt8], note: String? = nil, sync: Bool) async throws {
-        try await store.keep(bytes, as: try reference(rest, bytes, note: note), sync: sync)
+    /// Does not wait for the commit. The store commits in order, so a crash never keeps a head without the tiles
+    /// before it, or a lookup without the head that verified it.
+    private func keep(_ rest: String, _ bytes: [UInt8], note: String? = nil) async throws {
+        try await store.keep(bytes, as: try reference(rest, bytes, note: note), sync: false)
     }
 
     // MARK: tiles
@@ -142,7 +144,7 @@ final class SumDBStore: Sendable {
         await find(tiles.map(\.tile))
         for (tile, hashes) in tiles where tileStore.withLock({ $0.holder(of: tile) == nil }) {
             do {
-                try await keep(TileStore.Location(tile).path, hashes, sync: false)
+                try await keep(TileStore.Location(tile).path, hashes)
                 tileStore.withLock { _ = $0.keep(tile) }
             } catch {
                 logger.log(level: .ofUnstored(error), "\(name): failed to store \(tile): \(error)")
@@ -161,7 +163,7 @@ final class SumDBStore: Sendable {
     /// list it without reading the body.
     func keep(_ lookup: SumDBLookup, of module: ModuleIdentity) async throws {
         try await keep(
-            "lookup/\(module)", lookup.recordBytes + lookup.note, note: String(lookup.record), sync: false)
+            "lookup/\(module)", lookup.recordBytes + lookup.note, note: String(lookup.record))
     }
 
     // MARK: heads
@@ -172,7 +174,7 @@ final class SumDBStore: Sendable {
 
     func keepNewest(_ head: SignedTreeHead) async throws {
         do {
-            try await keep("head", head.note, sync: true)
+            try await keep("head", head.note)
         } catch {
             logger.log(
                 level: .ofUnstored(error),
@@ -195,6 +197,6 @@ final class SumDBStore: Sendable {
 
     func keepServed(_ head: SignedTreeHead, sizes: [Int64]) async throws {
         let line = sizes.map(String.init).joined(separator: " ") + "\n"
-        try await keep("served", Array(line.utf8) + head.note, sync: true)
+        try await keep("served", Array(line.utf8) + head.note)
     }
 }
