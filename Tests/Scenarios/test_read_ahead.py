@@ -14,6 +14,7 @@ from functools import partial
 from pathlib import Path
 
 from cluster import ClusterScenario
+from full_stores import mount_disk
 from harness import ROOT, Scenario, token, token_table, wait_until
 from layer_updates import Balancer, metric
 from networks import isolate
@@ -159,6 +160,45 @@ class Modules(ModuleScenario):
         wait_until(lambda: self.relay.paths("open/@v/v1.0.0.mod"), "the file is read ahead")
         self.relay.hook = lambda request: None
         self.expect(node.ask("GET", "/z.test/open/@v/v1.0.0.mod"), 200)
+
+
+class Faults(ModuleScenario):
+    def test_a_full_disk_does_not_reach_the_client(self):
+        configuration = (self.start().folder / "cluster.toml").read_text()
+        node = self.node()
+        disk = mount_disk(self, node, 64 << 20)
+        node.write("cluster.toml", configuration)
+        node.start()
+        subprocess.run(["dd", "if=/dev/zero", f"of={disk}/filler", "bs=4k"], capture_output=True, check=False)
+        self.load_graph(node)
+        wait_until(lambda: self.relay.paths("open/@v/v1.0.0.mod"), "the file is read ahead")
+        self.assertEqual(self.expect(node.ask("GET", "/z.test/open/@v/v1.0.0.mod"), 200).body, b"module z.test/open\n")
+
+    def test_a_stalled_read_ahead_delays_no_other_file(self):
+        release = threading.Event()
+        self.addCleanup(release.set)
+        self.relay.hook = lambda request: request.path.endswith(".info") and not release.wait(600)
+        node = self.start()
+        for path in LEAVES + MORE:
+            self.expect(node.ask("GET", f"/{path}/@v/v1.0.0.mod", headers=AS_GO), 200)
+        stalled = self.relay.paths(".info")
+        self.assertTrue(stalled)
+        self.assertEqual(len(stalled), len(set(stalled)), "a request timed out and was repeated")
+
+    def test_checksums_are_provable_offline_after_a_crash(self):
+        node = self.start()
+        self.load_graph(node)
+        self.expect(node.ask("GET", "/m.test/lib/@v/v1.0.0.info"), 200)
+        self.expect(node.ask("GET", "/m.test/lib/@v/v1.0.0.zip"), 200)
+        settle(node)
+        self.relay.down = True
+        # A listing waits for the pending commits.
+        self.expect(node.ask("GET", "/m.test/lib/@v/list"), 200)
+        node.stop()
+        node.start()
+        (self.folder / "go.mod").write_text("module main.test/app\ngo 1.21\n")
+        variables = {"HOME": str(self.folder), "GOPROXY": node.url, "GOSUMDB": self.about["databaseKey"], "GOTOOLCHAIN": "local"}
+        subprocess.run([GO, "mod", "download", "-modcacherw", "m.test/lib@v1.0.0"], cwd=self.folder, env=variables, check=True, timeout=120)
 
 
 class Batches(ModuleScenario):
