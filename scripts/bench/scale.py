@@ -143,6 +143,9 @@ def many_objects(bench, count, is_largest, start_up, memory, index, latency, fil
     if is_largest:
         for name, samples in alternate([OURS, "nginx, files"], bench.choose(ROUNDS, 1), one).items():
             used.add(case, name, samples["cpu"])
+        cpu.wait_until_calm([node])
+        for name, samples in alternate([OURS, "nginx, files"], bench.choose(ROUNDS, 1), one).items():
+            used.add(f"{case}, names loaded", name, samples["cpu"])
     else:
         load.wrk(node.port, some, 64, 6, folder)
     memory.add(f"{case}, after many hits", OURS, [cpu.resident_of(node.tree())])
