@@ -36,8 +36,10 @@ let externalModules = [
     }
 }
 
-@MainActor func library(_ name: String, _ imports: [String], _ flags: [SwiftSetting] = settings) -> Target {
-    .target(name: name, dependencies: dependencies(imports), swiftSettings: flags)
+@MainActor func library(
+    _ name: String, _ imports: [String], _ flags: [SwiftSetting] = settings, pages: [String] = []
+) -> Target {
+    .target(name: name, dependencies: dependencies(imports), exclude: pages, swiftSettings: flags)
 }
 
 @MainActor func program(_ name: String, _ imports: [String], _ flags: [SwiftSetting] = settings) -> Target {
@@ -359,10 +361,13 @@ let node: [Target] = [
 ]
 
 let topLevel: [Target] = [
-    library("Gossip", ["Support", "CSodium", "Logging", "NIOCore", "NIOPosix"], optimized),
+    library(
+        "Gossip", ["Support", "CSodium", "Logging", "NIOCore", "NIOPosix"], optimized,
+        pages: ["wire-formats.md"]),
     library(
         "ChunkStore",
-        ["Support", "Deflate", "CLZ4", "CSQLite", "CLinux", "DequeModule", "Logging"], optimized),
+        ["Support", "Deflate", "CLZ4", "CSQLite", "CLinux", "DequeModule", "Logging"], optimized,
+        pages: ["store-format.md"]),
     library(
         "ProxyFront",
         [

@@ -46,12 +46,13 @@ let package = Package(
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "DequeModule", package: "swift-collections"),
             ],
+            exclude: ["store-format.md"],
             swiftSettings: settings
         ),
         .target(
             name: "Gossip",
             dependencies: ["Support", "CSodium", .product(name: "Logging", package: "swift-log")],
-            exclude: ["Service"],
+            exclude: ["Service", "wire-formats.md"],
             swiftSettings: settings
         ),
         .target(

@@ -15,7 +15,8 @@ ln -sf edgenode "$target/bin/docker-credential-edgenode"
 install -d "$target/share/man/man1"
 gzip -9n <"$here/edgenode.1" >"$target/share/man/man1/edgenode.1.gz"
 # The manual keeps the layout of the checkout, so that its links work.
-(cd "$project" && find ./*.md cluster.example.toml docs examples/ansible examples/cloud-init packaging/kubernetes packaging/monitoring -xtype f ! -path "docs/*.json") |
+(cd "$project" && find ./*.md Sources/*.md Sources/*/*.md Tests/README.md cluster.example.toml docs \
+    examples/ansible examples/cloud-init packaging/kubernetes packaging/monitoring -xtype f ! -path "docs/*.json") |
     while read -r file; do install -D -m 644 "$project/$file" "$target/share/doc/edgenode/$file"; done
 
 # Where each shell looks for what packages bring, and for what is installed by hand.

@@ -11,9 +11,10 @@ from pathlib import Path
 CODE_BLOCK = re.compile(r"^ *```.*?^ *```", re.MULTILINE | re.DOTALL)
 LINK = re.compile(r"\]\(([^)\s]+)\)")
 # A page's path from the root, optionally followed by an anchor, or by a comma and a quoted heading.
-CITATION = re.compile(r'(?<![\w/])(docs/[a-z0-9/-]+\.md)(?:#([\w-]+)|, \\?"([^"\\]+)\\?")?')
+CITATION = re.compile(r'(?<![\w/])((?:docs|Sources|Tests)/[\w/-]+\.md)(?:#([\w-]+)|, \\?"([^"\\]+)\\?")?')
 COMMENT_BREAK = re.compile(r"\s*\n\s*(?:///?|#)?\s*")
 CITING_FILES = ["Sources/**/*", "Tests/*Tests/**/*.swift", "Tests/Scenarios/*.py", "packaging/**/*", "scripts/**/*", "*.toml"]
+CITING_FILES += ["Tests/Scenarios/*/*.py", "examples/ansible/*", "examples/cloud-init/*"]
 
 
 def prose(page: Path) -> str:
@@ -45,7 +46,7 @@ def links(page: Path) -> Iterator[tuple[str, Path, str]]:
 
 def problems(root: Path) -> Iterator[str]:
     manual, index = sorted(root.glob("docs/**/*.md")), root / "docs/README.md"
-    for page in [*root.glob("*.md"), *root.glob("packaging/**/*.md"), *root.glob("Sources/**/README.md"), *manual]:
+    for page in [*root.glob("*.md"), *root.glob("packaging/**/*.md"), *root.glob("Sources/**/*.md"), *root.glob("Tests/*.md"), *manual]:
         for link, target, fragment in links(page):
             if not exists(target, fragment):
                 yield f"{page.relative_to(root)}: broken link {link}"
@@ -53,7 +54,7 @@ def problems(root: Path) -> Iterator[str]:
     yield from (f"{page.relative_to(root)}: not listed in docs/README.md" for page in manual if page not in listed)
     for file in (file for pattern in CITING_FILES for file in root.glob(pattern) if file.is_file() and file.suffix != ".pyc"):
         text = file.read_text(errors="replace")
-        for citation in CITATION.finditer(COMMENT_BREAK.sub(" ", text) if "docs/" in text else ""):
+        for citation in CITATION.finditer(COMMENT_BREAK.sub(" ", text) if ".md" in text else ""):
             if not exists(root / citation[1], citation[2] or anchor(citation[3] or "")):
                 yield f"{file.relative_to(root)}: broken citation {citation[0]}"
 

@@ -20,7 +20,7 @@ IMPORT = re.compile(r"^(?:@\w+ |public |package |internal )*import (?:[a-z]+ )?(
 DESCRIPTION = re.compile(r"^\| (`.*?`) \|", re.MULTILINE)
 RULE = re.compile(r"^May import .*(?:\n.+)*", re.MULTILINE)
 DIAGRAM = re.compile(r"^layer  .*\n(?:[^`].*\n)*", re.MULTILINE)
-ARCHITECTURE = Path("docs/internals/architecture.md")
+ARCHITECTURE = Path("docs/architecture.md")
 # It is linked for its constructor.
 NEVER_IMPORTED = {"CCryptoSetup"}
 DIAGRAM_WIDTH = 110

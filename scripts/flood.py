@@ -20,7 +20,7 @@ def datagram():
     if kind == "noise":
         return chance.randbytes(chance.randrange(1, 1400))
     if kind == "strange":
-        # Version, sender's tag, boot, counter and nonce, then ciphertext (docs/internals/wire-formats.md).
+        # Version, sender's tag, boot, counter and nonce, then ciphertext (Sources/Gossip/wire-formats.md).
         return struct.pack("<BQI", 1, chance.getrandbits(64), 1) + chance.randbytes(200)
     sample = bytearray(chance.choice(samples))
     if kind == "forged":

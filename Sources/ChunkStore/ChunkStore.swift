@@ -3,7 +3,7 @@ import Support
 import Synchronization
 
 /// A content-addressed store in one directory, with blobs named by digest and references that point at them
-/// (docs/internals/store-format.md).
+/// (Sources/ChunkStore/store-format.md).
 ///
 /// Published data survives a crash; only unpublished data may be lost. All blocking work runs on the store's
 /// own threads.

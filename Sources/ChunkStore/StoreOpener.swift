@@ -51,7 +51,7 @@ extension ChunkStore {
     }
 }
 
-/// Performs the steps of opening a store, in order (docs/internals/store-format.md). Blocks.
+/// Performs the steps of opening a store, in order (Sources/ChunkStore/store-format.md). Blocks.
 struct StoreOpener {
     static let versionText = "edgenode store 1\n"
 

@@ -1,4 +1,4 @@
-"""Hosted content in a shared bucket under faults (docs/internals/testing.md, "The history checker")."""
+"""Hosted content in a shared bucket under faults (Tests/README.md, "The history checker")."""
 
 import itertools
 import os

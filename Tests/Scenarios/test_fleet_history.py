@@ -1,4 +1,4 @@
-"""Sites and rollouts under faults, at real head office nodes (docs/internals/testing.md, "Sites and rollouts")."""
+"""Sites and rollouts under faults, at real head office nodes (Tests/README.md, "Sites and rollouts")."""
 
 import os
 import random

@@ -1,4 +1,4 @@
-"""Hosted content under faults, on real clusters (docs/internals/testing.md, "The history checker")."""
+"""Hosted content under faults, on real clusters (Tests/README.md, "The history checker")."""
 
 import os
 import random

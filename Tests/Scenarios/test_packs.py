@@ -1,4 +1,4 @@
-"""A site gets what it lacks of a revision in packs (docs/internals/pack-format.md)."""
+"""A site gets what it lacks of a revision in packs (Sources/Fleet/pack-format.md)."""
 
 import http.client
 import io

@@ -1,4 +1,4 @@
-"""Hits on more module files than the response cache holds, which take the fast path (docs/internals/hit-path.md)."""
+"""Hits on more module files than the response cache holds, which take the fast path (Sources/Network/hit-path.md)."""
 
 import http.client
 import signal

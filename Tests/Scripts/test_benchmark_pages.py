@@ -1,4 +1,4 @@
-"""Checks the figures in docs/benchmarks.md and docs/internals/hit-path.md against their cells and recorded samples."""
+"""Checks the figures in docs/benchmarks.md and Sources/Network/hit-path.md against their cells and recorded samples."""
 
 import json
 import os
@@ -96,7 +96,7 @@ class BenchmarksPageTests(unittest.TestCase):
 class HitPathPageTests(unittest.TestCase):
     def test_each_row_matches_the_recorded_samples(self) -> None:
         recorded = json.loads((DOCS / "benchmarks/hit-path.json").read_text())
-        rows = rows_with("variant ÷ baseline", "internals/hit-path.md")
+        rows = rows_with("variant ÷ baseline", "../Sources/Network/hit-path.md")
         self.assertTrue(rows)
         for row in rows:
             with self.subTest(case=row["case"], variant=row["variant"]):

@@ -7,7 +7,7 @@ import unittest
 from pathlib import Path
 
 SCRIPT = Path(__file__).resolve().parents[2] / "scripts/check_targets.py"
-PAGE = "docs/internals/architecture.md"
+PAGE = "docs/architecture.md"
 DIAGRAM = "layer  targets\n    3  Main\n    2  High/Server\n    1  Low/{Bytes, Text}\n"
 FILES = {
     "Package.swift": """

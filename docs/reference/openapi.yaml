@@ -37,7 +37,7 @@ tags:
       status 200, and is cancelled if the caller disconnects.
 
 
-      The backup calls are binary, with the [blocks and digests](../internals/wire-formats.md#values) of the wire
+      The backup calls are binary, with the [blocks and digests](../../Sources/Gossip/wire-formats.md#values) of the wire
       format. A *message* is its length (8 bytes, big-endian) followed by its bytes. A *lease* is a stream of zero
       bytes, and protects blobs from removal until the caller disconnects.
 
@@ -1259,7 +1259,7 @@ paths:
       summary: Get the state to back up
       description: >-
         The state is a block with the JSON of `local`, followed by the `log`, as in a
-        [snapshot](../internals/backup-format.md).
+        [snapshot](../../Sources/Hosted/backup-format.md).
       security: [{controlToken: []}]
       responses:
         "200":

@@ -1,4 +1,4 @@
-"""Adds go.mod files to the store of a stopped node (docs/internals/store-format.md). Fetching a million takes 20 minutes."""
+"""Adds go.mod files to the store of a stopped node (Sources/ChunkStore/store-format.md). Fetching a million takes 20 minutes."""
 
 import base64
 import functools

@@ -1,4 +1,4 @@
-"""Enrollment of a simulated site: the site token and the join request of docs/internals/wire-formats.md, written a second time."""
+"""Enrollment of a simulated site: the site token and the join request of Sources/Gossip/wire-formats.md, written a second time."""
 
 import base64
 import ctypes

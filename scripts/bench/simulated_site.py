@@ -1,4 +1,4 @@
-"""A site that only reports: the signed report of docs/internals/wire-formats.md, written a second time."""
+"""A site that only reports: the signed report of Sources/Gossip/wire-formats.md, written a second time."""
 
 import base64
 import ctypes

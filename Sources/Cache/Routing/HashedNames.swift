@@ -2,7 +2,7 @@ import GoModule
 import OCI
 import Support
 
-/// A set of registry names and module globs, stored as salted hashes (docs/internals/wire-formats.md).
+/// A set of registry names and module globs, stored as salted hashes (Sources/Gossip/wire-formats.md).
 ///
 /// A node can test whether a name that a client requests is in the set, but cannot list the names.
 package struct HashedNames: Hashable, Sendable {

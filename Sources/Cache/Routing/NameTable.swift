@@ -5,7 +5,7 @@ import Support
 import struct FoundationEssentials.Data
 import class FoundationEssentials.JSONDecoder
 
-/// A description of how a node resolves names, which it serves to its child nodes (docs/internals/wire-formats.md).
+/// A description of how a node resolves names, which it serves to its child nodes (Sources/Gossip/wire-formats.md).
 package struct NameTable: Sendable, Equatable {
     package struct Registry: Sendable, Equatable {
         package var host: RegistryHost

@@ -1,6 +1,6 @@
 import Support
 
-/// The paths of the store's files (docs/internals/store-format.md).
+/// The paths of the store's files (Sources/ChunkStore/store-format.md).
 package struct StoreLayout: Sendable {
     package let root: String
 

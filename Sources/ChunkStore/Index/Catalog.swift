@@ -20,7 +20,7 @@ extension SQLiteConnection {
     }
 }
 
-/// The database `catalog`, a backup of the data that exists only in the index (docs/internals/store-format.md). Digests
+/// The database `catalog`, a backup of the data that exists only in the index (Sources/ChunkStore/store-format.md). Digests
 /// can be recomputed from content, but names, pins and chunk numbers cannot.
 // Unchecked: used by one thread at a time, under its owner's lock.
 final class Catalog: @unchecked Sendable {

@@ -1,7 +1,7 @@
 import Support
 
 /// The directory `chunk-maps/`, which has the chunk numbers of each deduplicated hosted blob
-/// (docs/internals/store-format.md). With them, the blob survives the loss of both the index and the catalog. All
+/// (Sources/ChunkStore/store-format.md). With them, the blob survives the loss of both the index and the catalog. All
 /// methods block.
 struct ChunkMaps {
     private static let (entrySize, checksumSize) = (8 + ChunkID.byteCount, 8)

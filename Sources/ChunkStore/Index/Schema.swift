@@ -1,6 +1,6 @@
 import Deflate
 
-/// The tables of `index.sqlite` and their migrations (docs/internals/store-format.md).
+/// The tables of `index.sqlite` and their migrations (Sources/ChunkStore/store-format.md).
 package enum Schema {
     /// Each entry takes the schema from version `offset` to `offset + 1`.
     package static let migrations: [String] = [

@@ -1,6 +1,6 @@
 import Support
 
-/// The format of the file that records which bytes of a large partial are durable (docs/internals/store-format.md): a
+/// The format of the file that records which bytes of a large partial are durable (Sources/ChunkStore/store-format.md): a
 /// header followed by snapshots. The last intact snapshot applies.
 enum PartialMap {
     static let magic: [UInt8] = [0x45, 0x4e, 0x50, 0x4d]  // "ENPM"

@@ -2,7 +2,7 @@ import Deflate
 import Support
 
 /// The record format of a chunk stored as a delta against a few other chunks, its *bases*
-/// (docs/internals/store-format.md). A base is never a delta, so decoding takes one step.
+/// (Sources/ChunkStore/store-format.md). A base is never a delta, so decoding takes one step.
 package enum DeltaRecord {
     static let mostBases = 4
     /// The number of leading bytes of a record that are enough to list its bases.

@@ -3,7 +3,7 @@ import Deflate
 import Support
 
 /// The format of a pack record: a header, then the object's bytes, compressed if that saves at least a tenth
-/// (docs/internals/store-format.md).
+/// (Sources/ChunkStore/store-format.md).
 package enum PackRecord {
     static let magic: [UInt8] = [0x45, 0x4e, 0x52, 0x31]  // "ENR1"
     /// The size of the header fields before the digest.

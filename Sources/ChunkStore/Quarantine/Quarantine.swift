@@ -6,7 +6,7 @@ import struct FoundationEssentials.Data
 import class FoundationEssentials.JSONDecoder
 import class FoundationEssentials.JSONEncoder
 
-/// The directory `quarantine/`, which holds the originals that failed verification (docs/internals/store-format.md).
+/// The directory `quarantine/`, which holds the originals that failed verification (Sources/ChunkStore/store-format.md).
 ///
 /// Entries change only on the index writer's thread, so they change in the same order as the index. Methods that
 /// change or scan entries block.

@@ -3,7 +3,7 @@ import Support
 import struct FoundationEssentials.Date
 
 /// The facts that the index had about a quarantined blob and that are needed to restore it
-/// (docs/internals/store-format.md).
+/// (Sources/ChunkStore/store-format.md).
 struct QuarantineEntry: Codable, Sendable {
     /// The location of a record in a pack.
     struct Record: Codable, Sendable {

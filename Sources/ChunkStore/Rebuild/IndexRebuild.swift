@@ -1,7 +1,7 @@
 import Logging
 import Support
 
-/// Rebuilds the index (docs/internals/store-format.md). Content comes from `blobs/` and `packs/`; names, pins and chunk
+/// Rebuilds the index (Sources/ChunkStore/store-format.md). Content comes from `blobs/` and `packs/`; names, pins and chunk
 /// numbers come from the catalog and the readable part of the old index. Blocks.
 ///
 /// The old index stays in place until the new one is complete, so after a crash the rebuild starts over.

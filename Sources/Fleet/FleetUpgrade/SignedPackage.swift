@@ -2,7 +2,7 @@ import Certificates
 import OCI
 import Support
 
-/// The signed description of a layer that contains edgenode's Debian package (docs/internals/package-format.md).
+/// The signed description of a layer that contains edgenode's Debian package (Sources/Fleet/package-format.md).
 package struct SignedPackage: Sendable {
     private static let prefix = "edgenode.package."
     private static let layerType = "application/vnd.oci.image.layer.v1.tar+gzip"

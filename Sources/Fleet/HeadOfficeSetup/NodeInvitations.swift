@@ -4,7 +4,7 @@ import Gossip
 import NodeEnvironment
 import Support
 
-/// The tokens for further head office nodes, in `head-office.json` (docs/internals/store-format.md).
+/// The tokens for further head office nodes, in `head-office.json` (Sources/ChunkStore/store-format.md).
 package struct NodeInvitations: Codable, Sendable, Equatable {
     package struct Invitation: Codable, Sendable, Equatable {
         package let secret: String

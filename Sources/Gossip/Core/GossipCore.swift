@@ -2,7 +2,7 @@ import Support
 
 import struct FoundationEssentials.Date
 
-/// A node's gossip state machine: inputs and the time go in, effects come out (docs/internals/wire-formats.md). It has
+/// A node's gossip state machine: inputs and the time go in, effects come out (Sources/Gossip/wire-formats.md). It has
 /// no socket, clock, task or logger, and takes its random numbers from the generator passed in.
 ///
 /// It dispatches each input to the responsible component and then runs the due work of all components.

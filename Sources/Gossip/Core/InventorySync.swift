@@ -1,6 +1,6 @@
 import Support
 
-/// Replicates inventories between this node and the other members (docs/internals/wire-formats.md).
+/// Replicates inventories between this node and the other members (Sources/Gossip/wire-formats.md).
 ///
 /// Each node numbers the changes to its own inventory. Gossip carries only these sequence numbers; a node
 /// that is behind pulls the missing changes, or reads a snapshot over TCP if they are too old. A lost

@@ -4,7 +4,7 @@ import Support
 import struct FoundationEssentials.Date
 
 /// Identifies a cluster by a digest of its root's public key, or of its secret if it uses a static member
-/// list (docs/internals/wire-formats.md).
+/// list (Sources/Gossip/wire-formats.md).
 public struct ClusterID: Hashable, Sendable, CustomStringConvertible {
     public static let byteCount = 16
 

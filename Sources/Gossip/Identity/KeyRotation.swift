@@ -1,7 +1,7 @@
 import Support
 
 /// The replacement of a cluster's root key and secret, signed with the previous root key
-/// (docs/internals/wire-formats.md).
+/// (Sources/Gossip/wire-formats.md).
 public struct KeyRotation: Hashable, Sendable {
     private static let kind: UInt8 = 6
 

@@ -20,7 +20,7 @@ public struct Incarnation: Hashable, Comparable, Sendable, CustomStringConvertib
     public var description: String { "\(boot).\(refutations)" }
 }
 
-/// A node's signed description of itself (docs/internals/wire-formats.md).
+/// A node's signed description of itself (Sources/Gossip/wire-formats.md).
 public struct MemberRecord: Hashable, Sendable {
     package static let version: UInt8 = 1
     package static let kind: UInt8 = 4
@@ -40,7 +40,7 @@ public struct MemberRecord: Hashable, Sendable {
     public let incarnation: Incarnation
     /// Whether the node has announced that it is leaving.
     public let isLeaving: Bool
-    /// The range of protocol versions (docs/internals/wire-formats.md) that the node supports.
+    /// The range of protocol versions (Sources/Gossip/wire-formats.md) that the node supports.
     public let protocols: ClosedRange<UInt8>
     /// One to `endpointLimit` addresses, in order of preference.
     public let endpoints: [Endpoint]

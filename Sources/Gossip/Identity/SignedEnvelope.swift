@@ -1,7 +1,7 @@
 import Support
 
 /// A body followed by its Ed25519 signature: the form of certificates, records, reports and tokens
-/// (docs/internals/wire-formats.md).
+/// (Sources/Gossip/wire-formats.md).
 ///
 /// A signature must not be valid for another kind of message. A format therefore either starts its body with
 /// its own header, or uses a `domain`: a prefix that is signed but not transmitted.

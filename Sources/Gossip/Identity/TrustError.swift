@@ -22,10 +22,10 @@ public enum TrustError: Error, Hashable, Sendable, CustomStringConvertible {
     case retiredRoot
     /// An earlier root has signed the revocation list after the rotation.
     case retiredList
-    /// The two nodes have no protocol version (docs/internals/wire-formats.md) in common.
+    /// The two nodes have no protocol version (Sources/Gossip/wire-formats.md) in common.
     case otherProtocols(ClosedRange<UInt8>, own: ClosedRange<UInt8>)
 
-    /// The error code sent in a rejection (docs/internals/wire-formats.md).
+    /// The error code sent in a rejection (Sources/Gossip/wire-formats.md).
     package var code: UInt8 {
         switch self {
         case .otherCluster: 1

@@ -1,5 +1,5 @@
 /// A node's settings for gossip, which follows SWIM (Das, Gupta, Motivala 2002) and Lifeguard (Dadgar,
-/// Phillips, Currey 2017). The defaults are those listed in docs/internals/wire-formats.md.
+/// Phillips, Currey 2017). The defaults are those listed in Sources/Gossip/wire-formats.md.
 public struct GossipConfiguration: Sendable {
     /// A node that is contacted at startup to discover the other members.
     public struct Seed: Hashable, Sendable {
@@ -61,7 +61,7 @@ public struct GossipConfiguration: Sendable {
     package var memo: SignatureCache?
 
     // Settings that imitate a later version. Only tests change them.
-    /// The protocol versions (docs/internals/wire-formats.md) that this node supports.
+    /// The protocol versions (Sources/Gossip/wire-formats.md) that this node supports.
     package var protocols = GossipConfiguration.supportedProtocols
     /// The extension fields of this node's record.
     package var recordExtra: [UInt8]

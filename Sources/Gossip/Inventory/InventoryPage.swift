@@ -1,7 +1,7 @@
 import Support
 
 /// A page of an inventory snapshot, which is read over TCP when the individual changes are no longer
-/// available (docs/internals/wire-formats.md).
+/// available (Sources/Gossip/wire-formats.md).
 package struct InventoryPage: Sendable {
     static let idLimit = 100_000
 

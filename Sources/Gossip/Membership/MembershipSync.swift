@@ -1,7 +1,7 @@
 import Support
 
 /// Runs membership syncs over TCP, in which two nodes exchange their records and compare their member lists
-/// (docs/internals/wire-formats.md).
+/// (Sources/Gossip/wire-formats.md).
 ///
 /// This is the only way for an unknown node to join, because its datagrams are dropped. Updates sent by
 /// datagram reach nearly all members; periodic syncs reach the rest and heal network partitions.

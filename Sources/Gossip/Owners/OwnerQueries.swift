@@ -1,5 +1,5 @@
 /// Queries an object's owners for its holders, its fetchers and a lease, and answers such queries as an owner
-/// (docs/internals/wire-formats.md).
+/// (Sources/Gossip/wire-formats.md).
 ///
 /// Every node computes the same two owners from the member list, so no election is needed. Leases are
 /// advisory: a node that gets no response proceeds on its own.

@@ -1,7 +1,7 @@
 import CSodium
 import Support
 
-/// The unencrypted header of a datagram (docs/internals/wire-formats.md).
+/// The unencrypted header of a datagram (Sources/Gossip/wire-formats.md).
 package struct DatagramHeader: Hashable, Sendable {
     package static let version: UInt8 = 1
     package static let byteCount = 13

@@ -1,6 +1,6 @@
 import Support
 
-/// The message type in the first byte of an exchange over TCP (docs/internals/wire-formats.md).
+/// The message type in the first byte of an exchange over TCP (Sources/Gossip/wire-formats.md).
 package enum ExchangeKind: UInt8 {
     case membershipSync = 1
     case membershipSyncReply = 2

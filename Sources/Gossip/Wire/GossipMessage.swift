@@ -1,6 +1,6 @@
 import Support
 
-/// A message in a datagram (docs/internals/wire-formats.md).
+/// A message in a datagram (Sources/Gossip/wire-formats.md).
 package enum GossipMessage: Hashable, Sendable {
     // Membership, 1 to 31.
     case ping(UInt32)

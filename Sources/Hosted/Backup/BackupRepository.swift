@@ -7,7 +7,7 @@ import struct FoundationEssentials.Data
 import class FoundationEssentials.JSONDecoder
 import class FoundationEssentials.JSONEncoder
 
-/// The blobs and snapshots of a backup (docs/internals/backup-format.md). A snapshot is written after its blobs, and
+/// The blobs and snapshots of a backup (Sources/Hosted/backup-format.md). A snapshot is written after its blobs, and
 /// deleted before them.
 package struct BackupRepository: Sendable {
     private static let hashLength = 16

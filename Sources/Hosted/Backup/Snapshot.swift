@@ -1,6 +1,6 @@
 import Support
 
-/// The result of one backup run (docs/internals/backup-format.md).
+/// The result of one backup run (Sources/Hosted/backup-format.md).
 package struct Snapshot: Sendable {
     /// The contents of a file in `snapshots/`.
     struct Document: Codable {

@@ -5,7 +5,7 @@ import PullThrough
 import Support
 import Synchronization
 
-/// A bucket with the layout of docs/internals/bucket-format.md, and the result of the last attempt to use it.
+/// A bucket with the layout of Sources/Hosted/bucket-format.md, and the result of the last attempt to use it.
 package final class BucketStore: Sendable {
     package static let (blobs, uploads, log, cache) = ("blobs/", "uploads/", "log/", "cache/")
     package static let (verified, claim) = ("verified/", "claim/")

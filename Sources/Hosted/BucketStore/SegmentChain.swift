@@ -1,7 +1,7 @@
 import HostedLog
 import Support
 
-/// Detects lost segments: each has a random ID and names the IDs of its predecessors (docs/internals/bucket-format.md,
+/// Detects lost segments: each has a random ID and names the IDs of its predecessors (Sources/Hosted/bucket-format.md,
 /// "Layout").
 ///
 /// The link is a record with an invalid name. Every release, including 0.3.0, keeps it in a compaction and otherwise ignores it.

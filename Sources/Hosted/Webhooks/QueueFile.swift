@@ -1,7 +1,7 @@
 import Glibc
 import Support
 
-/// The file that stores the undelivered events of one endpoint (docs/internals/webhook-queue-format.md). Everything
+/// The file that stores the undelivered events of one endpoint (Sources/Hosted/webhook-queue-format.md). Everything
 /// here blocks.
 ///
 /// Each line either adds an event, `+ <id> <checksum> <body>`, or removes one, `- <id>`.

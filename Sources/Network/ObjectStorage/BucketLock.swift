@@ -2,7 +2,7 @@ import Support
 
 import struct FoundationEssentials.Date
 
-/// A lock among the users of a bucket that needs no conditional writes (docs/internals/bucket-format.md, "Locks").
+/// A lock among the users of a bucket that needs no conditional writes (Sources/Hosted/bucket-format.md, "Locks").
 ///
 /// Each contender writes an object and then lists the others', so of two contenders at least one sees the other. A lock
 /// expires by the server's clock. Its holder passes `deadline` with each write, so that the server refuses a late one.

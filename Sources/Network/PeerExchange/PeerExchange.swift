@@ -1,5 +1,5 @@
 /// Constants of the protocol that moves content between nodes, which covers the handshake, encrypted frames,
-/// serving and fetch planning (docs/internals/wire-formats.md).
+/// serving and fetch planning (Sources/Gossip/wire-formats.md).
 package enum PeerExchange {
     /// The size of a piece in bytes: the largest range of a blob in one response, and the unit of parallel
     /// transfer.

@@ -2,7 +2,7 @@ import GoModule
 import HTTPFront
 import Support
 
-/// Several small module files in one response from a parent (docs/internals/wire-formats.md).
+/// Several small module files in one response from a parent (Sources/Gossip/wire-formats.md).
 struct ModuleBatch: Codable, Sendable {
     struct File: Codable, Sendable {
         /// The path at which the parent serves the file, without the leading slash.

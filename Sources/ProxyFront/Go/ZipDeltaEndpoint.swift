@@ -7,7 +7,7 @@ import PullThrough
 import Support
 import Synchronization
 
-/// Serves the deltas of module zips to other nodes (docs/internals/delta-format.md).
+/// Serves the deltas of module zips to other nodes (Sources/Formats/delta-format.md).
 final class ZipDeltaEndpoint: Sendable {
     /// Finds a zip with the client's own rights, or starts its download.
     typealias Lookup = @Sendable (ModuleFile) async throws(GoProxyError) -> OpenedContent

@@ -2,7 +2,7 @@ import Certificates
 import Gossip
 import Support
 
-/// A member's request for a certificate, signed with its node key (docs/internals/wire-formats.md).
+/// A member's request for a certificate, signed with its node key (Sources/Gossip/wire-formats.md).
 package struct CertificateRequest {
     /// What a request says about the certificate that the member has.
     package enum Current {

@@ -4,7 +4,7 @@ import Support
 
 @testable import StoreTestSupport
 
-/// Looks through a store for anything that breaks the invariants of docs/internals/store-format.md.
+/// Looks through a store for anything that breaks the invariants of Sources/ChunkStore/store-format.md.
 struct StoreAudit {
     let store: ChunkStore
     let directory: String

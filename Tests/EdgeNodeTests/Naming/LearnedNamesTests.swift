@@ -15,7 +15,7 @@ import Testing
 struct LearnedNamesTests {
     private static let parent = "[upstream]\nparent = \"https://hq.example:4890\"\n"
 
-    /// Written from the description in docs/internals/wire-formats.md, not by the program.
+    /// Written from the description in Sources/Gossip/wire-formats.md, not by the program.
     private func fixture() throws -> [UInt8] {
         let tests = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../..")
         return Array(try Data(contentsOf: tests.appending(path: "Data/names/names-v1.json")))

@@ -3,7 +3,7 @@ import Support
 import Testing
 
 /// What nodes of any version must agree on. The numbers were worked out with another implementation (Python's
-/// hashlib.blake2b), from the description in docs/internals/wire-formats.md.
+/// hashlib.blake2b), from the description in Sources/Gossip/wire-formats.md.
 @Suite("Names keyed with the cluster's secret") struct KeyedNameTests {
     private let secret: ClusterSecret
     private let other: ClusterSecret

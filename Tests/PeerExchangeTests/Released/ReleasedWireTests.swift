@@ -7,7 +7,7 @@ import Testing
 struct ReleasedWireTests {
     private static let advice =
         "Nodes of that release are in the field. Let this version read what they say and say what they read; what is "
-        + "new goes into new message types, or behind what they know (docs/internals/wire-formats.md, \"Values\")."
+        + "new goes into new message types, or behind what they know (Sources/Gossip/wire-formats.md, \"Values\")."
 
     @Test func releasedRecordsDecodeAndReencodeIdentically() throws {
         let released = try ReleasedFile.read()

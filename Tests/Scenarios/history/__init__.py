@@ -1,1 +1,1 @@
-"""The history checker for hosted content (docs/internals/testing.md, "The history checker")."""
+"""The history checker for hosted content (Tests/README.md, "The history checker")."""

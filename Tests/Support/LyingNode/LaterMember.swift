@@ -4,7 +4,7 @@ import Logging
 import PeerExchange
 import Support
 
-/// A member of a later version: it speaks what docs/internals/wire-formats.md lets a later version say, and is honest.
+/// A member of a later version: it speaks what Sources/Gossip/wire-formats.md lets a later version say, and is honest.
 struct LaterMember {
     let member: SpeakingMember
 

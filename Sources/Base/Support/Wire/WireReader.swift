@@ -19,7 +19,7 @@ package enum WireError: Error, Equatable, CustomStringConvertible {
     }
 }
 
-/// Decodes values sequentially from the bytes of a message. See docs/internals/wire-formats.md.
+/// Decodes values sequentially from the bytes of a message. See Sources/Gossip/wire-formats.md.
 ///
 /// It allocates nothing for a declared length until the bytes are known to be present. After an error, the
 /// position is undefined and the reader must not be used.

@@ -1,4 +1,4 @@
-/// Encodes values into a message between nodes. See docs/internals/wire-formats.md.
+/// Encodes values into a message between nodes. See Sources/Gossip/wire-formats.md.
 package struct WireWriter: Sendable {
     package private(set) var bytes: [UInt8] = []
 

@@ -3,7 +3,7 @@ import LayerDelta
 import RegistryCore
 import Support
 
-/// The HTTP form of requests about deltas: `/v2/<name>/_deltas/<digest>` (docs/internals/delta-format.md). No component
+/// The HTTP form of requests about deltas: `/v2/<name>/_deltas/<digest>` (Sources/Formats/delta-format.md). No component
 /// of a repository name begins with an underscore.
 package struct DeltaRoute: Sendable {
     package static let segment = "_deltas"

@@ -23,7 +23,7 @@ package struct CachedImage: Hashable, Sendable {
     let layers: [Layer]
 }
 
-/// A request about deltas between cluster members (docs/internals/wire-formats.md).
+/// A request about deltas between cluster members (Sources/Gossip/wire-formats.md).
 package enum PeerDeltaMessage: Hashable, Sendable {
     case delta(DeltaRequest, DeltaAction)
     /// Asks for the newest `CachedImage`s of a repository.

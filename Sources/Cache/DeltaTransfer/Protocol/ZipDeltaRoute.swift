@@ -4,7 +4,7 @@ import RegistryCore
 import Support
 
 /// The HTTP form of requests about the delta of a module zip: a query on the zip's own path
-/// (docs/internals/delta-format.md). A server that does not know the query sends the zip.
+/// (Sources/Formats/delta-format.md). A server that does not know the query sends the zip.
 package enum ZipDeltaRoute: Equatable, Sendable {
     /// Asks for the `ZipDescription`.
     case describe

@@ -7,7 +7,7 @@ import Synchronization
 import Upstream
 
 /// Serves a body from the cache, from an in-flight download, or from its sources in order
-/// (docs/internals/architecture.md). Concurrent requests for a body share one download.
+/// (docs/architecture.md). Concurrent requests for a body share one download.
 public final class FetchCoordinator: Sendable {
     public let store: ChunkStore
     public let policy: TransferPolicy

@@ -37,7 +37,7 @@ package struct VerifiedManifest: Sendable {
     }
 }
 
-/// Reads and writes manifests and their references in the store (docs/internals/registry-format.md).
+/// Reads and writes manifests and their references in the store (Sources/Cache/registry-format.md).
 package struct ManifestStore: Sendable {
     package let coordinator: FetchCoordinator
     /// The pushes queued for upstream registries.

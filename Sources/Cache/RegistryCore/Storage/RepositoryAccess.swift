@@ -6,7 +6,7 @@ import Support
 import Upstream
 
 /// Decides which content of a repository a client may read, and which credentials are sent to the upstream
-/// (docs/internals/registry-format.md).
+/// (Sources/Cache/registry-format.md).
 package final class RepositoryAccess: Sendable {
     /// Checks whether the upstream serves a resource to the given identity.
     package typealias Probe = @Sendable (UpstreamIdentity) async throws(UpstreamFailure) -> Void

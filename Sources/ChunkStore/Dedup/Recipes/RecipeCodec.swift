@@ -2,7 +2,7 @@ import CLZ4
 import Deflate
 import Support
 
-/// The binary encoding of a recipe (docs/internals/store-format.md). Version 2 is used for a compressed layer, version
+/// The binary encoding of a recipe (Sources/ChunkStore/store-format.md). Version 2 is used for a compressed layer, version
 /// 3 for a layer with inner streams, and version 1 otherwise.
 extension Recipe {
     /// The latest supported version.

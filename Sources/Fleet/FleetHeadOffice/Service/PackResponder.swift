@@ -6,7 +6,7 @@ import HTTPFront
 import NIOCore
 import Support
 
-/// Serves `/api/v1/fleet/pack`, where a site gets what it lacks of a revision (docs/internals/pack-format.md).
+/// Serves `/api/v1/fleet/pack`, where a site gets what it lacks of a revision (Sources/Fleet/pack-format.md).
 package struct PackResponder: Responder {
     package static let path = PackRequest.path
 

@@ -1,7 +1,7 @@
 import Gossip
 import Support
 
-/// What a node tells the head office about itself (docs/internals/wire-formats.md).
+/// What a node tells the head office about itself (Sources/Gossip/wire-formats.md).
 package struct NodeReport: Sendable, Equatable {
     /// The byte counts since the node started, and its problems.
     package struct Health: Codable, Sendable, Equatable {

@@ -24,7 +24,7 @@ package struct PackEntry: Sendable, Equatable {
     var body: [UInt8] = []
 }
 
-/// A unit of a pack (docs/internals/pack-format.md).
+/// A unit of a pack (Sources/Fleet/pack-format.md).
 package enum PackFrame: Sendable, Equatable {
     /// Keeps the connection open.
     case heartbeat

@@ -1,7 +1,7 @@
 import OCI
 import Support
 
-/// What a site lacks of a revision (docs/internals/pack-format.md).
+/// What a site lacks of a revision (Sources/Fleet/pack-format.md).
 package struct PackRequest: Sendable, Equatable {
     /// What the site needs of one image.
     enum Need: UInt8, Sendable {

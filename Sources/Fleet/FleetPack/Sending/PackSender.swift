@@ -7,7 +7,7 @@ import Prefetch
 import Support
 import Upstream
 
-/// Answers the requests of sites for packs (docs/internals/pack-format.md).
+/// Answers the requests of sites for packs (Sources/Fleet/pack-format.md).
 package struct PackSender: Sendable {
     /// The number of items of one request that are prepared at a time.
     private static let concurrency = 4

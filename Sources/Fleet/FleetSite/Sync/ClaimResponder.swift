@@ -4,7 +4,7 @@ import HTTPFront
 import PeerExchange
 import Support
 
-/// Tells a neighbor whether this node is fetching a pack, or has its content (docs/internals/pack-format.md).
+/// Tells a neighbor whether this node is fetching a pack, or has its content (Sources/Fleet/pack-format.md).
 package struct ClaimResponder: Responder {
     package static let path = "/api/v1/fleet/claim"
 

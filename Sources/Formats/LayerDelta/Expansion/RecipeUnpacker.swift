@@ -1,7 +1,7 @@
 import Deflate
 import Support
 
-/// Yields the outputs of a `LayerUnpacker`, and records them as a recipe (docs/internals/delta-format.md). Given that
+/// Yields the outputs of a `LayerUnpacker`, and records them as a recipe (Sources/Formats/delta-format.md). Given that
 /// recipe, it yields the same outputs by only decompressing the layer. Where a recipe does not fit, the unpacker takes
 /// over.
 struct RecipeUnpacker: ~Copyable {

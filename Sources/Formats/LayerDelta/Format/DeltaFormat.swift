@@ -1,4 +1,4 @@
-/// A version of the delta format (docs/internals/delta-format.md). A sender uses the newest one that the receiver
+/// A version of the delta format (Sources/Formats/delta-format.md). A sender uses the newest one that the receiver
 /// knows.
 package enum DeltaFormat: UInt8, CaseIterable, Comparable, Sendable {
     case v1 = 1

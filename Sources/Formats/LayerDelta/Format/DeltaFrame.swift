@@ -1,7 +1,7 @@
 import Deflate
 import Support
 
-/// A delta is a sequence of frames (docs/internals/delta-format.md).
+/// A delta is a sequence of frames (Sources/Formats/delta-format.md).
 package struct DeltaFrame: Sendable {
     package enum Kind: UInt8, Sendable {
         case header = 1

@@ -2,7 +2,7 @@ import Deflate
 import Support
 
 /// The difference between some bytes and the bases: copies from the bases, corrections to the copied bytes, and
-/// literals (docs/internals/delta-format.md).
+/// literals (Sources/Formats/delta-format.md).
 ///
 /// A correction is a signed digit that is added with carry, so that the same change to a number always gives the same
 /// digits, whatever the number was.

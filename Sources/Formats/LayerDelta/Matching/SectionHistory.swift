@@ -1,6 +1,6 @@
 import Support
 
-/// The sections of the earlier diffs of a delta, from which later ones copy (docs/internals/delta-format.md).
+/// The sections of the earlier diffs of a delta, from which later ones copy (Sources/Formats/delta-format.md).
 ///
 /// Whatever occurs twice in a target yields the same literals and corrections twice. Copying those has the effect of
 /// copying from the target, but the receiver has to keep only what was new.

@@ -18,7 +18,7 @@ public struct Repository: Hashable, Sendable, CustomStringConvertible {
     public var description: String { "\(registry)/\(name)" }
 }
 
-/// The reference names under which the store keeps a registry's content (docs/internals/registry-format.md).
+/// The reference names under which the store keeps a registry's content (Sources/Cache/registry-format.md).
 extension Repository {
     /// The prefix of all image references.
     public static let prefix = "oci/"

@@ -4,7 +4,7 @@ import Support
 ///
 /// It visits the positions that the encoder visits and codes, for each match there, whether the encoder took it. The
 /// coder learns when the encoder declines a kind of match. A sequence that is not proposed is coded in full, and the
-/// scan continues after it. docs/internals/zstd-prediction.md describes how the parameters are measured.
+/// scan continues after it. Sources/Formats/zstd-prediction.md describes how the parameters are measured.
 final class ScanPredictor: SequencePredictor {
     struct Parameters {
         /// The multiplier of the short table's hash, shifted left by the bits of a word that are not hashed.

@@ -5,7 +5,7 @@ import Support
 /// Collects the contents of a bundle, reference by reference.
 struct ExportPlan: Sendable {
     /// The sort order of objects, which puts each object before the manifests that list it
-    /// (docs/internals/bundle-format.md).
+    /// (Sources/Hosted/bundle-format.md).
     enum ExportStage {
         static let proof = 0
         static let smallFile = 1

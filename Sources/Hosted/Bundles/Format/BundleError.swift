@@ -1,4 +1,4 @@
-/// The reason why a file is not a valid or supported bundle (docs/internals/bundle-format.md).
+/// The reason why a file is not a valid or supported bundle (Sources/Hosted/bundle-format.md).
 public enum BundleError: Error, Equatable, CustomStringConvertible {
     case notABundle
     /// Written by a newer edgenode.

@@ -1,7 +1,7 @@
 import Support
 
 /// The header of a bundle: the signer's key, the size and digest of the manifest, and a signature over them
-/// (docs/internals/bundle-format.md). This type is pure; the caller creates and verifies signatures.
+/// (Sources/Hosted/bundle-format.md). This type is pure; the caller creates and verifies signatures.
 public struct BundleHead: Sendable, Equatable {
     static let magic = "edgenode bundle "
     /// The format versions that can be read. Version 2 adds layer deltas, and is written only if there are any.

@@ -17,7 +17,7 @@ public struct BundleObject: Sendable, Equatable {
     public var storedSize: Int64 { isAbsent ? 0 : deltaSize ?? size }
 }
 
-/// The list of a bundle's objects, in file order (docs/internals/bundle-format.md).
+/// The list of a bundle's objects, in file order (Sources/Hosted/bundle-format.md).
 public struct BundleManifest: Sendable, Equatable {
     public static let maximumObjects = 1 << 18
     public static let maximumReferences = 1 << 20

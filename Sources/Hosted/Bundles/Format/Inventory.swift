@@ -1,7 +1,7 @@
 import Support
 
 /// The file format that lists a node's content, so that another node can omit that content from a bundle
-/// (docs/internals/bundle-format.md).
+/// (Sources/Hosted/bundle-format.md).
 public enum Inventory {
     static let firstLine = "edgenode inventory 1"
 

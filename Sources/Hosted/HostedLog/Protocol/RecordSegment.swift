@@ -1,6 +1,6 @@
 import Support
 
-/// The contents of an object in a bucket's log: records, in no particular order (docs/internals/bucket-format.md).
+/// The contents of an object in a bucket's log: records, in no particular order (Sources/Hosted/bucket-format.md).
 package enum RecordSegment {
     package static let byteLimit = 64 << 20
     private static let header = Array("edgenode-records-v1\n".utf8)

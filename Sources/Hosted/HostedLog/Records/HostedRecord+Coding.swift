@@ -1,6 +1,6 @@
 import Support
 
-// The encoding of records in the log, in backups and between nodes (docs/internals/store-format.md).
+// The encoding of records in the log, in backups and between nodes (Sources/ChunkStore/store-format.md).
 
 extension HostedGroup {
     package init(from reader: inout WireReader) throws(WireError) {

@@ -25,7 +25,7 @@ package struct LogCursor: Hashable, Sendable {
     }
 }
 
-/// One entry of the hosted log (docs/internals/store-format.md).
+/// One entry of the hosted log (Sources/ChunkStore/store-format.md).
 package enum LogEntry: Hashable, Sendable {
     /// The records after position `start` were appended by the run of the node with this random ID.
     case run(id: UInt64, start: UInt64)

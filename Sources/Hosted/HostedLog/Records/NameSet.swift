@@ -1,7 +1,7 @@
 import Support
 
 /// The patterns that sites use in one scope. Sites with the same patterns share its records, and each adds only a
-/// membership (docs/internals/store-format.md#protections).
+/// membership (Sources/ChunkStore/store-format.md#protections).
 ///
 /// Release 0.4.0 stores and forwards these records, but honors only the plain copy of each pattern, which all sets share.
 package struct NameSet: Sendable {

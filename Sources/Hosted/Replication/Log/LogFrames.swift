@@ -2,7 +2,7 @@ import ChunkStore
 import HostedLog
 import Support
 
-/// The framing of log entries in a file (docs/internals/store-format.md). Each frame has its own checksum, so damage
+/// The framing of log entries in a file (Sources/ChunkStore/store-format.md). Each frame has its own checksum, so damage
 /// costs only the frames that it touches.
 package enum LogFrames {
     /// The outcome of reading a file of frames.

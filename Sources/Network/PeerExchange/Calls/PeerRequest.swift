@@ -2,7 +2,7 @@ package import ChunkStore
 internal import Gossip
 package import Support
 
-/// A request to a peer over the encrypted stream (docs/internals/wire-formats.md).
+/// A request to a peer over the encrypted stream (Sources/Gossip/wire-formats.md).
 package enum PeerRequest: Hashable, Sendable {
     /// A gossip exchange.
     case exchange([UInt8])

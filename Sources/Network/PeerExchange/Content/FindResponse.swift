@@ -3,7 +3,7 @@ package import Support
 
 internal import struct FoundationEssentials.Date
 
-/// A peer's description of content that it has, in response to `find` (docs/internals/wire-formats.md).
+/// A peer's description of content that it has, in response to `find` (Sources/Gossip/wire-formats.md).
 package struct FindResponse: Hashable, Sendable {
     /// The maximum number of byte ranges in one response; further ranges are omitted.
     package static let rangeLimit = 256

@@ -1,7 +1,7 @@
 package import Gossip
 package import Support
 
-/// The known digests of a body's pieces, signed by the node that ingested the body (docs/internals/wire-formats.md). If
+/// The known digests of a body's pieces, signed by the node that ingested the body (Sources/Gossip/wire-formats.md). If
 /// a piece does not match its digest, its sender is at fault; if all pieces match but the body does not, the
 /// signer is.
 package struct PieceList: Hashable, Sendable {

@@ -1,7 +1,7 @@
 package import Support
 
 /// An HTTP request that a member tunnels to a parent. It gets the response that a client would get, with one
-/// part of the body (docs/internals/wire-formats.md).
+/// part of the body (Sources/Gossip/wire-formats.md).
 package struct TunneledRequest: Hashable, Sendable {
     package struct Field: Hashable, Sendable {
         package let name: String

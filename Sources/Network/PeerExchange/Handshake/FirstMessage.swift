@@ -3,7 +3,7 @@ package import Gossip
 package import Support
 
 /// The header of the first handshake message. Its MAC lets a responder reject, at the cost of one hash, a
-/// sender that does not know the cluster secret and the responder's ID (docs/internals/wire-formats.md).
+/// sender that does not know the cluster secret and the responder's ID (Sources/Gossip/wire-formats.md).
 package enum FirstMessage {
     package static let version: UInt8 = 1
     package static let macByteCount = 16

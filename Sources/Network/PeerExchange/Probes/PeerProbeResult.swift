@@ -2,7 +2,7 @@ package import Support
 
 package import struct FoundationEssentials.Date
 
-/// The result of a connectivity probe from one node to another (docs/internals/wire-formats.md).
+/// The result of a connectivity probe from one node to another (Sources/Gossip/wire-formats.md).
 package struct PeerProbeResult: Hashable, Codable, Sendable {
     /// The response times for a datagram of the usual size and of the maximum size; nil if no response
     /// arrived.

@@ -1,7 +1,7 @@
 package import NIOCore
 
 /// Encodes and decodes encrypted frames. A frame is a two-byte length followed by the ciphertext of a
-/// fragment: the call number (4 bytes), flags (1 byte) and a part of a message (docs/internals/wire-formats.md).
+/// fragment: the call number (4 bytes), flags (1 byte) and a part of a message (Sources/Gossip/wire-formats.md).
 package struct FrameCodec: Sendable {
     package struct Fragment: Equatable, Sendable {
         package var call: UInt32

@@ -3,7 +3,7 @@ package import NIOCore
 internal import Synchronization
 
 /// Limits the rate and the concurrency of handshakes per address, so that no address can occupy all slots
-/// (docs/internals/wire-formats.md).
+/// (Sources/Gossip/wire-formats.md).
 package final class HandshakeLimiter: Sendable {
     private struct Source {
         var tokens: Double
