@@ -4,7 +4,7 @@ import Testing
 
 @testable import FleetHeadOffice
 
-@Suite("An operator's changes to the inventory")
+@Suite("An operator's changes to the site list")
 struct InventoryEditTests {
     @Test func refusesInvalidChanges() throws {
         var office = TestOffice()
@@ -23,7 +23,7 @@ struct InventoryEditTests {
                     ("https URL", .set, "shop", { $0.parent = "https://hq.test/v2" }),
                     ("0 nodes named", .replace, "shop", { $0.node = "three" }),
                     ("no such token", .revoke, "0123", { _ in }),
-                    ("no node outside the inventory", .adopt, "depot", { _ in }),
+                    ("no node outside the site list", .adopt, "depot", { _ in }),
                 ]
         for (reason, action, name, adjust) in cases {
             var message = "accepted"

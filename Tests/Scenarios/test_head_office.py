@@ -79,7 +79,7 @@ class Restored(OfficeScenario):
         hq.stop()
         shutil.rmtree(data(hq))
         shutil.rmtree(hq.folder / "conf.d")
-        self.assertIn("restored the site inventory", hq.command("restore", backup).stderr)
+        self.assertIn("restored the site list", hq.command("restore", backup).stderr)
         hq.start()
         wait_until(lambda: revisions(hq) == {"till": 3, "later": 1}, "the shop returns the lost lists", 30)
         self.completes(hq, "shop-a")
@@ -140,7 +140,7 @@ class Restored(OfficeScenario):
 
         (data(hq) / "fleet/inventory.jsonl").write_text("corrupt\n")
         self.assertEqual(hq.command("backup", backup, check=False).returncode, 65)
-        self.assertIn("inventory was not restored: stop the node", hq.command("restore", backup).stderr)
+        self.assertIn("site list was not restored: stop the node", hq.command("restore", backup).stderr)
         hq.stop()
         hq.command("restore", backup)
         hq.start()

@@ -230,7 +230,7 @@ class Cluster(Pulls, ClusterScenario):
         site.stop()
         site.command("cluster", "init")
         site.start()
-        expect_warning(["lacks the role `private`"])
+        expect_warning(["lacks the cluster role `private`"])
         site.command("cluster", "grant", "n1", "private")
         wait_until(lambda: not site.command("config", "check").stderr, "the role is saved")
         expect_warning([])

@@ -81,7 +81,7 @@ class Enrolled(SiteScenario, RolloutScenario):
 
         self.release("--canary", "shop-bergen")
         self.claim(bergen, "waiting")
-        self.reaches("shop-bergen", "pending", "differs from the inventory")
+        self.reaches("shop-bergen", "pending", "differs from the site list")
 
     def test_a_new_site_outside_the_inventory_passes_no_canary(self):
         self.release("--canary", "shop-new")
@@ -90,7 +90,7 @@ class Enrolled(SiteScenario, RolloutScenario):
         self.expect(self.report(stranger), 200)
         self.add_site("shop-oslo")
         self.claim(stranger, "complete")
-        self.reaches("shop-new", "pending", "outside the inventory")
+        self.reaches("shop-new", "pending", "outside the site list")
         self.assertIn("ok (not enrolled)", self.hq.command("fleet").stdout)
         self.assertFalse(is_promoted(self.hq))
         self.release("--canary", "shop-n*")

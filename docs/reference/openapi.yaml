@@ -60,7 +60,7 @@ paths:
       operationId: forgetSite
       tags: [Fleet]
       summary: Forget the reports of a site
-      description: Requires the role `admin`. An enrolled site stays in the inventory.
+      description: Requires the role `admin`. An enrolled site stays in the site list.
       parameters: [{name: site, in: query, required: true, description: The name of a site or a node., schema: {type: string}}]
       responses:
         "200":
@@ -132,7 +132,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "503":
-          description: The inventory is unavailable.
+          description: The site list is unavailable.
           content: {text/plain: {schema: {type: string}}}
         default: {$ref: "#/components/responses/Error"}
     post:
@@ -153,7 +153,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "503":
-          description: The inventory is unavailable.
+          description: The site list is unavailable.
           content: {text/plain: {schema: {type: string}}}
         default: {$ref: "#/components/responses/Error"}
 
@@ -161,12 +161,12 @@ paths:
     get:
       operationId: listSites
       tags: [Fleet]
-      summary: List the inventory of sites
+      summary: List the sites
       description: Requires the role `operator`.
       parameters: [{name: site, in: query, description: Selects one site., schema: {type: string}}]
       responses:
         "200":
-          description: The inventory, as `edgenode site list --json` prints it.
+          description: The site list, as `edgenode site list --json` prints it.
           content: {application/json: {schema: {$ref: "#/components/schemas/Inventory"}}}
         "400":
           description: The site does not exist.
@@ -174,7 +174,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "503":
-          description: The inventory is unavailable.
+          description: The site list is unavailable.
           content: {text/plain: {schema: {type: string}}}
         default: {$ref: "#/components/responses/Error"}
     post:
@@ -195,7 +195,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "503":
-          description: The inventory cannot be changed now.
+          description: The site list cannot be changed now.
           content: {text/plain: {schema: {type: string}}}
         default: {$ref: "#/components/responses/Error"}
 
@@ -218,7 +218,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "422":
-          description: No node has joined the site, or the inventory is unavailable.
+          description: No node has joined the site, or the site list is unavailable.
           content: {text/plain: {schema: {type: string}}}
         default: {$ref: "#/components/responses/Error"}
 
@@ -1438,11 +1438,11 @@ components:
         candidates:
           type: array
           items: {$ref: "#/components/schemas/FleetCandidate"}
-          description: Up to 100 nodes that report, but do not count until they are adopted. Absent without an inventory.
+          description: Up to 100 nodes that report, but do not count until they are adopted. Absent without a site list.
         refused:
           type: array
           items: {$ref: "#/components/schemas/RefusedNode"}
-          description: Up to 1,024 nodes whose site login the inventory does not know. Absent if there are none.
+          description: Up to 1,024 nodes whose site login the site list does not know. Absent if there are none.
         restore_seconds_left: {type: integer, description: "After a restore: how long running sites may still need to report. Until then, no rollout counts as complete."}
 
     RefusedNode:
@@ -1460,7 +1460,7 @@ components:
 
     FleetCandidate:
       type: object
-      description: A node outside the inventory. It chooses its site, name and labels itself.
+      description: A node outside the site list. It chooses its site, name and labels itself.
       required: [site, name, key, labels, last_seen_seconds]
       properties:
         site: {type: string, description: The site that it claims.}
@@ -1489,7 +1489,7 @@ components:
           type: object
           additionalProperties: {$ref: "#/components/schemas/RolloutProgress"}
           description: The progress of each rollout that targets the site.
-        enrolled: {type: boolean, description: Whether the inventory has the site. Absent if the inventory is empty.}
+        enrolled: {type: boolean, description: Whether the site list has the site. Absent if the site list is empty.}
         time_zone: {type: string, description: "The time zone, such as `Europe/Oslo`."}
 
     FleetNode:
@@ -1641,7 +1641,7 @@ components:
 
     Inventory:
       type: object
-      description: The inventory of sites, or the part that a change affected.
+      description: The site list, or the part that a change affected.
       required: [sites, tokens]
       properties:
         sites: {type: array, items: {$ref: "#/components/schemas/Site"}, description: The sites.}
@@ -1650,7 +1650,7 @@ components:
           items: {$ref: "#/components/schemas/SiteToken"}
           description: The tokens that can still enroll a node.
         token: {type: string, description: The text of a new token. It cannot be shown again.}
-        changed: {type: boolean, description: "After a change, whether it has altered the inventory."}
+        changed: {type: boolean, description: "After a change, whether it has altered the site list."}
         existed: {type: boolean, description: True if the site or imaging token to add was already there.}
         revoked_nodes:
           type: array
@@ -1675,7 +1675,7 @@ components:
 
     Site:
       type: object
-      description: A site in the inventory.
+      description: A site in the site list.
       required: [name, state, created, labels, certificate_names, nodes]
       properties:
         name: {type: string, description: The site's name.}
@@ -1796,7 +1796,7 @@ components:
 
     SiteChange:
       type: object
-      description: A change to the inventory.
+      description: A change to the site list.
       required: [action, name]
       properties:
         action:

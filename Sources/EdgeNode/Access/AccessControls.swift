@@ -61,7 +61,7 @@ struct AccessControls: Sendable {
             !secrets.access.rules.contains(where: { $0.grant.includes(.private) })
         {
             output.logger("access").warning(
-                "go.private lists modules, but no [[access.rule]] grants access to private content: see docs/how-to/cache-private-modules.md"
+                "go.private lists modules, but no [[access.rule]] grants access to private content: see docs/go-modules.md#cache-private-modules"
             )
         }
     }

@@ -145,7 +145,7 @@ package struct LocalAdministration: StoreAdministration {
         else {
             throw CommandFailure(
                 .configuration,
-                "no [[registry.hosted]] table has retention rules or expire_untagged; see docs/how-to/expire-images.md"
+                "no [[registry.hosted]] table has retention rules or expire_untagged; see docs/hosting.md#retention"
             )
         }
         return report

@@ -77,7 +77,9 @@ struct ClusterInitCommand: AsyncParsableCommand {
             """)
 
     @Option(name: .long, help: "The zone of this node.") var zone = Zone.standard.text
-    @Option(name: .long, help: "A role for this node: private, resolver, rollout or issuer. May be repeated.")
+    @Option(
+        name: .long,
+        help: "A cluster role for this node: private, resolver, rollout or issuer. May be repeated.")
     var role: [String] = []
     @OptionGroup var options: ConfigurationOptions
 
@@ -121,7 +123,8 @@ struct ClusterInviteCommand: AsyncParsableCommand {
 
     @Option(name: .long, help: "The zone of the new node.") var zone = Zone.standard.text
     @Option(
-        name: .long, help: "A role for the new node: private, resolver, rollout or issuer. May be repeated.")
+        name: .long,
+        help: "A cluster role for the new node: private, resolver, rollout or issuer. May be repeated.")
     var role: [String] = []
     @Option(name: .long, help: "How long the token is valid, such as 7d.") var valid = "7d"
     @Option(

@@ -6,7 +6,7 @@ import Support
 struct ClusterGrantCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "grant",
-        abstract: "Grant a role to a cluster member.",
+        abstract: "Grant a cluster role to a member.",
         discussion: """
             A member with the private role receives private content from its peers. A member with the \
             resolver role is trusted on its own to resolve tags and lists while the upstream is \
@@ -26,7 +26,9 @@ struct ClusterGrantCommand: AsyncParsableCommand {
             "The node's name, public key or key prefix, as shown by `edgenode peers`.",
             valueName: "node"))
     var node: String
-    @Argument(help: ArgumentHelp("One or more roles: private, resolver, rollout, issuer.", valueName: "role"))
+    @Argument(
+        help: ArgumentHelp(
+            "One or more cluster roles: private, resolver, rollout, issuer.", valueName: "role"))
     package
         var roles: [String]
     @OptionGroup var options: ConfigurationOptions
@@ -39,7 +41,7 @@ struct ClusterGrantCommand: AsyncParsableCommand {
 struct ClusterWithdrawCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "withdraw",
-        abstract: "Withdraw a role from a cluster member.",
+        abstract: "Withdraw a cluster role from a member.",
         discussion: """
             The node remains a member. If its machine may be compromised, use `edgenode cluster revoke` \
             instead.
@@ -53,7 +55,9 @@ struct ClusterWithdrawCommand: AsyncParsableCommand {
             "The node's name, public key or key prefix, as shown by `edgenode peers`.",
             valueName: "node"))
     var node: String
-    @Argument(help: ArgumentHelp("One or more roles: private, resolver, rollout, issuer.", valueName: "role"))
+    @Argument(
+        help: ArgumentHelp(
+            "One or more cluster roles: private, resolver, rollout, issuer.", valueName: "role"))
     package
         var roles: [String]
     @OptionGroup var options: ConfigurationOptions

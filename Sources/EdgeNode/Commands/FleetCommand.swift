@@ -33,7 +33,7 @@ struct FleetCommand: AsyncParsableCommand {
         func run() async throws {
             let fleet = try await options.location.client().fleet()
             let none =
-                "no site has reported; sites report to their parent, and to members with the role rollout"
+                "no site has reported; sites report to their parent, and to members with the cluster role rollout"
             var sites: [String] { fleet.sites.isEmpty ? [none] : FleetText.sites(fleet) }
             let others = FleetText.candidates(fleet.candidates ?? []) + FleetText.refused(fleet.refused ?? [])
             try options.show(fleet, lines: sites + others)
@@ -44,7 +44,7 @@ struct FleetCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "forget", abstract: "Remove a retired site or node from the list.",
             discussion:
-                "A node that reports again is listed again, as a candidate if the inventory lacks it. "
+                "A node that reports again is listed again, as a candidate if the site list lacks it. "
                 + "Revoke a cluster member too. "
                 + "An enrolled site stays listed until edgenode site remove. "
                 + "A refused node is dismissed for good, and the name '*' dismisses all of them.")

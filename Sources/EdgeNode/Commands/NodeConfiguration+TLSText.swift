@@ -48,7 +48,7 @@ extension NodeConfiguration {
         var lines = ["", "On each client of this site, run:", "  " + access.clientCommand]
         if origin.isLoopback, !node.listen.allSatisfy(\.isLoopback) {
             lines.append(
-                "The certificate has no private address of this machine. For other machines, see \"Other addresses\" in docs/reference/joining.md."
+                "The certificate has no private address of this machine. For other machines, see \"Other addresses\" in docs/sites.md."
             )
         }
         return lines

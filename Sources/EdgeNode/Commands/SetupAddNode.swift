@@ -86,7 +86,7 @@ struct SetupAddNode {
         guard case .invitation = configuration.mode.cluster else {
             throw CommandFailure(
                 .configuration,
-                "the configuration defines this node's cluster; add the node there, with the roles private and rollout"
+                "the configuration defines this node's cluster; add the node there, with the cluster roles private and rollout"
             )
         }
         guard configuration.https.names.first != host || HostName.loopback.contains(host) else {

@@ -236,7 +236,7 @@ struct SiteCommand: AsyncParsableCommand {
         @Flag(help: "Adopt all sites that already count.") var all = false
         @Option(
             help: ArgumentHelp(
-                "Adopt the candidate with this key, or add any node to a site of the inventory.",
+                "Adopt the candidate with this key, or add any node to an existing site.",
                 valueName: "key"))
         var node: String?
         @OptionGroup var settings: SettingOptions

@@ -192,7 +192,7 @@ struct AuthorityOptions: ParsableArguments {
         } catch {
             throw CommandFailure(
                 .incomplete,
-                "the other members get no certificates yet: \(error)\nthis node needs the role issuer; "
+                "the other members get no certificates yet: \(error)\nthis node needs the cluster role issuer; "
                     + configuration.mode.cluster.remedy(granting: "issuer", to: node)
             )
         }

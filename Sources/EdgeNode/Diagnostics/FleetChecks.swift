@@ -16,17 +16,17 @@ enum FleetChecks {
             findings.append(
                 .warning(
                     "fleet",
-                    "rollouts count sites that are not in the inventory: \(abridged(outside, to: 5))", remedy)
+                    "rollouts count sites that are not in the site list: \(abridged(outside, to: 5))", remedy)
             )
         } else if isOpenHeadOffice, !fleet.sites.isEmpty {
             findings.append(
-                .warning("fleet", "there is no inventory, so any client can report as a site", remedy))
+                .warning("fleet", "there is no site list, so any client can report as a site", remedy))
         }
         if let candidates = fleet.candidates, !candidates.isEmpty {
             findings.append(
                 .warning(
                     "fleet",
-                    "nodes outside the inventory report, and get no rollouts: \(abridged(candidates.map(\.site), to: 5))",
+                    "nodes outside the site list report, and get no rollouts: \(abridged(candidates.map(\.site), to: 5))",
                     "see edgenode fleet, and adopt those that are yours"))
         }
         return findings

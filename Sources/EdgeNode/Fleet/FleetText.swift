@@ -53,7 +53,7 @@ enum FleetText {
                 $0.labels.isEmpty ? "-" : $0.labels.joined(separator: ","), $0.key,
             ]
         }
-        return ["", "These nodes are not in the inventory, so they do not count and get no rollouts:"]
+        return ["", "These nodes are not in the site list, so they do not count and get no rollouts:"]
             + TextTable.lines([["CANDIDATE", "NODE", "ADDRESS", "LAST SEEN", "LABELS", "KEY"]] + rows)
             + ["If one is yours, run: sudo edgenode site adopt CANDIDATE --node KEY"]
     }
@@ -64,7 +64,7 @@ enum FleetText {
             [$0.site, $0.name, $0.address ?? "-", age($0.lastSeenSeconds), $0.awaited ? "yes" : "no", $0.key]
         }
         return [
-            "", "The inventory does not know the logins of these nodes. Rollouts wait for the awaited ones:",
+            "", "The site list does not know the logins of these nodes. Rollouts wait for the awaited ones:",
         ]
             + TextTable.lines([["REFUSED", "NODE", "ADDRESS", "LAST SEEN", "AWAITED", "KEY"]] + rows)
             + [

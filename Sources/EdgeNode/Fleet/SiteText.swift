@@ -13,7 +13,7 @@ enum SiteText {
         }
         let sites =
             rows.isEmpty
-            ? ["the inventory has no sites; add one with edgenode site add NAME"]
+            ? ["there are no sites; add one with edgenode site add NAME"]
             : TextTable.lines([["SITE", "STATE", "NODES", "TIME ZONE", "LABELS", "SCOPE"]] + rows)
         return sites + table(listing.tokens) + authorityNotes(listing) + returnedNodes(listing)
     }
@@ -52,7 +52,7 @@ enum SiteText {
         case .imaging, .token: return joining(reply, change)
         case .set where !changed: return details(reply)
         case .set: return ["changed site \(change.name)"] + details(reply) + authorityChange(change, reply)
-        case .remove where !changed: return ["\(change.node ?? change.name) is not in the inventory"]
+        case .remove where !changed: return ["\(change.node ?? change.name) is not in the site list"]
         case .replace:
             return revocations(reply) + joining(reply, change) + [
                 "Clients need no change if the new machine has the old one's address. Otherwise, run the command",

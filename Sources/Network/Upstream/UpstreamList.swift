@@ -49,7 +49,7 @@ public struct Upstream: Hashable, Sendable, CustomStringConvertible {
     /// - Parameter parent: The name of the parent.
     public static func login(at parent: String) -> String {
         parent.hasPrefix(UpstreamOrigin.cluster.authority)
-            ? "this node needs the private role: see `edgenode cluster grant`"
+            ? "this node needs the cluster role private: see `edgenode cluster grant`"
             : "this node's credentials are set by upstream.parent_user"
     }
 }

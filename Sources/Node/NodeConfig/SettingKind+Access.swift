@@ -92,7 +92,7 @@ extension SettingKind where Value == [AccessRule.Audience] {
             guard let who = AccessRule.Audience(parsing: text) else {
                 throw InvalidSetting(
                     "\"\(text)\" is not a valid principal; use \"anyone\", \"users\", \"role:operator\","
-                        + " \"user:<name>\", \"token:<name>\", or a label from docs/reference/identity.md")
+                        + " \"user:<name>\", \"token:<name>\", or a label from docs/access.md")
             }
             return who
         }.list(orNone: refusal)

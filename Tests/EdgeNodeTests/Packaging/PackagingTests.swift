@@ -84,7 +84,7 @@ struct PackagingTests {
             "usr/share/edgenode/cluster.toml", "usr/share/man/man1/edgenode.1.gz",
             "usr/share/bash-completion/completions/edgenode", "usr/share/zsh/vendor-completions/_edgenode",
             "usr/share/fish/vendor_completions.d/edgenode.fish",
-            "usr/share/doc/edgenode/docs/reference/operations.md",
+            "usr/share/doc/edgenode/docs/install.md",
             "usr/share/doc/edgenode/copyright", "usr/share/doc/edgenode/THIRD-PARTY-NOTICES.md",
         ] { #expect(FileManager.default.fileExists(atPath: tree + "/" + file), "\(file) is missing") }
         #expect(try deadLinks(below: tree + "/usr/share/doc/edgenode") == [])

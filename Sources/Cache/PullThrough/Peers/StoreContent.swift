@@ -16,7 +16,7 @@ package final class StoreContent: LocalContent {
         @Sendable (_ request: [UInt8], PeerIdentity, any LocalContent) async -> PeerReply
 
     private static let privacy =
-        "the content is private, and the requesting node's certificate lacks the private role"
+        "the content is private, and the requesting node's certificate lacks the cluster role private"
 
     private let store: ChunkStore
     private let coordinator: FetchCoordinator

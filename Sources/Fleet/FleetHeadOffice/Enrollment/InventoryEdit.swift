@@ -129,7 +129,7 @@ struct InventoryEdit {
     /// Non-nil if the site or the node to remove is not in the inventory.
     private var absenceOfRemoved: String? {
         guard let id = index.site(named: change.name)?.key else {
-            return "the inventory has no site \(QuotedText(change.name)) (see edgenode site list)"
+            return "the site list has no site \(QuotedText(change.name)) (see edgenode site list)"
         }
         guard let node = change.node,
             !index.members(.site(id)).contains(where: { [$0.node.name, $0.node.key].contains(node) })
@@ -184,7 +184,7 @@ struct InventoryEdit {
         throw CommandFailure(
             .usage,
             index.site(named: change.name) == nil
-                ? "no node outside the inventory reports as \(change.name); see edgenode fleet"
+                ? "no node outside the site list reports as \(change.name); see edgenode fleet"
                 : "the site \(change.name) exists; add a node that is configured by hand with --node KEY")
     }
 
@@ -238,7 +238,7 @@ struct InventoryEdit {
     private mutating func revokeToken() throws(CommandFailure) {
         let found = index.inventory.tokens.first { SiteListing.Token.id(hash: $0.key) == change.name }
         guard let (hash, token) = found else {
-            throw CommandFailure(.usage, "the inventory has no such token; see the IDs in edgenode site list")
+            throw CommandFailure(.usage, "the site list has no such token; see the IDs in edgenode site list")
         }
         records.tokens[hash] = token.tombstone
         reply.joinedNodes = index.members(.token(hash)).map { [index] in

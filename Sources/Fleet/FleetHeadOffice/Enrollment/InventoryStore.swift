@@ -31,7 +31,7 @@ package final class InventoryStore: SiteLogins, InventorySource {
             if let bytes = try await file.load() { inventory = try Inventory(parsing: bytes) }
         } catch {
             let message =
-                "cannot read the site inventory \(file.path): \(error); "
+                "cannot read the site list \(file.path): \(error); "
                 + "repair the file or restore it from a backup, then restart the node"
             logger.critical("\(message)")
             failure = message

@@ -106,7 +106,7 @@ final class RefusalStore: Sendable {
                 let names = Self.list(exchange(&alarms.returned, with: []))
                 alarms.next = now + 60_000
                 messages.append(
-                    "nodes that the inventory lacked have returned with their receipts: \(names); check them with "
+                    "nodes that the site list lacked have returned with their receipts: \(names); check them with "
                         + "edgenode site list, and remove any that was removed after the backup")
             }
             // There is only one, so that a stream of new keys cannot displace other alarms.
@@ -122,7 +122,7 @@ final class RefusalStore: Sendable {
     static func problem(with refused: [FleetStatus.RefusedNode]) -> String? {
         let names = refused.filter(\.awaited).map { "\($0.name) of \($0.site)" }
         guard !names.isEmpty else { return nil }
-        return "nodes that the restored inventory lacks are refused, and rollouts wait for them: "
+        return "nodes that the restored site list lacks are refused, and rollouts wait for them: "
             + "\(list(names)); see edgenode fleet"
     }
 

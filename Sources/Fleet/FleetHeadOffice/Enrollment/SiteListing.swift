@@ -147,7 +147,7 @@ extension InventoryIndex {
     func existingSite(_ name: String) throws(CommandFailure) -> Sites.Element {
         guard let site = site(named: name) else {
             throw CommandFailure(
-                .usage, "the inventory has no site \(QuotedText(name)); see edgenode site list")
+                .usage, "the site list has no site \(QuotedText(name)); see edgenode site list")
         }
         return site
     }

@@ -27,7 +27,7 @@ package struct SitesResponder: Responder {
 
     package var routes: [Router.Route] {
         [
-            Router.Route(.exact(SiteChange.path), about: "the site inventory as JSON; POST changes it", self),
+            Router.Route(.exact(SiteChange.path), about: "the site list as JSON; POST changes it", self),
             Router.Route(.exact(SettingsChange.path), about: "the sites' settings; POST changes them", self),
             Router.Route(.exact(JoinRequest.path), about: "POST enrolls a node with a site token", self),
             Router.Route(
@@ -87,12 +87,12 @@ package struct SitesResponder: Responder {
     private func administer(_ request: Request) async throws -> SiteListing {
         let admission = try await access.admit(request, to: .node).verdict().get()
         guard request.method == .post else {
-            try admission.demand(.operator, "to list the inventory", request)
+            try admission.demand(.operator, "to list the sites", request)
             let name = QueryFields(request.query).values("site").first
             let listing = try service.list(site: name)
             return name == nil ? listing : service.addingSettings(to: listing, reports: reports)
         }
-        try admission.demand(.admin, "to change the inventory", request)
+        try admission.demand(.admin, "to change the site list", request)
         // Browsers send stored credentials with forms of other sites.
         guard request.headers["Origin"] == nil else {
             throw AccessDenial.forbidden(reason: "not allowed from a web page")

@@ -177,7 +177,8 @@ actor FleetReplicator: InventoryReplicator {
                 let isUnsupported = (error as? Uplink.Refusal).map { $0.kind != .unavailable } ?? false
                 let reason =
                     isUnsupported
-                    ? "it runs an earlier release, or lacks the roles rollout and private" : "\(error)"
+                    ? "it runs an earlier release, or lacks the cluster roles rollout and private"
+                    : "\(error)"
                 if failures.updateValue(reason, forKey: peer) == nil {
                     logger.warning("failed to replicate sites and rollouts from \(peer): \(reason)")
                 }

@@ -41,11 +41,11 @@ package struct InventoryBackup {
         let current = bytes.flatMap { try? Inventory(parsing: $0) }
         let merged = current.map { InventoryMerge(saved, into: InventoryIndex($0)).index.inventory } ?? saved
         guard merged != current else { return [] }
-        if let obstacle { return ["the site inventory was not restored: \(obstacle)"] }
-        var notes = ["restored the site inventory"]
+        if let obstacle { return ["the site list was not restored: \(obstacle)"] }
+        var notes = ["restored the site list"]
         if let bytes, current == nil {
             try StateFile(file.path + ".corrupt").write(bytes)
-            notes.append("the unreadable inventory is in \(file.path).corrupt")
+            notes.append("the unreadable site list is in \(file.path).corrupt")
         }
         try file.write(merged.encoded)
         return notes

@@ -28,7 +28,7 @@ extension FleetStatus {
                 Node(
                     key: node.key, name: node.name, state: .problem, lastSeenSeconds: node.lastSeenSeconds,
                     warnings: [
-                        "node \(node.name) is refused, because the restored inventory lacks its login; if it is yours, "
+                        "node \(node.name) is refused, because the restored site list lacks its login; if it is yours, "
                             + "run edgenode site adopt \(node.site) --node \(node.key), or else edgenode fleet forget \(node.key)"
                     ]))
             let identities = [site.labels, node.labels].map { SiteIdentity(name: node.site, labels: $0) }

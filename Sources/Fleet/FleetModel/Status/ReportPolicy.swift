@@ -28,11 +28,11 @@ package struct ReportPolicy: Sendable {
         if let reason = inventory.refusal(of: key, claiming: site) { return .refused(reason: reason) }
         if !isClosed || isInTable || inventory.site(ofNode: key) != nil { return .accepted }
         if inventory.failure != nil {
-            return .refused(reason: "the head office cannot read its inventory; see edgenode site list there")
+            return .refused(reason: "the head office cannot read its site list; see edgenode site list there")
         }
         if inventory.exists {
             return .candidate(
-                reason: "this node is not in the head office's inventory; join with a site token, "
+                reason: "this node is not in the head office's site list; join with a site token, "
                     + "run edgenode site adopt \(site) --node \(key) at the head office, "
                     + "or set fleet.report = false if it needs no rollouts")
         }

@@ -58,7 +58,7 @@ struct SiteReports {
     private func keyWarning(_ node: FleetStatus.Node, _ row: FleetRow) -> String? {
         let remedy =
             record == nil
-            ? "give the copy a key of its own (docs/reference/fleet.md)"
+            ? "give the copy a key of its own (docs/rollouts.md)"
             : "run edgenode join --new-key with a new token on the copy"
         if row.isCloned {
             return "node \(node.name) is cloned: several machines have used its key; \(remedy). "
@@ -153,7 +153,7 @@ struct SiteReports {
     /// Why reports that the site needs to be complete are missing.
     private var absence: String? {
         if inventory.failure != nil {
-            return "the head office cannot read its inventory; see edgenode site list"
+            return "the head office cannot read its site list; see edgenode site list"
         }
         if let node = silent.first {
             return "\(node.name) has never reported; start or upgrade it"
@@ -184,7 +184,7 @@ struct SiteReports {
             sources.values.allSatisfy({ $0.last.since / 1000 > rollout.created })
         else { return nil }
         return
-            "a new site outside the inventory cannot pass a canary; adopt it, or run edgenode rollout promote"
+            "a new site outside the site list cannot pass a canary; adopt it, or run edgenode rollout promote"
     }
 
     private func progress(of source: Source, with rollout: Rollout) -> RolloutProgress {
@@ -203,7 +203,7 @@ struct SiteReports {
             return entry.progress
         } else if missesCanary || !rollout.targets(claimed) {
             progress.detail =
-                "fleet.site or fleet.labels on node \(source.node.name) differs from the inventory"
+                "fleet.site or fleet.labels on node \(source.node.name) differs from the site list"
         }
         progress.activeRevision = entry?.progress.activeRevision
         progress.run =

@@ -57,7 +57,7 @@ package final class ContentServer: Sendable {
                 return reply
             case .hosting(let bytes):
                 guard peer.mayHavePrivate else {
-                    return .denied("hosted content requires the role `private`")
+                    return .denied("hosted content requires the cluster role `private`")
                 }
                 return await content.hosting(bytes, for: peer)
             case .statement(let name):

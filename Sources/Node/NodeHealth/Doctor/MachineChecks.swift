@@ -71,7 +71,7 @@ package struct MachineChecks {
                     "disk", "\(room): less than store.reserved_free, so nothing new is cached",
                     configuration.hostedTables.isEmpty
                         ? "free disk space, or remove pins"
-                        : "free disk space, or delete old releases with a retention rule (docs/how-to/expire-images.md)"
+                        : "free disk space, or delete old releases with a retention rule (docs/hosting.md#retention)"
                 ))
         } else if free < reserved * 2 || free * 20 < total {
             findings.append(
@@ -151,7 +151,7 @@ package struct MachineChecks {
         guard let tls = configuration.servedTLS else { return [] }
         let remedy =
             configuration.tls == nil
-            ? "the node renews it while it runs and reaches the member with the role issuer"
+            ? "the node renews it while it runs and reaches the member with the cluster role issuer"
             : "install a new certificate at \(tls.certificateFile)"
                 + (served == nil ? " before the node starts" : ": the node reloads it within seconds")
         var findings: [Finding] = []

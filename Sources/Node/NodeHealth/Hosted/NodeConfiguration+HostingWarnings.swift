@@ -77,7 +77,10 @@ extension NodeConfiguration {
                 "form one with `edgenode cluster init --role private` or `edgenode join`"
             )
         case .withoutPrivateRole:
-            ("this node lacks the role `private`", mode.cluster.remedy(granting: "private", to: "NODE"))
+            (
+                "this node lacks the cluster role `private`",
+                mode.cluster.remedy(granting: "private", to: "NODE")
+            )
         }
     }
 

@@ -33,7 +33,7 @@ public final class FleetMetricsFamily: Metric {
         }
         bySite(
             "edgenode_site_enrolled",
-            "1 if the inventory has the site, 0 if not; absent without an inventory."
+            "1 if the site is in the site list, 0 if not; absent without a site list."
         ) {
             $0.enrolled.map { $0 ? 1 : 0 }
         }

@@ -91,7 +91,7 @@ extension HostedStatus {
             Notice(
                 "hosted content has too few replicas: \($0)",
                 remedy:
-                    "if this persists, check that enough nodes are running with the same table, the role `private` and free space"
+                    "if this persists, check that enough nodes are running with the same table, the cluster role `private` and free space"
             )
         }
         return [short, unconfiguredNotice].compactMap(\.self) + warnings

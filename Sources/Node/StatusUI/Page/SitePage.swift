@@ -9,7 +9,7 @@ struct SitePage {
     var page: Page {
         let seen = site.lastSeenSeconds.map { "last seen \(Markup.duration($0)) ago" } ?? "has never reported"
         let labels = site.labels.map { Markup.link("/?fleet&" + Table.query("label", $0), $0) }
-        let facts = [site.timeZone, site.enrolled == false ? "not in the inventory" : nil].compactMap(\.self)
+        let facts = [site.timeZone, site.enrolled == false ? "not in the site list" : nil].compactMap(\.self)
         let banner = Markup.banner(
             Table.Tone(site.state), "\(site.state.rawValue), \(seen)",
             lines: site.problems.map(Markup.escaped))

@@ -171,7 +171,7 @@ final class Authenticator: Sendable {
         guard let name = site(forToken: secret)?.site else {
             return .anybody(
                 rejectionReason: .unauthorized(
-                    reason: "the node is not in the head office's inventory; if it was removed or replaced, "
+                    reason: "the node is not in the head office's site list; if it was removed or replaced, "
                         + "run edgenode join with a new site token"))
         }
         return .known(Principal(kind: .site, name: name, role: nil, labels: ["site:\(name)"]))
