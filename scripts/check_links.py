@@ -52,6 +52,9 @@ def problems(root: Path) -> Iterator[str]:
                 yield f"{page.relative_to(root)}: broken link {link}"
     listed = {index, *(target for _, target, _ in links(index))}
     yield from (f"{page.relative_to(root)}: not listed in docs/README.md" for page in manual if page not in listed)
+    if designs := [page for page in root.glob("Sources/*/*.md") if page.name != "README.md"]:
+        listed = {target for _, target, _ in links(root / "docs/architecture.md")}
+        yield from (f"{page.relative_to(root)}: not listed in docs/architecture.md" for page in designs if page not in listed)
     for file in (file for pattern in CITING_FILES for file in root.glob(pattern) if file.is_file() and file.suffix != ".pyc"):
         text = file.read_text(errors="replace")
         for citation in CITATION.finditer(COMMENT_BREAK.sub(" ", text) if ".md" in text else ""):

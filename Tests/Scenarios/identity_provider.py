@@ -1,4 +1,4 @@
-"""Signing keys, a stand-in for an OIDC provider, and checks for the scenarios of docs/reference/identity.md."""
+"""Signing keys, a stand-in for an OIDC provider, and checks for the scenarios of docs/access.md."""
 
 import base64
 import hashlib

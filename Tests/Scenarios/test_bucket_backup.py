@@ -1,4 +1,4 @@
-"""Backups in a bucket, and backups of a node that has a bucket (docs/reference/backup.md)."""
+"""Backups in a bucket, and backups of a node that has a bucket (docs/backup.md)."""
 
 import contextlib
 import threading

@@ -1,4 +1,4 @@
-"""Who may change a bucket (docs/reference/object-storage.md, "Owners")."""
+"""Who may change a bucket (docs/hosting.md#share-a-bucket)."""
 
 import tarfile
 import time

@@ -1,4 +1,4 @@
-"""Helm renders the chart, and edgenode reads the configuration that a pod would mount (docs/reference/kubernetes.md)."""
+"""Helm renders the chart, and edgenode reads the configuration that a pod would mount (docs/kubernetes.md)."""
 
 import json
 import shutil

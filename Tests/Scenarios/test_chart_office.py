@@ -1,4 +1,4 @@
-"""The chart's mode head-office, and the commands of its pod (docs/reference/kubernetes-head-office.md)."""
+"""The chart's mode head-office, and the commands of its pod (docs/kubernetes.md)."""
 
 import base64
 import json

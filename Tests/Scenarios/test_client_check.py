@@ -1,4 +1,4 @@
-"""The first and last steps of the client script, and go in container builds (docs/reference/clients.md)."""
+"""The first and last steps of the client script, and go in container builds (docs/clients.md)."""
 
 import json
 import re

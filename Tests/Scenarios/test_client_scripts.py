@@ -1,4 +1,4 @@
-"""The setup scripts for clients, run again and undone (docs/reference/clients.md)."""
+"""The setup scripts for clients, run again and undone (docs/clients.md)."""
 
 import json
 import re

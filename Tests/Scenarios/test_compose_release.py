@@ -1,4 +1,4 @@
-"""Follows docs/how-to/run-a-release.md with systemd, docker and Docker Compose."""
+"""Follows docs/rollouts.md with systemd, docker and Docker Compose."""
 
 import json
 import re
@@ -9,7 +9,7 @@ from harness import PROGRAM, ROOT, wait_until
 from machines import Machine, recipe
 from requirements import needs_root, needs_tools
 
-PAGE = "docs/how-to/run-a-release.md"
+PAGE = "docs/rollouts.md"
 COMPOSE = (ROOT / ".cache/compose/bin").resolve()
 HOST = "edge.corp.example:4890"
 # Mounts the program, because a package of a debug build takes long to create.

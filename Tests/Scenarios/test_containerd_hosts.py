@@ -1,4 +1,4 @@
-"""The commands with which the chart configures and restores a machine (docs/reference/containerd.md)."""
+"""The commands with which the chart configures and restores a machine (Sources/Node/kubernetes.md#the-sidecar)."""
 
 import json
 import shutil

@@ -1,4 +1,4 @@
-"""Registry logins from containerd's configuration, with the real sidecar (docs/reference/containerd-logins.md)."""
+"""Registry logins from containerd's configuration, with the real sidecar (docs/kubernetes.md)."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""`registry.containerd_hosts` and `fresh_for = "0s"` (docs/reference/registry.md)."""
+"""`registry.containerd_hosts` and `fresh_for = "0s"` (docs/images.md)."""
 
 import ssl
 import subprocess

@@ -1,4 +1,4 @@
-"""The chart's sidecar, `kubernetes watch-containerd`, beside a node (docs/reference/containerd.md)."""
+"""The chart's sidecar, `kubernetes watch-containerd`, beside a node (Sources/Node/kubernetes.md#the-sidecar)."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""The sender chooses the bases of a delta by their content (docs/reference/layer-deltas.md#bases)."""
+"""The sender chooses the bases of a delta by their content (Sources/Cache/deltas.md#bases)."""
 
 import gzip
 import io

@@ -1,4 +1,4 @@
-"""Images from BuildKit and buildah reach containerd 2 as deltas (docs/reference/layer-deltas.md)."""
+"""Images from BuildKit and buildah reach containerd 2 as deltas (docs/bandwidth.md)."""
 
 import io
 import sys

@@ -1,4 +1,4 @@
-"""A site chooses between a delta and the plain layer by their progress (docs/reference/layer-deltas.md)."""
+"""A site chooses between a delta and the plain layer by their progress (docs/bandwidth.md)."""
 
 import contextlib
 import functools

@@ -1,4 +1,4 @@
-"""What the requests for a delta cost, for small layers and while the sender is busy (docs/reference/layer-deltas.md)."""
+"""What the requests for a delta cost, for small layers and while the sender is busy (docs/bandwidth.md)."""
 
 import contextlib
 import itertools

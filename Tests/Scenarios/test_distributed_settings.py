@@ -1,4 +1,4 @@
-"""A node applies the head office's settings, and goes back if they cut its link (docs/reference/distributed-settings.md)."""
+"""A node applies the head office's settings, and goes back if they cut its link (docs/sites.md)."""
 
 import fcntl
 import json

@@ -1,4 +1,4 @@
-"""A sender does the work for a delta once, and before it is requested (docs/reference/layer-deltas.md)."""
+"""A sender does the work for a delta once, and before it is requested (docs/bandwidth.md)."""
 
 import threading
 import time

@@ -1,4 +1,4 @@
-"""Releases through a head office and a site whose disks are full (docs/reference/operations.md)."""
+"""Releases through a head office and a site whose disks are full (Sources/Node/resources.md)."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""Modules from git servers that fail, need the node's CA and proxy, or move tags (docs/reference/go-modules.md)."""
+"""Modules from git servers that fail, need the node's CA and proxy, or move tags (docs/go-modules.md)."""
 
 import base64
 import io

@@ -1,4 +1,4 @@
-"""`store.guaranteed_size` on a disk that other programs fill (docs/reference/operations.md)."""
+"""`store.guaranteed_size` on a disk that other programs fill (Sources/Node/resources.md)."""
 
 import json
 import os

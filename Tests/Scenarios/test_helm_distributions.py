@@ -1,4 +1,4 @@
-"""The chart on machines with each distribution's directories (docs/how-to/install-on-k3s.md)."""
+"""The chart on machines with each distribution's directories (docs/kubernetes.md)."""
 
 import re
 

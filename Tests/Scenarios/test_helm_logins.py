@@ -1,4 +1,4 @@
-"""Registry logins of K3s under real kubelets, with containerd 1 and 2 (docs/reference/containerd-logins.md)."""
+"""Registry logins of K3s under real kubelets, with containerd 1 and 2 (docs/kubernetes.md)."""
 
 import tomllib
 

@@ -1,4 +1,4 @@
-"""A head office from the chart under real kubelets (docs/how-to/run-a-head-office-on-kubernetes.md)."""
+"""A head office from the chart under real kubelets (docs/kubernetes.md)."""
 
 import base64
 import contextlib
@@ -162,7 +162,7 @@ class Operations(unittest.TestCase):
         """The manual's nginx stands in for an ingress controller, and connects to the Service as the Ingress says."""
         self.office.upgrade(headOffice={"ingress": {"enabled": True}})
         service = self.office.api("GET", f"/api/v1/namespaces/{NAMESPACE}/services/edgenode")["spec"]
-        server = recipe("docs/how-to/use-a-load-balancer.md", "nginx")
+        server = recipe("docs/sites.md", "nginx")
         server = re.sub(r"proxy_pass .*", f"proxy_pass http://{service['clusterIP']}:{service['ports'][0]['port']};", server)
         server = re.sub(r"proxy_ssl_.*", "", server).replace("/etc/ssl/private/registry.pem", "/run/proxy.pem")
         paths = "".join(f"{kind}_temp_path /run/{kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
@@ -210,14 +210,14 @@ class Fleet(ChartScenario):
 
     def install(self):
         self.office.install()
-        self.cluster.run(f"cd {ROOT}\n" + recipe("docs/how-to/install-on-k3s.md", "Install on K3s, RKE2, k0s, MicroK8s or Talos"))
+        self.cluster.run(f"cd {ROOT}\n" + recipe("docs/kubernetes.md", "Install on K3s, RKE2, k0s, MicroK8s or Talos"))
         self.office.follow("Join a site")
         shutil.move(self.office.directory / "join.yaml", self.cluster.directory)
         self.cluster.run(recipe(PAGE, "Join a site", 1))
         self.office.wait_for("site show shop-oslo --json", lambda output: len(json.loads(output)["sites"][0]["nodes"]) == 2)
 
     def deploy(self, version):
-        manifest = recipe("docs/how-to/wait-for-a-rollout.md", "In an init container")
+        manifest = recipe("docs/rollouts.md", "In an init container")
         manifest = manifest.replace("hq.corp.example:4890/site/till:1.4", app(version))
         # The cluster has no DNS.
         address = self.cluster.api("GET", "/api/v1/namespaces/edgenode/services/edgenode")["spec"]["clusterIP"]

@@ -1,4 +1,4 @@
-"""OIDC tokens, their keys, and rules for networks and client certificates (docs/reference/identity.md)."""
+"""OIDC tokens, their keys, and rules for networks and client certificates (docs/access.md)."""
 
 import hashlib
 import hmac

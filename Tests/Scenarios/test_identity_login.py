@@ -1,4 +1,4 @@
-"""Logins of people: the commands, the pages, revocation, and real clients (docs/reference/identity.md)."""
+"""Logins of people: the commands, the pages, revocation, and real clients (docs/access.md)."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""The whole login at mocks of common providers, and at a real one (docs/how-to/single-sign-on.md, "Provider recipes")."""
+"""The whole login at mocks of common providers, and at a real one (docs/access.md#provider-recipes)."""
 
 import json
 import re

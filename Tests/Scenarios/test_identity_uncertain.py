@@ -1,4 +1,4 @@
-"""An uncertain identity grants nothing, and a revocation reports what it has matched (docs/reference/identity.md)."""
+"""An uncertain identity grants nothing, and a revocation reports what it has matched (docs/access.md)."""
 
 import hashlib
 import json

@@ -1,4 +1,4 @@
-"""Only client requests count as use of an image, and an image in use stays complete (docs/reference/operations.md)."""
+"""Only client requests count as use of an image, and an image in use stays complete (Sources/Node/resources.md)."""
 
 import json
 import random

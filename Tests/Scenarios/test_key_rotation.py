@@ -1,4 +1,4 @@
-"""Rotating the cluster's keys, and leaving a cluster (docs/reference/cluster.md)."""
+"""Rotating the cluster's keys, and leaving a cluster (Sources/Node/cluster.md)."""
 
 import shutil
 import signal

@@ -1,4 +1,4 @@
-"""The node keeps the images that a real kube-apiserver lists (docs/reference/prefetching.md), and accepts its tokens (docs/reference/identity.md)."""
+"""The node keeps the images that a real kube-apiserver lists (docs/images.md), and accepts its tokens (docs/access.md)."""
 
 import time
 

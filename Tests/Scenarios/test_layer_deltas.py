@@ -1,4 +1,4 @@
-"""Updated layers cross the WAN as deltas (docs/reference/layer-deltas.md)."""
+"""Updated layers cross the WAN as deltas (docs/bandwidth.md)."""
 
 import contextlib
 import gzip

@@ -1,4 +1,4 @@
-"""`minimum_age` in the policy (docs/reference/vulnerabilities.md)."""
+"""`minimum_age` in the policy (docs/policy.md)."""
 
 import json
 import struct

@@ -1,4 +1,4 @@
-"""New versions of a module cross the WAN as deltas (docs/reference/layer-deltas.md)."""
+"""New versions of a module cross the WAN as deltas (docs/bandwidth.md)."""
 
 import contextlib
 import functools

@@ -1,4 +1,4 @@
-"""What a site observes of its clients (docs/reference/site-clients.md)."""
+"""What a site observes of its clients (docs/clients.md)."""
 
 import json
 import subprocess

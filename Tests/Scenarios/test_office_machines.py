@@ -11,7 +11,7 @@ from networks import Network, ShopNetwork
 from requirements import needs_root, needs_tools
 from wan_proxies import TOOLS
 
-BALANCER_PAGE = "docs/how-to/use-a-load-balancer.md"
+BALANCER_PAGE = "docs/sites.md"
 PROXY_ENVIRONMENT = f"env LD_LIBRARY_PATH={TOOLS}/usr/lib:$(echo {TOOLS}/usr/lib/*-linux-gnu)"
 PULL = "podman --storage-driver vfs pull"
 
@@ -67,7 +67,7 @@ class OfficeMachines(unittest.TestCase):
         ci.run(f"docker tag {image} hq.corp.example/site/tools:1 && docker push hq.corp.example/site/tools:1")
 
         # The CA does not permit the second name yet.
-        two.run(re.search(r"echo .*", one.run(recipe("docs/how-to/add-a-head-office-node.md", "Add a node to the head office")))[0])
+        two.run(re.search(r"echo .*", one.run(recipe("docs/sites.md", "Add a node to the head office")))[0])
         self.assertEqual(one.run(pid), process)
         ci.run(office["client_command"])
         wait_until(lambda: "hq2.corp.example" in node.run("edgenode config show"), "the site learns the second node")
@@ -98,7 +98,7 @@ class OfficeMachines(unittest.TestCase):
             machine.put("public.crt", balancer.get("ca.crt"))
             machine.run("cp public.crt /usr/local/share/ca-certificates && update-ca-certificates")
 
-        token = re.search(r"token +(edgenode_\S+)", office.run(recipe(BALANCER_PAGE, "Set up the head office")))[1]
+        token = re.search(r"token +(edgenode_\S+)", office.run(recipe(BALANCER_PAGE, "Set up behind the load balancer")))[1]
         balancer.run(recipe(BALANCER_PAGE, "Configure the load balancer"))
         balancer.put("haproxy.cfg", recipe(BALANCER_PAGE, "HAProxy").encode())
         temporary = "".join(f"{kind}_temp_path /tmp/{kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
@@ -111,7 +111,7 @@ class OfficeMachines(unittest.TestCase):
             wait_until(lambda: "ready" in ci.run(f"curl -fs {url}/healthz && echo ready", check=False), "the load balancer forwards", 30)
             if number == 0:
                 self.log_in(ci, "registry.corp.example", token)
-                node.run("edgenode join -", re.search(r"edgenode-site-\S+", office.run(recipe(BALANCER_PAGE, "Add sites")))[0])
+                node.run("edgenode join -", re.search(r"edgenode-site-\S+", office.run(recipe(BALANCER_PAGE, "Add sites behind the load balancer")))[0])
                 till.run(json.loads(node.run("edgenode tls show --json"))["client_command"])
             built = self.release(ci, url, image)
             balancer.run(f"systemctl stop balancer{number}")

@@ -30,11 +30,11 @@ class FirstPush(Installed):
         edge.run("sudo apt install -y ./edgenode_*.deb")
         follow_first_cache(self, edge)
         edge.connect(client)
-        commands = recipe("docs/how-to/set-up-a-head-office.md", "Set up a head office")
+        commands = recipe("docs/sites.md", "Set up a head office")
         self.assertEqual(len(commands.splitlines()), 2)
         printed = edge.run(commands)
         token, pin = re.search(r"token +(\S+)", printed)[1], re.search(r"sha256//(\S+)", printed)[1]
-        settings, login, _ = recipe("docs/how-to/set-up-a-head-office.md", "Set up a head office", 1).splitlines()
+        settings, login, _ = recipe("docs/sites.md", "Set up a head office", 1).splitlines()
         self.assertIn(settings.replace("PIN", pin), printed)
         self.assertIn("public key does not match", client.run(settings.replace("PIN", "A" * 43 + "="), check=False))
 
@@ -50,7 +50,7 @@ class FirstPush(Installed):
         self.assertNotRegex(edge.run("journalctl -u edgenode -o cat"), "(?i)warn|error|failed")
         self.assertIn("sudo edgenode doctor", edge.run("sudo -u nobody edgenode doctor", check=False))
 
-        self.assertNotIn("note", edge.run(recipe("docs/how-to/back-up.md", "Back up a node")))
+        self.assertNotIn("note", edge.run(recipe("docs/backup.md", "Back up a node")))
         edge.run("dpkg --purge edgenode && dpkg -i edgenode*.deb")
         edge.run("umask 077; sudo edgenode restore /srv/backup/edgenode && systemctl start edgenode")
         client.run(f"docker rmi {image} && docker pull {image}")
@@ -101,17 +101,17 @@ class Recipes(Installed):
         package = build_package(self)
         edge, second = self.machine("edge", package), self.machine("second", package)
         edge.connect(second)
-        install, create, invite, join, _ = recipe("docs/how-to/create-a-cluster.md", "Create a cluster by hand").split("\n\n")
+        install, create, invite, join, _ = recipe("docs/manual-setup.md", "Create a cluster by hand").split("\n\n")
         edge.run(install + "\n" + create + "\n" + invite, "y\n")
         second.put("token", edge.get("token"))
         second.run(install + "\n" + join, "y\n")
         wait_until(lambda: "alive" in edge.run("sudo edgenode peers"), "the nodes meet")
         edge.run("sudo edgenode tls init")
         wait_until(lambda: "second.internal" in second.run("sudo edgenode tls show", check=False), "the member has a certificate")
-        self.assertIn("1 other member confirmed", edge.run(recipe("docs/how-to/rotate-keys.md", "Rotate a cluster's keys")))
+        self.assertIn("1 other member confirmed", edge.run(recipe("docs/manual-setup.md", "Rotate a cluster's keys")))
 
         key = second.run("sudo edgenode key")
-        second.run(recipe("docs/how-to/move-the-data-directory.md", "Move the data directory"))
+        second.run(recipe("docs/install.md", "Move the data directory"))
         self.assertEqual(second.run("sudo edgenode key"), key)
         wait_until(lambda: "alive" in second.run("sudo edgenode peers"), "the nodes meet again")
 
@@ -119,7 +119,7 @@ class Recipes(Installed):
         package = build_package(self)
         office, shop = self.machine("edge", package), self.machine("second", package)
         office.connect(shop)
-        steps = recipe("docs/how-to/connect-to-a-parent.md", "Connect to a parent by hand")
+        steps = recipe("docs/manual-setup.md", "Connect to a parent by hand")
         at_office, at_shop, restart = steps.replace("hq.example", "edge").split("\n\n")[:3]
         for machine, text in (office, at_office), (shop, at_shop):
             machine.run("apt install -y ./edgenode_*.deb && cat >>/etc/edgenode/cluster.toml\n" + restart, text + "\n")

@@ -1,4 +1,4 @@
-"""A head office and two sites, set up as the manual of 0.3.0 says, are upgraded with the commands of how-to/upgrade.md."""
+"""A head office and two sites, set up as the manual of 0.3.0 says, are upgraded with the commands of docs/upgrade.md."""
 
 import json
 import re
@@ -12,7 +12,7 @@ from machines import Machine, build_package, recipe
 from networks import Network, ShopNetwork
 from requirements import PREVIOUS, needs_previous, needs_root, needs_tools
 
-PAGE = "docs/how-to/upgrade.md"
+PAGE = "docs/upgrade.md"
 OFFICE = "hq.corp.example:4890"
 CONFIGURE = "cat >>/etc/edgenode/cluster.toml"
 OFFICE_SETTINGS = """

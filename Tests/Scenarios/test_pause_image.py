@@ -1,4 +1,4 @@
-"""`[keep]` with Node objects whose lists of images are truncated, and with imported images (docs/reference/prefetching.md)."""
+"""`[keep]` with Node objects whose lists of images are truncated, and with imported images (docs/images.md)."""
 
 import json
 import ssl

@@ -1,4 +1,4 @@
-"""The old and the new pod of an upgrade share a machine's data directory and port (docs/reference/kubernetes.md)."""
+"""The old and the new pod of an upgrade share a machine's data directory and port (docs/kubernetes.md)."""
 
 import contextlib
 import shutil

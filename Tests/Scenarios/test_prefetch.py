@@ -1,4 +1,4 @@
-"""Warming, rollouts, `[keep]` and bundles hold the same content for the same name (docs/reference/prefetching.md)."""
+"""Warming, rollouts, `[keep]` and bundles hold the same content for the same name (docs/images.md)."""
 
 import json
 

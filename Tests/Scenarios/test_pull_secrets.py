@@ -1,4 +1,4 @@
-"""Private images through an outage: saved credential hashes and the pull secrets of `[keep]` (docs/reference/access.md)."""
+"""Private images through an outage: saved credential hashes and the pull secrets of `[keep]` (docs/access.md)."""
 
 import base64
 import json

@@ -1,4 +1,4 @@
-"""The long poll that keeps a site online and brings it news (docs/reference/fleet.md)."""
+"""The long poll that keeps a site online and brings it news (docs/rollouts.md)."""
 
 import base64
 import signal

@@ -1,4 +1,4 @@
-"""An enrolled node as dockerd's HTTPS proxy (docs/reference/clients.md)."""
+"""An enrolled node as dockerd's HTTPS proxy (docs/clients.md)."""
 
 import ctypes
 import http.client

@@ -1,4 +1,4 @@
-"""`edgenode rollout run` runs each revision at a site, and canaries wait for it (docs/how-to/run-a-release.md)."""
+"""`edgenode rollout run` runs each revision at a site, and canaries wait for it (docs/rollouts.md)."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""The history of a rollout, dry runs, and the released revision at new machines (docs/reference/fleet.md)."""
+"""The history of a rollout, dry runs, and the released revision at new machines (docs/rollouts.md)."""
 
 import json
 import random

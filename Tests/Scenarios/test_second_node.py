@@ -1,4 +1,4 @@
-"""A second head office node joins with one token (docs/how-to/add-a-head-office-node.md)."""
+"""A second head office node joins with one token (docs/sites.md)."""
 
 import json
 import re

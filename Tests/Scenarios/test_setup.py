@@ -1,4 +1,4 @@
-"""`edgenode setup` can be repeated (docs/how-to/set-up-a-head-office.md)."""
+"""`edgenode setup` can be repeated (docs/sites.md)."""
 
 import json
 import tomllib

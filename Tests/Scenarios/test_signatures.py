@@ -1,4 +1,4 @@
-"""Policy rules that require a signature, with real cosign 2 and 3 (docs/reference/signatures.md)."""
+"""Policy rules that require a signature, with real cosign 2 and 3 (docs/policy.md)."""
 
 import json
 import subprocess

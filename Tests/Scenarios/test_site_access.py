@@ -1,4 +1,4 @@
-"""What CI and enrolled sites may do after `edgenode setup` (docs/reference/access.md)."""
+"""What CI and enrolled sites may do after `edgenode setup` (docs/access.md)."""
 
 import json
 import re

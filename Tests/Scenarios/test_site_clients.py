@@ -1,4 +1,4 @@
-"""The setup script of an enrolled site (docs/reference/clients.md)."""
+"""The setup script of an enrolled site (docs/clients.md)."""
 
 import json
 import subprocess

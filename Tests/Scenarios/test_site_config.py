@@ -1,4 +1,4 @@
-"""The settings that the head office holds for its sites (docs/how-to/site-settings.md)."""
+"""The settings that the head office holds for its sites (docs/sites.md)."""
 
 import hashlib
 import json

@@ -1,4 +1,4 @@
-"""A site's nodes ask each other before they prefetch over the WAN (docs/reference/joining.md)."""
+"""A site's nodes ask each other before they prefetch over the WAN (docs/sites.md)."""
 
 import json
 import random

@@ -1,4 +1,4 @@
-"""`rollout wait --image` at a site, as a pod runs it (docs/reference/waiting.md)."""
+"""`rollout wait --image` at a site, as a pod runs it (docs/rollouts.md)."""
 
 import json
 import shutil
@@ -25,7 +25,7 @@ from sites import SiteScenario
 from upstreams import Image
 from wan import PORT, Host, WanScenario, inside
 
-PAGE = "docs/how-to/wait-for-a-rollout.md"
+PAGE = "docs/rollouts.md"
 RELEASED = ROOT / "Tests/Data/releases/former-images"
 
 

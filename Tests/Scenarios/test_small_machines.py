@@ -1,4 +1,4 @@
-"""A site's node under a memory limit (docs/reference/operations.md)."""
+"""A site's node under a memory limit (Sources/Node/resources.md)."""
 
 import gzip
 import io

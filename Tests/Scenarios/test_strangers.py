@@ -1,4 +1,4 @@
-"""What a head office gives to clients without a login (docs/reference/access.md, "Clients without a login")."""
+"""What a head office gives to clients without a login (docs/access.md#require-credentials-for-everything)."""
 
 import http.client
 import json
@@ -96,7 +96,7 @@ class PublicAddress(OfficeWithUpstreams):
 
 class Recipe(OfficeWithUpstreams):
     def test_sites_and_ci_work_if_everything_requires_a_login(self):
-        page = (ROOT / "docs/how-to/restrict-access.md").read_text()
+        page = (ROOT / "docs/access.md").read_text()
         hq = self.office(re.search(r"## Require credentials for everything.*?```toml\n(.*?)```", page, re.DOTALL)[1])
         for path in MANIFEST, MODULE, "/api/v1/names":
             self.assertIn(b"access.require_login", self.expect(hq.ask("GET", path), 401).body)

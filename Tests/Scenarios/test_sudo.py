@@ -1,4 +1,4 @@
-"""Root runs commands on a data directory that belongs to the node's user (docs/reference/operations.md)."""
+"""Root runs commands on a data directory that belongs to the node's user (Sources/Node/resources.md)."""
 
 import os
 import pwd

@@ -1,4 +1,4 @@
-"""The built-in CA, and HTTP beside HTTPS (docs/reference/tls.md)."""
+"""The built-in CA, and HTTP beside HTTPS (docs/access.md)."""
 
 import re
 import socket

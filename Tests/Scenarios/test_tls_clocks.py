@@ -1,4 +1,4 @@
-"""TLS between machines whose clocks are years off (docs/reference/tls.md)."""
+"""TLS between machines whose clocks are years off (docs/access.md)."""
 
 import ssl
 import subprocess

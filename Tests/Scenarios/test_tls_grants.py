@@ -1,4 +1,4 @@
-"""The names that the built-in CA certifies for cluster members (docs/reference/tls.md)."""
+"""The names that the built-in CA certifies for cluster members (docs/access.md)."""
 
 import json
 import re

@@ -153,7 +153,7 @@ class Unattended(unittest.TestCase):
         self.tills_pull("losing the head office")
         self.install_head_office()
         shutil.copytree(backup, path_on(self.office, "/srv/backup/edgenode"))
-        self.office.run("chown -R edgenode /srv/backup\n" + recipe("docs/how-to/replace-a-machine.md", "Replace a machine"))
+        self.office.run("chown -R edgenode /srv/backup\n" + recipe("docs/backup.md", "Replace a machine"))
         wait_until(lambda: second in self.states(), "the second shop returns", 280)
         self.tills_pull("restoring the old backup")
         self.push(3)

@@ -1,4 +1,4 @@
-"""Reports of nodes that the head office or a site does not know (docs/reference/fleet.md)."""
+"""Reports of nodes that the head office or a site does not know (docs/rollouts.md)."""
 
 import json
 import shutil

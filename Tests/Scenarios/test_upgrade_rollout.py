@@ -1,4 +1,4 @@
-"""Upgrades edgenode by a rollout of its package (docs/how-to/upgrade.md)."""
+"""Upgrades edgenode by a rollout of its package (docs/upgrade.md)."""
 
 import json
 import shutil

@@ -1,4 +1,4 @@
-"""The mirror of the Go vulnerability database, `edgenode scan` and `deny_vulnerable` (docs/reference/vulnerabilities.md)."""
+"""The mirror of the Go vulnerability database, `edgenode scan` and `deny_vulnerable` (docs/policy.md)."""
 
 import gzip
 import http.client

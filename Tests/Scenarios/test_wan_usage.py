@@ -1,4 +1,4 @@
-"""The figures for WAN traffic agree with each other and with the line (docs/reference/bandwidth.md)."""
+"""The figures for WAN traffic agree with each other and with the line (docs/bandwidth.md)."""
 
 import json
 import random

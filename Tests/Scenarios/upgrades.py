@@ -1,4 +1,4 @@
-"""Small packages of edgenode for machines.py, and the commands of docs/how-to/upgrade.md."""
+"""Small packages of edgenode for machines.py, and the commands of docs/upgrade.md."""
 
 import re
 import shutil
@@ -9,7 +9,7 @@ from pathlib import Path
 from harness import PROGRAM, ROOT
 from machines import recipe
 
-PAGE = "docs/how-to/upgrade.md"
+PAGE = "docs/upgrade.md"
 BUILT = Path(PROGRAM).resolve()
 # Where `mount_program` puts it, because the service sees neither /tmp nor /home.
 REAL = "/opt/edgenode"

@@ -9,7 +9,8 @@ from pathlib import Path
 SCRIPT = Path(__file__).resolve().parents[2] / "scripts/check_links.py"
 VALID = {
     "README.md": "[a](docs/how-to/a.md#run-edgenode-gc) [web](https://example.com/x) `[code](none.md)`",
-    "docs/README.md": "[a](how-to/a.md)",
+    "docs/README.md": "[a](how-to/a.md) [b](architecture.md)",
+    "docs/architecture.md": "# Architecture",
     "docs/how-to/a.md": "# Run `edgenode gc`\n```\n# comment\n```\n## Limits\n## Limits\n[second](#limits-1)",
     "Sources/A.swift": '/// See docs/how-to/a.md,\n/// "Limits". Also https://example.com/docs/spec.md.',
 }
@@ -32,6 +33,8 @@ class CheckLinks(unittest.TestCase):
             ("README.md", "[b](docs/b.md)", "broken link docs/b.md"),
             ("README.md", "[a](docs/how-to/a.md#comment)", "broken link docs/how-to/a.md#comment"),
             ("docs/b.md", "# B", "not listed in docs/README.md"),
+            ("Sources/B/design.md", "# B", "not listed in docs/architecture.md"),
+            ("Sources/A.swift", "// Sources/B/gone.md", "broken citation Sources/B/gone.md"),
             ("Sources/A.swift", '// docs/how-to/a.md,\n// "Gone"', 'broken citation docs/how-to/a.md, "Gone"'),
         ]:
             with self.subTest(message):

@@ -7,7 +7,7 @@ info:
     Manage a node, and the sites and rollouts of a head office. [HTTP](http.md) lists the node's other paths.
 
 
-    Credentials require TLS, except from the node's own machine. Each operation names the [role](access.md#roles) that
+    Credentials require TLS, except from the node's own machine. Each operation names the [role](../access.md#roles) that
     it requires, and responses are [filtered for the caller](http.md#who-sees-what). Changes to sites, rollouts and pins
     are refused if the request has an `Origin` header, so that web pages cannot make them.
 
@@ -25,7 +25,7 @@ tags:
   - {name: Node, description: The state of one node.}
   - {name: Content, description: The images and modules on one node.}
   - name: Login
-    description: Single sign-on. This path exists only if an [OIDC provider](identity.md#providers) is configured.
+    description: Single sign-on. This path exists only if an [OIDC provider](../access.md#providers) is configured.
   - name: Control
     description: >-
       The calls that `edgenode` commands make to the node on their machine. Prefer the commands in scripts. The calls
@@ -84,7 +84,7 @@ paths:
       operationId: getReadiness
       tags: [Rollouts]
       summary: Ask a site's node whether the revision with some images is complete
-      description: Open to the callers that `access.status` admits and that may pull the images. See [Waiting at a site](waiting.md).
+      description: Open to the callers that `access.status` admits and that may pull the images. See [Waiting at a site](../rollouts.md#make-a-deployment-wait-for-its-rollout).
       security: [{}, {token: []}, {password: []}]
       parameters:
         - {name: rollout, in: query, required: true, description: The rollout's name., schema: {type: string}}
@@ -510,7 +510,7 @@ paths:
           schema: {type: boolean}
         - name: forget_checksum
           in: query
-          description: Also removes a module's [pinned checksum](go-modules.md#verification).
+          description: Also removes a module's [pinned checksum](../go-modules.md#verification).
           schema: {type: boolean}
       responses:
         "200":
@@ -1604,7 +1604,7 @@ components:
           description: The images, each with its digest. Absent for callers that may not see the content of rollouts.
         tags:
           type: array
-          description: The [tag](fleet.md#see-the-fleet) of each recent revision that has images. Absent for the same callers.
+          description: The [tag](../rollouts.md#see-the-fleet) of each recent revision that has images. Absent for the same callers.
           items:
             type: object
             required: [revision, tag]
@@ -2147,7 +2147,7 @@ components:
 
     HostedHealth:
       type: object
-      description: The [health of hosted content](hosting-health.md).
+      description: The [health of hosted content](../hosting.md#check-hosted-content).
       required: [is_known, unconfigured, warnings]
       properties:
         is_known:
@@ -2523,7 +2523,7 @@ components:
         needs_confirmation: {type: boolean, description: True if the removal needs `--yes` or `confirm=true`.}
         awaits_gc:
           type: boolean
-          description: True if `freed_bytes` stay on disk until they are [purged](retention.md#quota-and-disk-space).
+          description: True if `freed_bytes` stay on disk until they are [purged](../hosting.md#quota-and-disk-space).
 
     SharedContent:
       type: object

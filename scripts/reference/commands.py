@@ -4,11 +4,15 @@ import re
 import sys
 import textwrap
 from collections.abc import Iterator
+from os.path import commonprefix
 from typing import Any
 
 from .markdown import code_block, link, prose, table, title
 
 Info = dict[str, Any]
+Row = tuple[str, str]
+# An option is described only once if at least this many commands have it.
+SHARED_FROM = 4
 
 
 def spellings(argument: Info) -> list[str]:
@@ -40,13 +44,42 @@ def usage(name: str, arguments: list[Info]) -> str:
     return " ".join(words)
 
 
-def section(command: Info, parent: str = "edgenode") -> Iterator[str]:
-    name = f"{parent} {command['commandName']}"
-    subcommands = [child for child in command.get("subcommands", []) if child["shouldDisplay"]]
-    arguments = [
+def children(command: Info) -> list[Info]:
+    return [child for child in command.get("subcommands", []) if child["shouldDisplay"]]
+
+
+def visible_arguments(command: Info) -> list[Info]:
+    return [
         argument for argument in command["arguments"]
         if argument["shouldDisplay"] and spellings(argument)[-1] not in ("--help", "--version")
     ]
+
+
+def row(name: str, argument: Info) -> Row:
+    return ", ".join(f"`{word}`" for word in spellings(argument)), description(name, argument)
+
+
+def shared_options(root: Info) -> dict[Row, str]:
+    """Returns the options that many commands have, each with the closest command above all of those."""
+    users: dict[Row, list[list[str]]] = {}
+    pending = [(root, ["edgenode"])]
+    while pending:
+        command, path = pending.pop(0)
+        pending += [(child, [*path, child["commandName"]]) for child in children(command)]
+        for argument in visible_arguments(command):
+            if argument["kind"] != "positional":
+                users.setdefault(row(" ".join(path), argument), []).append(path)
+    return {option: " ".join(commonprefix(paths)) for option, paths in users.items() if len(paths) >= SHARED_FROM}
+
+
+def shared_table(shared: dict[Row, str], owner: str) -> str:
+    return table(["shared option", "description"], (option for option in shared if shared[option] == owner))
+
+
+def section(command: Info, shared: dict[Row, str], parent: str = "edgenode") -> Iterator[str]:
+    name = f"{parent} {command['commandName']}"
+    subcommands, arguments = children(command), visible_arguments(command)
+    rows = {row(name, argument): spellings(argument)[-1].split()[0] for argument in arguments}
     discussion, *examples = re.split(r"(?m)^EXAMPLES?\n", command.get("discussion", ""))
     yield f"#{'#' * len(name.split())} {name}"
     yield prose(command["abstract"])
@@ -58,20 +91,24 @@ def section(command: Info, parent: str = "edgenode") -> Iterator[str]:
     if default := command.get("defaultSubcommand"):
         yield f"The default subcommand is `{default}`."
     yield prose(discussion.strip())
-    yield table(["argument", "description"], (
-        [", ".join(f"`{word}`" for word in spellings(argument)), description(name, argument)] for argument in arguments))
+    yield table(["argument", "description"], (option for option in rows if option not in shared))
+    yield shared_table(shared, name)
+    anchors = {option: "shared-options" if owner == "edgenode" else owner.replace(" ", "-") for option, owner in shared.items()}
+    if links := [f"[`{flag}`](#{anchors[option]})" for option, flag in rows.items() if option in shared]:
+        yield f"Also accepts {', '.join(links)}."
     for example in examples:
         yield "Examples:" if "\n" in example else "Example:"
         # A remark follows its command after several spaces. As a comment, it can be pasted into a shell.
         yield code_block(re.sub(r"(?<=\S) {2,}(?=\w)", "  # ", textwrap.dedent(example)))
     for child in subcommands:
-        yield from section(child, name)
+        yield from section(child, shared, name)
 
 
 def page(root: Info, groups: list[Info]) -> list[str]:
     commands = {command["commandName"]: command for command in root["subcommands"] if command["shouldDisplay"]}
     if ungrouped := commands.keys() - {name for group in groups for name in group["commands"]} - {"help"}:
         sys.exit(f"add these commands to CommandIndex.groups: {', '.join(sorted(ungrouped))}")
+    shared = shared_options(root)
     blocks = [
         title("Commands", "the help texts in Sources/EdgeNode/Commands"),
         (
@@ -82,9 +119,11 @@ def page(root: Info, groups: list[Info]) -> list[str]:
         table(["task", "commands"], (
             [link(group["title"]), ", ".join(f"[{name}](#edgenode-{name})" for name in group["commands"])]
             for group in groups)),
+        "## Shared options",
+        shared_table(shared, "edgenode"),
     ]
     for group in groups:
         blocks.append(f"## {group['title']}")
         for name in group["commands"]:
-            blocks += section(commands[name])
+            blocks += section(commands[name], shared)
     return blocks

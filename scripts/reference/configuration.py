@@ -91,7 +91,7 @@ def page(example: str, settings: list[dict[str, Any]]) -> list[str]:
         title("Configuration", "cluster.example.toml and the parser"),
         (
             "This page describes every key. [cluster.example.toml](../../cluster.example.toml) has the same keys as a file to "
-            "copy, and [Configuration files](configuration-files.md) explains drop-in files and reloading."
+            "copy, and [the manual](../install.md#configuration-files) explains drop-in files and reloading."
         ),
         # The first paragraph is about the example file itself.
         prose(re.sub(r"(?m)^# ?", "", preamble).split("\n\n", 1)[1]),

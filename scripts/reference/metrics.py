@@ -10,7 +10,7 @@ from .markdown import link, prose, table, title
 INTRODUCTION = """\
 A node serves these metrics at `/metrics`, in the Prometheus text format. `metrics.enabled = false` turns the route off, and
 `access.status` can require a login for it (see [Configuration](configuration.md)). For alerts and a dashboard, see
-[monitoring](../how-to/monitor.md).
+[monitoring](../monitoring.md#monitor-nodes-and-sites).
 
 Counters start at 0 when the node starts. A histogram has the series `_bucket` (with the label `le`), `_sum` and `_count`."""
 
@@ -24,9 +24,9 @@ another request had started, and otherwise the `peer` or `upstream` from which i
     ("Store", "store|disk|image|evict", ""),
     ("Downloads", "received|link|read|ingests|unverified|stale|early|mismatches", """\
 In the label `from`, `neighbour` is a peer in the same zone. All other sources count as
-[WAN traffic](bandwidth.md#measuring-wan-traffic)."""),
+[WAN traffic](../bandwidth.md#measure-wan-traffic)."""),
     ("Layer deltas", "layer", """\
-[Layer deltas](layer-deltas.md#monitoring) explains the values of `reason`."""),
+[Layer deltas](../bandwidth.md#find-out-why-a-layer-crossed-whole) explains the values of `reason`."""),
     ("Upstreams", "upstream", """\
 The first 63 upstreams have their own series, and the rest share the name `other`. The `kind` of an error is `connect` (no
 connection), `timeout`, `cut` (the connection broke during a response), `status` (5xx), `mismatch` (a wrong digest or

@@ -1,7 +1,7 @@
 import CCipher
 import Support
 
-/// A root CA with name constraints that issues server certificates (docs/reference/tls.md).
+/// A root CA with name constraints that issues server certificates (docs/access.md).
 package struct CertificateAuthority: Sendable {
     /// All certificates are valid from 1970, for clients whose clock has been reset.
     private static let start = 0

@@ -1,5 +1,5 @@
 /// A glob that matches a whole string. `*` matches any sequence of characters including `/`, `?` matches one
-/// byte, and everything else is literal. See docs/reference/access.md.
+/// byte, and everything else is literal. See docs/access.md.
 package struct TextPattern: Hashable, Sendable, CustomStringConvertible {
     package let text: String
     private let bytes: [UInt8]

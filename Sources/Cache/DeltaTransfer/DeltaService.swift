@@ -9,7 +9,7 @@ import PullThrough
 import Support
 import Upstream
 
-/// A node's layer deltas: it computes, caches, sends, receives and applies them (docs/reference/layer-deltas.md).
+/// A node's layer deltas: it computes, caches, sends, receives and applies them (docs/bandwidth.md).
 package final class DeltaService: LayerDeltas {
     package let sender: DeltaSender
     let context: DeltaContext

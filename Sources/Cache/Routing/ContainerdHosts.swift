@@ -1,7 +1,7 @@
 import OCI
 import Upstream
 
-/// The servers through which containerd on this machine reaches registries (docs/reference/registry.md).
+/// The servers through which containerd on this machine reaches registries (docs/images.md).
 package struct ContainerdHosts: Sendable, Equatable {
     /// The settings in one registry's directory.
     package struct Entry: Sendable, Equatable {

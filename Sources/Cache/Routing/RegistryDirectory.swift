@@ -3,7 +3,7 @@ import Support
 import Upstream
 
 /// The registries that a node serves. It resolves a request to a registry and a repository
-/// (docs/reference/registry.md).
+/// (docs/images.md).
 public struct RegistryDirectory: Sendable {
     /// The configured registries, in configuration order.
     public let upstreams: [RegistryUpstream]

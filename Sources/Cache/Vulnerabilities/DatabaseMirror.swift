@@ -13,7 +13,7 @@ import Upstream
 import struct FoundationEssentials.Date
 
 /// Keeps the newest Go vulnerability database that the node has fetched or imported
-/// (docs/reference/vulnerabilities.md).
+/// (docs/policy.md).
 package final class DatabaseMirror: Sendable {
     /// The name in the store of the database in use, and the prefix of those that bundles have brought.
     private static let (currentName, importedPrefix) = ("vulndb/go", "vulndb/imported/")

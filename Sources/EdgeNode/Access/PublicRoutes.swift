@@ -6,7 +6,7 @@ import HeadOfficeSetup
 import Identity
 import RegistryCore
 
-/// The routes that need no login from any address (docs/reference/access.md, "Clients without a login").
+/// The routes that need no login from any address (docs/access.md#require-credentials-for-everything).
 enum PublicRoutes {
     /// The routes for joining, polling and logins check their own tokens.
     private static let paths: Set<String> = [

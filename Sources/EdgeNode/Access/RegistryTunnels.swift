@@ -11,7 +11,7 @@ import Routing
 import Synchronization
 
 /// Lets dockerd use an enrolled node as its HTTPS proxy for the registries that the node serves
-/// (docs/reference/clients.md). Docker Hub is left out, because dockerd has mirrors for it.
+/// (docs/clients.md). Docker Hub is left out, because dockerd has mirrors for it.
 final class RegistryTunnels: TunnelService {
     private let issuer: RegistryAuthority
     /// By `host:port`.

@@ -6,7 +6,7 @@ import NodeEnvironment
 import Support
 import Workloads
 
-/// Runs the node of a chart's pod through upgrades and the uninstall (docs/reference/kubernetes.md).
+/// Runs the node of a chart's pod through upgrades and the uninstall (docs/kubernetes.md).
 struct KubernetesRunCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "run-node",

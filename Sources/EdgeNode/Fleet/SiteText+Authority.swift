@@ -1,7 +1,7 @@
 import FleetHeadOffice
 import FleetModel
 
-/// Tells the operator what the sites' CAs and certificates need (docs/reference/joining.md).
+/// Tells the operator what the sites' CAs and certificates need (docs/sites.md).
 extension SiteText {
     static func authorityNotes(_ listing: SiteListing) -> [String] {
         let shared = listing.sites.filter { $0.ca == .shared }.map(\.name)

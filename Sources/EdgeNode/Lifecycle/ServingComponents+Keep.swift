@@ -7,7 +7,7 @@ import Upstream
 import Workloads
 
 extension ServingComponents {
-    /// Returns the content service of `[keep]`, which fetches with pull secrets (docs/how-to/use-pull-secrets.md).
+    /// Returns the content service of `[keep]`, which fetches with pull secrets (docs/kubernetes.md).
     func content(for keeper: ImageKeeper, secrets: PullSecrets) -> LocalContentService {
         let (access, reusable) = (
             clients.accessControls.access, clients.accessControls.verifiedCredentials.reusable

@@ -9,7 +9,7 @@ import NodeEnvironment
 import Support
 import Upstream
 
-/// Obtains the node's certificate at a site whose CA key is at the head office (docs/reference/joining.md).
+/// Obtains the node's certificate at a site whose CA key is at the head office (docs/sites.md).
 extension HeadOfficeClient {
     /// Returns the enrollment with the certificate that its profile calls for.
     /// - Parameters:

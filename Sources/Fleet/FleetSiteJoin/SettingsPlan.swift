@@ -3,7 +3,7 @@ import NodeConfig
 import Support
 
 /// Decides when a node tries the settings of its profile, keeps them or goes back
-/// (docs/reference/distributed-settings.md).
+/// (docs/sites.md).
 struct SettingsPlan: Sendable {
     enum Step: Equatable {
         /// Nil waits for the next event.

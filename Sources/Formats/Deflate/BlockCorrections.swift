@@ -1,7 +1,7 @@
 import Support
 
 /// Describes deflate blocks by how they differ from what `TokenPredictor` and zlib's choice of codes predict
-/// (docs/reference/layer-deltas.md).
+/// (docs/bandwidth.md).
 struct BlockCorrections {
     private static let lastFlag: UInt8 = 4
     private static let headerFlag: UInt8 = 8

@@ -4,8 +4,7 @@ import Support
 import Synchronization
 import Upstream
 
-/// Uploads blobs to a bucket, and checks that they are intact there (docs/reference/object-storage.md, "Lost and
-/// corrupt blobs").
+/// Uploads blobs to a bucket, and checks that they are intact there (Sources/Hosted/hosting.md#lost-and-corrupt-blobs).
 ///
 /// An ETag is not a checksum on every server, but it changes with the object. So each ETag is verified once, by the
 /// upload or by a download. For a large blob, an empty object records that for the other nodes and for later starts.

@@ -14,7 +14,7 @@ package struct UndeleteReport: Codable, Sendable, Equatable {
     package init() {}
 }
 
-/// Undoes deletions (docs/reference/retention.md).
+/// Undoes deletions (docs/hosting.md).
 extension ReplicatedContent {
     /// Restores a tag, a digest or a module version, or all recently deleted names of a repository or module.
     /// - Parameter name: nil for all repositories and modules.

@@ -3,7 +3,7 @@ import OCI
 import Routing
 import Support
 
-// The first and the last step of a setup script (docs/reference/clients.md).
+// The first and the last step of a setup script (docs/clients.md).
 
 extension MirrorSettings {
     /// Returns the commands that end the script unless it can write the clients' files.

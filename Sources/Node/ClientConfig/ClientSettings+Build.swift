@@ -4,7 +4,7 @@ import Support
 import Upstream
 
 // go's settings for a container build, which has neither the machine's CAs nor its loopback interface
-// (docs/how-to/configure-clients.md).
+// (docs/clients.md).
 
 extension ClientSettings {
     /// Options for `docker build` and similar commands. Each is one word without quotes, for `$(...)`.

@@ -3,7 +3,7 @@ import HTTPFront
 /// Learns which settings each client has received, so that the node can tell when they no longer fit.
 ///
 /// The client describes itself in the request's query, which any device can send: `client`, `name`, `platform`,
-/// `refresh` and `applied` (docs/reference/clients.md). The methods do not block.
+/// `refresh` and `applied` (docs/clients.md). The methods do not block.
 package protocol ClientSetupObserver: Sendable {
     /// A client has received the setup script for all of its programs, or the data of a refresh.
     /// - Parameters:

@@ -8,7 +8,7 @@ import Routing
 import Support
 
 /// Provides the setup information for clients, filtered to what the access rules let each caller use
-/// (docs/reference/clients.md).
+/// (docs/clients.md).
 package struct ClientSetupProvider: Sendable {
     package enum Part {
         case registry(RegistryUpstream)

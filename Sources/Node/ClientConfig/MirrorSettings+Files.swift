@@ -1,6 +1,6 @@
 import Support
 
-// Generates the files of each client. docs/reference/clients.md links to the description of each format.
+// Generates the files of each client. docs/clients.md links to the description of each format.
 
 extension MirrorSettings {
     /// Docker's daemon.json. Docker uses these mirrors only for Docker Hub's images, and only at the root of

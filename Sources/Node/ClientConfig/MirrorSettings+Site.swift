@@ -1,7 +1,7 @@
 import OCI
 import Support
 
-// The additional steps of the setup script at an enrolled site (docs/reference/clients.md).
+// The additional steps of the setup script at an enrolled site (docs/clients.md).
 
 extension MirrorSettings {
     var siteScriptFiles: [String] {

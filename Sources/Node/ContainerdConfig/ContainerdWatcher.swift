@@ -1,7 +1,7 @@
 import Glibc
 import Support
 
-/// The chart's sidecar: it keeps the mirrors in containerd's files and reports to the node (docs/reference/containerd.md).
+/// The chart's sidecar: it keeps the mirrors in containerd's files and reports to the node (Sources/Node/kubernetes.md#the-sidecar).
 /// All methods block.
 package final class ContainerdWatcher {
     package struct Settings: Sendable {

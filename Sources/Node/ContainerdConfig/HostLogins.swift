@@ -2,7 +2,7 @@ import Access
 import NodeConfig
 import Support
 
-/// The registry logins in containerd's configuration and in its `hosts.toml` files (docs/reference/containerd-logins.md).
+/// The registry logins in containerd's configuration and in its `hosts.toml` files (docs/kubernetes.md).
 struct HostLogins {
     /// A directory in the hosts directory.
     private struct Directory {

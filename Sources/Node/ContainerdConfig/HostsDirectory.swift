@@ -1,7 +1,7 @@
 import Glibc
 import Support
 
-/// containerd's directory of registry settings (docs/reference/containerd.md). All methods block.
+/// containerd's directory of registry settings (Sources/Node/kubernetes.md#the-sidecar). All methods block.
 ///
 /// containerd uses only the first directory that exists for a registry: its own, then `_default`, then those in the
 /// later entries of `config_path`. In that directory, a `hosts.toml` replaces the certificate files.

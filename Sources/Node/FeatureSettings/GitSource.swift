@@ -11,7 +11,7 @@ public struct GitSourceError: Error, Equatable, CustomStringConvertible {
     init(_ key: String, _ description: String) { (self.key, self.description) = (key, description) }
 }
 
-/// The configuration of modules that are fetched directly from git repositories (docs/reference/go-modules.md).
+/// The configuration of modules that are fetched directly from git repositories (docs/go-modules.md).
 public struct GitSource: Hashable, Sendable {
     /// Globs as in GOPRIVATE.
     public let modules: ModulePatterns

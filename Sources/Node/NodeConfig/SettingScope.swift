@@ -1,6 +1,6 @@
 import Glibc
 
-/// Whether the head office may set a key (docs/reference/distributed-settings.md).
+/// Whether the head office may set a key (docs/sites.md).
 enum SettingScope {
     /// Free text, which may name anything. It stays local until its key is given a more specific kind.
     case unclassified

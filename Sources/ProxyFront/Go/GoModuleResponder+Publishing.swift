@@ -10,7 +10,7 @@ import PullThrough
 import Replication
 import Support
 
-/// `PUT /<module>/@v/<version>.zip`, for modules of a `[[go.hosted]]` (docs/reference/hosting.md).
+/// `PUT /<module>/@v/<version>.zip`, for modules of a `[[go.hosted]]` (docs/hosting.md).
 extension GoModuleResponder {
     /// Accepts uploads even without hosted modules, so that a publisher gets the real error instead of
     /// "request too large".

@@ -7,7 +7,7 @@ import Support
 import Synchronization
 import Upstream
 
-/// Downloads `.info` and `.mod` files before the go command requests them (docs/reference/go-modules.md).
+/// Downloads `.info` and `.mod` files before the go command requests them (docs/go-modules.md).
 ///
 /// A response stays in memory, unverified, until a request takes it in place of its own download. A file that no
 /// client requests therefore never reaches the store, where it would change the version lists that are served offline.

@@ -3,7 +3,7 @@ import Support
 import Upstream
 
 /// Selects the upstreams for a module. Private modules are requested only from the upstreams intended for
-/// them (docs/reference/go-modules.md).
+/// them (docs/go-modules.md).
 package struct ModuleUpstreams: Sendable {
     /// The upstreams to query for a module, and the origins that must not learn its name.
     package struct Asked: Sendable {

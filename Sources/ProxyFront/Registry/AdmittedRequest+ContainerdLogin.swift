@@ -5,7 +5,7 @@ import RegistryCore
 
 extension AdmittedRequest {
     /// Returns the request with this machine's login for the registry, if the client proves that it has the same
-    /// login (docs/reference/containerd-logins.md). Like containerd, the node prefers a pod's pull secret.
+    /// login (docs/kubernetes.md). Like containerd, the node prefers a pod's pull secret.
     func withContainerdLogin(of client: RegistryClient?) -> AdmittedRequest? {
         guard let proofs = request.headers[ContainerdLogin.header], request.headers["Authorization"] == nil,
             request.mayCarrySecrets || admission.maySendPlaintext, !admission.includesPrivate,

@@ -9,7 +9,7 @@ import Support
 import Synchronization
 import Upstream
 
-/// Serves `_deltas/<digest>` to other nodes (docs/reference/layer-deltas.md).
+/// Serves `_deltas/<digest>` to other nodes (docs/bandwidth.md).
 ///
 /// Each layer is looked up with the client's own rights, so a delta reveals only what the client may pull,
 /// and a missing layer is fetched as for any pull.

@@ -7,7 +7,7 @@ import Support
 import Synchronization
 import Upstream
 
-/// Downloads the remaining small layers of an image that a client is pulling (docs/reference/registry.md).
+/// Downloads the remaining small layers of an image that a client is pulling (docs/images.md).
 ///
 /// Clients download only a few layers at a time, so each small one costs a round trip. A manifest does not tell which
 /// layers a client lacks. But once it has requested two, it needs those above them as well, because it can reuse an

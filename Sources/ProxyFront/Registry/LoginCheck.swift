@@ -5,7 +5,7 @@ import OCIClient
 import Upstream
 
 /// Decides whether a login succeeds with credentials that match no user or token of this node
-/// (docs/reference/access.md).
+/// (docs/access.md).
 struct LoginCheck: Sendable {
     /// The registries whose accounts may log in here; nil accepts all credentials without a check.
     let registries: [RegistryHost]?

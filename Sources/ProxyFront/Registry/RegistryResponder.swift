@@ -14,7 +14,7 @@ import Support
 import Upstream
 
 /// The registry mirror. Serves every read endpoint of the OCI distribution specification 1.1 from the store,
-/// from a download in progress, or from the upstream (docs/reference/registry.md). Mount it at `/v2` and `/v2/`.
+/// from a download in progress, or from the upstream (docs/images.md). Mount it at `/v2` and `/v2/`.
 ///
 /// A cache hit is served on the event loop. Anything that must wait runs as a task, and its downloads belong
 /// to `FetchCoordinator` or `NamePuller`, not to the request.

@@ -3,7 +3,7 @@ import HTTPFront
 import RegistryCore
 
 /// Serves the requests of a client that believes that it is talking to a registry itself. Only pulls are served
-/// (docs/reference/clients.md).
+/// (docs/clients.md).
 package struct TunneledRegistry: Sendable {
     private let name: String
     private let isHeadOffice: Bool

@@ -1,7 +1,7 @@
 import HTTPFront
 
 /// Refuses clients that have neither a login nor an address in `access.anonymous_networks`, before the responder
-/// behind it does any work (docs/reference/access.md, "Clients without a login").
+/// behind it does any work (docs/access.md#require-credentials-for-everything).
 ///
 /// Refusals are not recorded in the audit log, so that strangers cannot fill it.
 package struct LoginGate: Responder {

@@ -2,7 +2,7 @@ import Certificates
 import Gossip
 import Support
 
-/// The names and addresses that the built-in CA may certify for each node key (docs/reference/tls.md).
+/// The names and addresses that the built-in CA may certify for each node key (docs/access.md).
 package struct NameGrants: Codable, Equatable, Sendable {
     package struct Member: Codable, Equatable, Sendable {
         /// The name that the node chose. It is for display only.

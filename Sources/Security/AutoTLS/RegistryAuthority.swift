@@ -3,7 +3,7 @@ import Gossip
 import HTTPFront
 import Support
 
-/// The CA that certifies the names of registries inside dockerd's tunnels (docs/reference/clients.md). Its key is
+/// The CA that certifies the names of registries inside dockerd's tunnels (docs/clients.md). Its key is
 /// derived from the site's secret, so the certificate from any node of a site is valid for all of them.
 package struct RegistryAuthority: Sendable {
     /// A registry can have any name or address. Clients limit their trust by where they install the CA.

@@ -3,7 +3,7 @@ import Glibc
 import HTTPFront
 import Support
 
-/// The files of the built-in CA and of the node's certificate, in `tls/` of the data directory (docs/reference/tls.md).
+/// The files of the built-in CA and of the node's certificate, in `tls/` of the data directory (docs/access.md).
 /// All methods block.
 package struct TLSDirectory: Sendable {
     package let path: String

@@ -7,7 +7,7 @@ import Support
 import Synchronization
 
 /// Allows the manifests that have a trusted signature, what they list, and signatures themselves
-/// (docs/reference/signatures.md).
+/// (docs/policy.md).
 final class SignatureCheck: ContentCheck {
     private struct Key: Hashable {
         let repository: Repository

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// The image that `make image` makes, run as docs/how-to/run-in-a-container.md and the manifests for Kubernetes do.
+/// The image that `make image` makes, run as docs/install.md and the manifests for Kubernetes do.
 extension ContainerTests {
     @Suite("the node's own image", .timeLimit(.minutes(5)))
     struct NodeImage {

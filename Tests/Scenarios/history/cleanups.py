@@ -1,4 +1,4 @@
-"""The part of the model for retention and for the undoing of deletions (docs/reference/retention.md)."""
+"""The part of the model for retention and for the undoing of deletions (docs/hosting.md)."""
 
 import math
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""The part of the model for pins and immutable tags (docs/reference/retention.md, "Protected content")."""
+"""The part of the model for pins and immutable tags (docs/hosting.md#protected-content)."""
 
 import math
 from collections import defaultdict

@@ -1,6 +1,6 @@
 /// A pattern that selects paths. It is either a glob as in GOPRIVATE, which also matches everything below a
 /// matching path, or `re:<expression>`, a regular expression that must match the whole path. See
-/// docs/reference/access.md.
+/// docs/access.md.
 package struct PathPattern: Sendable {
     package enum Form: Sendable {
         case glob(GlobPattern)

@@ -1,4 +1,4 @@
-/// Decides when the plain layer is fetched alongside its delta, or instead of it (docs/reference/layer-deltas.md).
+/// Decides when the plain layer is fetched alongside its delta, or instead of it (docs/bandwidth.md).
 ///
 /// The *lag* is how much later the layer would end than without deltas, if its rest were fetched plain from now on.
 /// It grows while the client waits for the delta, and hardly at all while plain bytes arrive. The pacer keeps it within

@@ -9,7 +9,7 @@ import Upstream
 
 /// A caching, verifying proxy for one checksum database. A lookup is stored and trusted only after it is
 /// verified to be in a tree that the database signed and that is consistent with every tree seen before
-/// (golang.org/ref/mod, "Checksum database"; docs/reference/go-modules.md).
+/// (golang.org/ref/mod, "Checksum database"; docs/go-modules.md).
 ///
 /// The served tree head does not change while it covers the requested records. All lookups then share one
 /// head, and a new client finds every tile that it needs even while the database is unreachable.

@@ -3,7 +3,7 @@ import GoModule
 import Support
 
 /// The checksums of modules that no checksum database covers, pinned when first seen from this node's own
-/// upstream (docs/reference/go-modules.md). They are stored as small objects, separately from the files, so that a pin
+/// upstream (docs/go-modules.md). They are stored as small objects, separately from the files, so that a pin
 /// survives the eviction of its file.
 package struct PinnedSums: Sendable {
     /// The prefix of all pin names. The store should never evict these names.

@@ -6,7 +6,7 @@ import Support
 import Upstream
 
 /// Verifies a module file against a checksum database, or against the checksum pinned on first use
-/// (docs/reference/go-modules.md).
+/// (docs/go-modules.md).
 package struct SumCheck: Sendable {
     package let authority: any SumAuthority
     package let pins: PinnedSums

@@ -1,6 +1,6 @@
 import GoModule
 
-/// The result of checking a module file's checksum (docs/reference/go-modules.md). The checksum database that covers
+/// The result of checking a module file's checksum (docs/go-modules.md). The checksum database that covers
 /// the module decides; without one, the first checksum seen does.
 enum SumVerdict: Hashable, Sendable {
     /// The checksum matches the database's record.

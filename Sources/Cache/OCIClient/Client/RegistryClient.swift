@@ -7,7 +7,7 @@ import Support
 import Synchronization
 import Upstream
 
-/// The HTTP client for the configured upstream registries (docs/reference/registry.md).
+/// The HTTP client for the configured upstream registries (docs/images.md).
 public final class RegistryClient: RegistrySource {
     private let listed: [RegistryHost: RegistryConnection]
     /// Recently used connections to registries that only the parents know.

@@ -2,7 +2,7 @@ import ChunkStore
 import Support
 import Upstream
 
-/// Fetches container layers and module zips as deltas (docs/reference/layer-deltas.md).
+/// Fetches container layers and module zips as deltas (docs/bandwidth.md).
 package protocol LayerDeltas: Sendable {
     /// Returns nil if the request is for neither a blob of a repository nor a module zip.
     func transfer(for request: FetchRequest, demand: Watched<DownloadDemand>) -> (any LayerTransfer)?

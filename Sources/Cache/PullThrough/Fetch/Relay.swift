@@ -3,7 +3,7 @@ import NIOCore
 import Synchronization
 
 /// Streams a body that cannot be stored through a window in memory. The readers that were present at the
-/// start share it, at the pace of the slowest (docs/reference/operations.md).
+/// start share it, at the pace of the slowest (Sources/Node/resources.md).
 ///
 /// Bytes before `base` are in the ingest's file. A reader that has not reached `base` counts as being at
 /// `base`, and keeps the window from advancing.

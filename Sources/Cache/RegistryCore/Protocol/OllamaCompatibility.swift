@@ -1,7 +1,7 @@
 import HTTPFront
 
 /// Workarounds for ollama, which needs more than the OCI distribution specification requires
-/// (docs/reference/clients.md). Other clients do not get them, because an absolute URL is wrong behind a proxy that
+/// (docs/clients.md). Other clients do not get them, because an absolute URL is wrong behind a proxy that
 /// changes the host or the scheme without saying so.
 extension Request {
     /// Does not allocate, because cache hits for blobs check it.

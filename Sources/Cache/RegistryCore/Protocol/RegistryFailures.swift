@@ -8,8 +8,8 @@ import Upstream
 import struct FoundationEssentials.Data
 import class FoundationEssentials.JSONDecoder
 
-/// The single mapping from fetch failures to client errors (docs/reference/registry.md). The statuses are chosen by how
-/// long real clients retry before they fall back to another source (docs/reference/clients.md).
+/// The single mapping from fetch failures to client errors (docs/images.md). The statuses are chosen by how
+/// long real clients retry before they fall back to another source (docs/clients.md).
 enum RegistryFailures {
     /// The requested content.
     struct Wanted: Sendable {

@@ -8,7 +8,7 @@ import Support
 
 import struct FoundationEssentials.Date
 
-/// Fetches and pins the images that are in use, as `KeepPlan` decides (docs/reference/prefetching.md).
+/// Fetches and pins the images that are in use, as `KeepPlan` decides (docs/images.md).
 package actor ImageKeeper {
     /// Nil while the feature is off.
     package nonisolated let status = Watched(NodeStatus.Keep?.none)

@@ -4,7 +4,7 @@ import Support
 import Upstream
 
 /// Reads the Secrets of `keep.pull_secrets` from the Kubernetes API, and holds them in memory
-/// (docs/how-to/use-pull-secrets.md).
+/// (docs/kubernetes.md).
 package final class PullSecrets: Sendable {
     private struct State {
         var secrets: [String: PullSecret] = [:]

@@ -2,7 +2,7 @@ import OCI
 import Prefetch
 import Support
 
-/// Selects tags of a repository: `till:4.*`, `till:>=4.2,<5` or `till:^4.2,newest=3` (docs/reference/prefetching.md).
+/// Selects tags of a repository: `till:4.*`, `till:>=4.2,<5` or `till:^4.2,newest=3` (docs/images.md).
 package struct TagSelector: Sendable {
     private enum Condition: Sendable {
         case atLeast([Int])

@@ -2,7 +2,7 @@ import FleetModel
 import Gossip
 import Support
 
-/// Issues receipts, and merges those that nodes return (docs/reference/backup.md).
+/// Issues receipts, and merges those that nodes return (docs/backup.md).
 extension EnrollmentService {
     /// The first start after a recent restore, in seconds since 1970.
     var restoreTime: Int64? {

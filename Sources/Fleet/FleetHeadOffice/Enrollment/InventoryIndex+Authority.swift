@@ -1,6 +1,6 @@
 import FleetModel
 
-/// Decides which CA a site has, and which addresses its nodes' certificates have (docs/reference/joining.md).
+/// Decides which CA a site has, and which addresses its nodes' certificates have (docs/sites.md).
 extension InventoryIndex {
     func authority(ofSite id: String) -> SiteAuthority? {
         inventory.authorities?[id].flatMap { $0.removed ? nil : $0.value }

@@ -7,7 +7,7 @@ import PeerExchange
 import Support
 import Upstream
 
-/// Replicates the inventory and the rollouts among the nodes of a head office (docs/reference/head-office-replicas.md).
+/// Replicates the inventory and the rollouts among the nodes of a head office (docs/sites.md).
 /// Each node polls the summaries of the others and pulls the parts that are newer than its own.
 actor FleetReplicator: InventoryReplicator {
     static let path = "/api/v1/fleet/replica"

@@ -6,7 +6,7 @@ import Logging
 import Prefetch
 import Support
 
-/// A node's part in the fleet (docs/reference/fleet.md): the head office's work, and the site's. Any node can be a site,
+/// A node's part in the fleet (docs/rollouts.md): the head office's work, and the site's. Any node can be a site,
 /// a head office, or both in a chain of parents.
 package final class FleetService: Sendable {
     package let site: SiteService

@@ -1,6 +1,6 @@
 import FleetModel
 
-/// The sites that a group of settings is for (docs/how-to/site-settings.md).
+/// The sites that a group of settings is for (docs/sites.md).
 enum SettingsScope: Equatable, Sendable {
     case all
     case label(String)

@@ -1,4 +1,4 @@
-/// Builds and merges receipts (docs/reference/backup.md).
+/// Builds and merges receipts (docs/backup.md).
 extension InventoryIndex {
     /// The field of a member that a receipt has restored.
     private static let returnedField = "restore.returned"

@@ -1,4 +1,4 @@
-/// Decides how long a node waits for one of its site's other nodes before it prefetches (docs/reference/joining.md).
+/// Decides how long a node waits for one of its site's other nodes before it prefetches (docs/sites.md).
 package struct NeighborCheck: Sendable {
     /// The result of one attempt to contact the neighbor.
     package enum Probe: Sendable {

@@ -1,6 +1,6 @@
 import Support
 
-/// How far the program of `edgenode rollout run` is with the active revision (docs/how-to/run-a-release.md).
+/// How far the program of `edgenode rollout run` is with the active revision (docs/rollouts.md).
 package struct RunStatus: Codable, Sendable, Equatable {
     /// Ordered from the most to the least urgent. A site has the first state that any of its runners has.
     package enum State: String, Codable, Sendable, CaseIterable {

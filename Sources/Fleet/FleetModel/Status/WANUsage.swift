@@ -1,4 +1,4 @@
-/// The WAN traffic of one or more nodes, and what they have saved (docs/reference/bandwidth.md).
+/// The WAN traffic of one or more nodes, and what they have saved (docs/bandwidth.md).
 package struct WANUsage: Sendable, Equatable {
     /// The bytes on the link, in both directions.
     package private(set) var linkBytes: Int64

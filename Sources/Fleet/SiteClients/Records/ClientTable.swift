@@ -1,4 +1,4 @@
-/// The clients of a node, and what they have pulled (docs/reference/site-clients.md). It does no I/O and reads no
+/// The clients of a node, and what they have pulled (docs/clients.md). It does no I/O and reads no
 /// clock. Times are seconds since 1970.
 struct ClientTable: Sendable {
     /// The content of `fleet/clients.json`.

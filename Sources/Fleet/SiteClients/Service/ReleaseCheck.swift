@@ -14,7 +14,7 @@ import Synchronization
 import Upstream
 
 /// Requests an installed revision through the node's own listener, as a client would
-/// (docs/reference/site-clients.md).
+/// (docs/clients.md).
 package struct ReleaseCheck {
     /// The last result for a rollout.
     enum Outcome: Sendable {

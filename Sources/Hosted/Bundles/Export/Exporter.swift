@@ -10,7 +10,7 @@ import Replication
 import Routing
 import Support
 
-/// Creates bundles from the content of a store (docs/reference/offline.md).
+/// Creates bundles from the content of a store (docs/backup.md).
 package struct Exporter: Sendable {
     package let store: ChunkStore
     package let sums: SumDBs

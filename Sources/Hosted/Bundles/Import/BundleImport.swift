@@ -5,7 +5,7 @@ import GoProxyCore
 import PullThrough
 import Support
 
-/// Imports a bundle object by object, in file order (docs/reference/offline.md).
+/// Imports a bundle object by object, in file order (docs/backup.md).
 struct BundleImport: Sendable {
     let bundle: BundleFile
     let importer: Importer

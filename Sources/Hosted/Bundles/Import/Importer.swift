@@ -9,7 +9,7 @@ import Replication
 import Routing
 import Support
 
-/// Imports content from a file or directory into the store, without using the network (docs/reference/offline.md).
+/// Imports content from a file or directory into the store, without using the network (docs/backup.md).
 package struct Importer: Sendable {
     package let store: ChunkStore
     package let modules: ModuleImporter

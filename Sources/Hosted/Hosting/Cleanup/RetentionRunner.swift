@@ -9,7 +9,7 @@ import Routing
 import Support
 import Synchronization
 
-/// Applies the retention policies of the hosted registries (docs/reference/retention.md).
+/// Applies the retention policies of the hosted registries (docs/hosting.md).
 package final class RetentionRunner: Sendable {
     /// The keys of each repository with a policy. It follows the log, so that a run reads each record only once.
     private struct KeyIndex {

@@ -4,7 +4,7 @@ import Logging
 import ObjectStorage
 import Synchronization
 
-/// What a node may do with its bucket (docs/reference/object-storage.md, "Owners").
+/// What a node may do with its bucket (docs/hosting.md#share-a-bucket).
 package enum BucketRole: String, Codable, Sendable {
     case owner
     /// The bucket was written by 0.3.0 and has no owner yet. The node may push, but not delete.

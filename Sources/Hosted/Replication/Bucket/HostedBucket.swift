@@ -6,7 +6,7 @@ import ObjectStorage
 import Support
 import Synchronization
 
-/// Keeps hosted content in a bucket that several nodes may share (docs/reference/object-storage.md).
+/// Keeps hosted content in a bucket that several nodes may share (docs/hosting.md).
 ///
 /// A record is written only under a lock, after its blobs were seen in the bucket under the same lock. Garbage collection
 /// excludes all such locks, so it never deletes a blob that a record needs.

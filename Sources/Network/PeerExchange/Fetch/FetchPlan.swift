@@ -1,7 +1,7 @@
 package import Gossip
 
 /// A pure scheduler that decides which piece to request from which peer: events and the time go in, requests
-/// come out (docs/reference/cluster.md).
+/// come out (Sources/Node/cluster.md).
 ///
 /// The window ahead of the lowest reader is fetched first, in order. Then the rarest piece is chosen
 /// (BitTorrent's rule: Cohen 2003), with ties broken at random, so that nodes that start together have

@@ -5,7 +5,7 @@ internal import Support
 package import struct FoundationEssentials.Date
 
 /// The rules for which statement about a mutable name to trust while this node's upstream is unreachable
-/// (docs/reference/cluster.md). The caller passes in the time.
+/// (Sources/Node/cluster.md). The caller passes in the time.
 package struct StatementRules: Sendable {
     /// How far a statement may be ahead of this node's clock, in seconds.
     package static let lead = 300.0

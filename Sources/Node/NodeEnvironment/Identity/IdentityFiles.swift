@@ -5,7 +5,7 @@ import NodeConfig
 import Support
 
 /// Reads and writes a node's key, enrollment and learned names, so that they stay consistent after a crash and survive
-/// one damaged file (docs/reference/operations.md). All methods block.
+/// one damaged file (Sources/Node/resources.md). All methods block.
 ///
 /// A change goes to its own file first, and then to the `IdentityRecord`. Writing the enrollment commits a join: the
 /// node's key is the one that the enrollment names, even if that key is still pending.

@@ -5,7 +5,7 @@ import Support
 
 import class FoundationEssentials.FileManager
 
-/// The permissions of files with secrets (docs/reference/operations.md).
+/// The permissions of files with secrets (Sources/Node/resources.md).
 ///
 /// A node reads such a file unless all users can access it, because Kubernetes grants a group access to every volume.
 /// It also removes that access from its own files when it starts. All methods block.

@@ -9,7 +9,7 @@ import Support
 import Synchronization
 
 /// Computes the health of hosted content for the status and the metrics, and raises an alarm when content becomes
-/// missing (docs/reference/hosting-health.md).
+/// missing (docs/hosting.md).
 package final class HostedHealthMonitor: Sendable {
     /// The parts of the node's status that concern hosted content.
     package struct Report: Sendable {

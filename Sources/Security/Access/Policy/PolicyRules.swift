@@ -5,7 +5,7 @@ import Support
 import Synchronization
 import Upstream
 
-/// The node's policy (docs/reference/policy.md). The first rule that matches a subject decides, and a subject that
+/// The node's policy (docs/policy.md). The first rule that matches a subject decides, and a subject that
 /// matches no rule is allowed.
 public final class PolicyRules: PolicyControl {
     private struct Query: Hashable {

@@ -103,7 +103,7 @@ public enum AccessDecision: Sendable {
     }
 }
 
-/// Decides which client may access which resource (docs/reference/access.md).
+/// Decides which client may access which resource (docs/access.md).
 public protocol AccessControl: Sendable {
     /// Called on the event loop, once per request: must not block.
     func admit(_ request: Request, to resource: AccessResource) -> AccessDecision

@@ -13,7 +13,7 @@ public struct AccessRule: Hashable, Sendable {
         case user(String)
         case token(String)
         /// Clients with a label that matches this pattern, such as `group:corp/developers`
-        /// (docs/reference/identity.md).
+        /// (docs/access.md).
         case label(String)
     }
 

@@ -5,7 +5,7 @@ import Support
 import Synchronization
 import Upstream
 
-/// The node's access rules (docs/reference/access.md).
+/// The node's access rules (docs/access.md).
 ///
 /// A client is a user, a token or anonymous. A client with invalid credentials is anonymous and carries a
 /// rejection reason. The first rule that matches both the client and the requested content decides.

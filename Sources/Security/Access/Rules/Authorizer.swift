@@ -10,7 +10,7 @@ public enum AccessAction: Sendable, CaseIterable {
     case admin
 }
 
-/// Decides what a caller may do with a repository or a module (docs/reference/access.md).
+/// Decides what a caller may do with a repository or a module (docs/access.md).
 ///
 /// This is the only place where rules, lists and roles are combined. It has no side effects.
 struct Authorizer: Sendable {

@@ -1,6 +1,6 @@
 import Support
 
-/// A registry login from the configuration of this machine's containerd (docs/reference/containerd-logins.md).
+/// A registry login from the configuration of this machine's containerd (docs/kubernetes.md).
 ///
 /// containerd sends a login only to the server that it is configured for, never to a mirror. It sends the login's
 /// `proof` to the nodes instead, and a node that has the same login uses it for that request.

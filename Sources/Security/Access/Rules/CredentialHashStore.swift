@@ -6,7 +6,7 @@ import Synchronization
 import Upstream
 
 /// Saves which credentials a registry has accepted for which repository, so that they can be checked after a restart
-/// during an outage (docs/reference/access.md, Sources/ChunkStore/store-format.md).
+/// during an outage (docs/access.md, Sources/ChunkStore/store-format.md).
 ///
 /// All hashes share the file's salt, so a check costs one Argon2id computation whatever the number of entries.
 package actor CredentialHashStore {

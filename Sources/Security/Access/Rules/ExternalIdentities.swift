@@ -2,7 +2,7 @@ import HTTPFront
 import Support
 import Upstream
 
-/// Checks the tokens of identity providers (docs/reference/identity.md).
+/// Checks the tokens of identity providers (docs/access.md).
 package protocol ExternalIdentities: Sendable {
     /// Called on the event loop: must not block.
     /// - Returns: nil if the text does not have the form of such a token.

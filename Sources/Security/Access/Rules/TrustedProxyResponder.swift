@@ -3,7 +3,7 @@ import NIOCore
 import Upstream
 
 /// Takes the scheme and the client's address from `X-Forwarded-Proto` and `X-Forwarded-For` if the request comes from a
-/// proxy in `access.trusted_proxies` (docs/how-to/run-behind-a-proxy.md).
+/// proxy in `access.trusted_proxies` (docs/access.md).
 ///
 /// The response cache knows only the address of the connection, so a response to a forwarded request is
 /// never cached: the same request from a proxy would be another client's.

@@ -4,7 +4,7 @@ import Synchronization
 import Upstream
 
 /// Caches which upstream credentials grant access to which repository, so that cached private content is
-/// served only to clients that may read it (docs/reference/access.md).
+/// served only to clients that may read it (docs/access.md).
 ///
 /// Verdicts are cached under keyed hashes. When a verdict expires, the upstream is queried again; while
 /// it is unreachable, previously valid credentials stay valid for a grace period. After a restart, all

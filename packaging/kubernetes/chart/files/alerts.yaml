@@ -23,7 +23,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is not caching new content"
-          description: The disk is full, read-only or losing writes. Run edgenode doctor for the cause and see docs/how-to/troubleshoot.md.
+          description: The disk is full, read-only or losing writes. Run edgenode doctor for the cause and see docs/monitoring.md.
       - alert: EdgenodeDiskFull
         expr: edgenode_disk_free_bytes < 512 * 1024 * 1024
         for: 15m
@@ -124,7 +124,7 @@ groups:
           summary: "{{ $labels.instance }} failed to prefetch files of the list {{ $labels.list }} (missing: {{ $value }})"
           description: These files will be unavailable during a WAN outage. Run edgenode status for the last error.
 
-      # Hosted content (docs/reference/hosting-health.md)
+      # Hosted content (docs/hosting.md)
       - alert: EdgenodeHostedMissing
         expr: edgenode_hosted_missing > 0
         for: 1m

@@ -1,5 +1,5 @@
 {{/*
-The defaults that the value `distribution` selects (docs/how-to/install-on-k3s.md).
+The defaults that the value `distribution` selects (docs/kubernetes.md).
 minimumFree is above the kubelet's eviction threshold: 15% by default, 5% on K3s and RKE2, and 1 GiB on MicroK8s.
 */}}
 {{- define "edgenode.distribution" }}
@@ -60,7 +60,7 @@ minimumFree: 16%
 {{- end }}
 
 {{/*
-Keeps the mirrors in containerd's hosts.toml files (docs/reference/containerd.md). It is an ordinary container: a
+Keeps the mirrors in containerd's hosts.toml files (Sources/Node/kubernetes.md#the-sidecar). It is an ordinary container: a
 native sidecar needs Kubernetes 1.29, and the node would not start while it fails.
 */}}
 {{- define "edgenode.sidecar" -}}
