@@ -243,7 +243,14 @@ final class ConfigurationReloader: Sendable {
     static func marks(of configuration: NodeConfiguration) -> [String: FileWatcher.Mark] {
         let certificates = configuration.tls == nil ? [] : configuration.certificateFiles
         let hosts = configuration.registry.containerdHostsDirectory.map { [$0] } ?? []
-        return FileWatcher.marks(of: configuration.secretFiles + certificates + hosts)
+        return FileWatcher.marks(of: secretFiles(of: configuration) + certificates + hosts)
+    }
+
+    private static func secretFiles(of configuration: NodeConfiguration) -> [String] {
+        let directory = configuration.tlsDirectory
+        return configuration.secretFiles + [
+            directory.authorityFile, directory.rootFile, directory.trustedFile, directory.additionalFile,
+        ]
     }
 
     /// Reloads certificates and credentials when their files change, until the task is cancelled.
@@ -264,12 +271,9 @@ final class ConfigurationReloader: Sendable {
         }
         await PeriodicTask.run(every: Self.pollInterval) {
             let configuration = parts.configuration
-            let (certificates, directory) = (configuration.certificateFiles, configuration.tlsDirectory)
-            let secrets =
-                configuration.secretFiles + [
-                    directory.authorityFile, directory.rootFile, directory.trustedFile,
-                    directory.additionalFile,
-                ]
+            let (certificates, secrets) = (
+                configuration.certificateFiles, Self.secretFiles(of: configuration)
+            )
             let marks = try? await NodeSecrets.threads.get().run {
                 FileWatcher.marks(of: certificates + secrets)
             }

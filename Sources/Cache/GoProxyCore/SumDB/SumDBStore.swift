@@ -23,6 +23,8 @@ final class SumDBStore: Sendable {
     /// The index of the tiles known to be cached.
     private let tileStore = Mutex(TileStore())
     private let isListed = Mutex(false)
+    /// The last content written under the names `head` and `served`.
+    private let heads = Mutex<[String: [UInt8]]>([:])
 
     init(_ configuration: SumDBConfiguration, store: ChunkStore, clock: StoreClock, logger: Logger) {
         name = configuration.name
@@ -162,11 +164,29 @@ final class SumDBStore: Sendable {
     /// Stores a verified lookup. The record number is also saved in the reference, so that later runs can
     /// list it without reading the body.
     func keep(_ lookup: SumDBLookup, of module: ModuleIdentity) async throws {
+        // The commit of a head may have failed after its write returned.
+        for rest in heads.withLock({ Array($0.keys) }) {
+            let stored = try await store.reference(try ReferenceName("sumdb/\(name)/\(rest)"))
+            if stored?.digest != heads.withLock({ $0[rest] }).map({ Digest(of: $0) }) {
+                try await writeHead(rest)
+            }
+        }
         try await keep(
             "lookup/\(module)", lookup.recordBytes + lookup.note, note: String(lookup.record))
     }
 
     // MARK: heads
+
+    /// - Parameter bytes: the new content, or nil to write the last content again.
+    private func writeHead(_ rest: String, _ bytes: [UInt8]? = nil) async throws {
+        if let bytes { heads.withLock { $0[rest] = bytes } }
+        // A concurrent write of newer content may have been overwritten.
+        var written: [UInt8]?
+        while let latest = heads.withLock({ $0[rest] }), latest != written {
+            try await keep(rest, latest)
+            written = latest
+        }
+    }
 
     func newestHead(_ verifier: NoteVerifier) async throws -> SignedTreeHead? {
         try await bytes("head").flatMap { try? SignedTreeHead(parsing: $0, verifier: verifier) }
@@ -174,7 +194,7 @@ final class SumDBStore: Sendable {
 
     func keepNewest(_ head: SignedTreeHead) async throws {
         do {
-            try await keep("head", head.note)
+            try await writeHead("head", head.note)
         } catch {
             logger.log(
                 level: .ofUnstored(error),
@@ -197,6 +217,6 @@ final class SumDBStore: Sendable {
 
     func keepServed(_ head: SignedTreeHead, sizes: [Int64]) async throws {
         let line = sizes.map(String.init).joined(separator: " ") + "\n"
-        try await keep("served", Array(line.utf8) + head.note)
+        try await writeHead("served", Array(line.utf8) + head.note)
     }
 }

@@ -101,6 +101,8 @@ struct RolloutInstaller {
         case .save(let installed):
             await environment.watchPulls(of: rollout.name, installed, isNew: true)
             let isSwitch = installed?.active != records.records.value[rollout.name]?.active
+            // The record must not outlast a small file of its revision in a power cut.
+            await store.commitPendingWrites()
             try await records.set(installed, for: rollout.name)
             if isSwitch { records.setIncomingLimits(nil, for: rollout.name) }
         case .endFirstInstall: try await records.removeInitialRollout(rollout.name)
