@@ -1,0 +1,32 @@
+"""A node that cannot reach the checksum database verifies modules with the records and tiles of its peers."""
+
+import json
+
+from cluster import ClusterScenario
+from harness import wait_until
+from test_read_ahead import LEAVES, ModuleScenario
+
+
+class Tiles(ModuleScenario, ClusterScenario):
+    def test_peers_have_tiles_of_different_widths(self):
+        nodes = self.cluster(3, "")
+        *online, offline = nodes
+        for node in nodes:
+            url = self.about["databaseURL"] if node in online else "http://127.0.0.1:1"
+            fields = {"name": self.about["databaseName"], "key": self.about["databaseKey"], "url": url}
+            table = "[[sumdb]]\n" + "".join(f"{key} = {json.dumps(value)}\n" for key, value in fields.items())
+            node.stop()
+            node.write("cluster.toml", f'[registry]\npublic = false\n{node.base}[go]\nupstreams = "{self.about["url"]}"\n{table}')
+            node.start()
+        self.wait_for_peers(nodes)
+
+        def announced():
+            return sum(peer["holds"] for peer in json.loads(offline.command("peers", "--json").stdout)["peers"])
+
+        # Each lookup adds a record, so the other node's last tile is then too narrow.
+        for holder, module in zip(online * 3, LEAVES, strict=True):
+            path = f"/sumdb/{self.about['databaseName']}/lookup/{module}@v1.0.0"
+            before = announced()
+            self.expect(holder.ask("GET", path), 200)
+            wait_until(lambda before=before: announced() > before, "the record is announced")
+            self.expect(offline.ask("GET", path), 200)
