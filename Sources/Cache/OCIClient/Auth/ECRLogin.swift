@@ -87,6 +87,10 @@ final class ECRLogin: Sendable {
 
     private func renew() async {
         _ = try? await renewals.run(true) { [self] in
+            // Another renewal may have ended since the caller checked.
+            let (known, failure) = state.withLock { ($0.unexpired, $0.failure) }
+            if let failure, .now - failure.time < Self.backoff { return }
+            if let known, !known.isRejected, known.age <= known.lifetime / 2 { return }
             do {
                 let token = try await fetch()
                 let hadFailed = state.withLock { state in
