@@ -62,7 +62,8 @@ class FirstPush(Installed):
 class MakeInstall(Installed):
     def make_install(self, machine):
         """Installs from a copy of the checkout whose build step yields the binary under test, and deletes the copy."""
-        machine.put("checkout.tar", subprocess.check_output("tar -c Makefile *.md *.toml docs packaging scripts -C /usr/bin make", shell=True, cwd=ROOT))
+        files = "Makefile *.md *.toml Sources Tests/README.md docs examples packaging scripts"
+        machine.put("checkout.tar", subprocess.check_output(f"tar -c {files} -C /usr/bin make", shell=True, cwd=ROOT))
         machine.put("program", Path(PROGRAM).read_bytes())
         machine.run("""
             chmod +x program; mkdir checkout; tar -xf checkout.tar -C checkout
