@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the version of this checkout: the release, the number of commits and the last one, such as 0.4.0+1234.68d1233. So
+# Prints the version of this checkout: the release, the number of commits and the last one, such as 0.5.0+1234.68d1233. So
 # each package is newer than the one before. With the word "build" only what stands after the +.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."

@@ -1,7 +1,7 @@
 #include "version.h"
 
 // scripts/version.sh reads the release here.
-#define RELEASE "0.4.0"
+#define RELEASE "0.5.0"
 
 // Package.swift passes it on from the environment.
 #ifndef BUILD
