@@ -16,6 +16,7 @@ final class ConfigurationReader {
     private(set) var warnings: [ConfigurationIssue] = []
     /// Every key and table that the parser looked for, in order.
     private(set) var names: [SettingNames] = []
+    private var noted: Set<String> = []
     /// Every environment variable that overrides a key.
     private(set) var variables: [String] = []
 
@@ -56,7 +57,7 @@ final class ConfigurationReader {
     /// A top-level node and its name as written in the document.
     private func find(_ name: String, alias: String?) -> (name: String, node: TOMLNode?) {
         sections.add(name, alias: alias)
-        note(SettingNames(name: name, alias: alias, isTable: true))
+        note(name) { SettingNames(name: $0, alias: alias, isTable: true) }
         guard let alias, let aliased = root[alias] else { return (name, root[name]) }
         guard let node = root[name] else { return (alias, aliased) }
         report(
@@ -92,8 +93,9 @@ final class ConfigurationReader {
         warnings.append(ConfigurationIssue(source, key: key, message))
     }
 
-    func note(_ setting: SettingNames) {
-        if !names.contains(where: { $0.name == setting.name }) { names.append(setting) }
+    /// Describes each name only once, because a list may have thousands of tables with the same keys.
+    func note(_ name: String, _ describe: (String) -> SettingNames) {
+        if noted.insert(name).inserted { names.append(describe(name)) }
     }
 
     func variable(_ name: String) -> String? {

@@ -51,18 +51,21 @@ final class SectionReader {
     {
         known.add(key, alias: alias)
         let spellings = [key] + (alias.map { [$0] } ?? [])
-        let variables = variableSections.flatMap { section in spellings.map { Self.variable(section, $0) } }
         let fullName = "\(standardName).\(key)"
-        let refusal = kind.scope.refusal(ofKey: fullName)
-        reader.note(
-            SettingNames(
-                name: fullName, alias: alias, variables: variables, isLocal: refusal != nil, form: .init(kind)
-            ))
+        reader.note(fullName) { name in
+            let variables = variableSections.flatMap { section in spellings.map { Self.variable(section, $0) }
+            }
+            let isLocal = kind.scope.refusal(ofKey: name) != nil
+            return SettingNames(
+                name: name, alias: alias, variables: variables, isLocal: isLocal, form: .init(kind))
+        }
         let written = takeFromDocument(spellings)
         let override = findInEnvironment(spellings).map { (origin: $0.origin, value: kind.node($0.text)) }
         guard let (origin, value) = override ?? written else { return fallback }
         origins[key] = origin
-        if reader.isDistributed(origin.source), let refusal = refusal ?? kind.scope.refusal(of: value) {
+        if reader.isDistributed(origin.source),
+            let refusal = kind.scope.refusal(ofKey: fullName) ?? kind.scope.refusal(of: value)
+        {
             refuse(key, refusal)
             return fallback
         }
@@ -119,7 +122,7 @@ final class SectionReader {
     /// The tables of a nested array of tables, such as `[[go.upstream]]`.
     func list(_ key: String) -> [SectionReader] {
         known.add(key)
-        reader.note(SettingNames(name: "\(standardName).\(key)", isTable: true))
+        reader.note("\(standardName).\(key)") { SettingNames(name: $0, isTable: true) }
         guard let node = unread.removeValue(forKey: key) else { return [] }
         return reader.tables(in: node, key: "\(name).\(key)")
     }
@@ -130,7 +133,7 @@ final class SectionReader {
         _ key: String, such example: String = "{ \"go/*\" = \"90d\" }"
     ) -> [(key: String, node: TOMLNode)] {
         known.add(key)
-        reader.note(SettingNames(name: "\(standardName).\(key)"))
+        reader.note("\(standardName).\(key)") { SettingNames(name: $0) }
         guard let node = unread.removeValue(forKey: key) else { return [] }
         guard case .table(let table) = node.value else {
             reader.report(node, "\(name).\(key)", "must be a table, such as \(example)")
