@@ -18,11 +18,12 @@ from test_layer_deltas import HOSTED
 from upstreams import digest_of
 
 RELEASES = ROOT / "Tests/Data/releases"
-STORES = ("48882de", "f94722c8", "0.3.0", "0.4.0")
+STORES = ("48882de", "f94722c8", "0.3.0", "0.4.0", "0.5.0")
 
 # The scenarios that open each directory of RELEASES.
 SCENARIOS = {
-    "0.4.0-fleet": ["test_released_fleet.Upgrade"],
+    "0.4.0-fleet": ["test_released_fleet.From040"],
+    "0.5.0-fleet": ["test_released_fleet.From050"],
     "862ec42a": ["test_released_state.Cluster", "test_released_state.OneNode", "test_released_state.Bucket"],
     "base-offer": ["test_delta_bases.Pulls.test_the_offer_of_a_release_is_understood"],
     "bucket": ["test_bucket.OneNode.test_the_first_layout_opens"],

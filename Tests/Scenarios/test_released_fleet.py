@@ -1,6 +1,7 @@
-"""Upgrades a head office and its sites as release 0.4.0 left them (Tests/Data/releases/0.4.0-fleet/README.md)."""
+"""Upgrades a head office and its sites as each release left them (Tests/Data/releases/VERSION-fleet/README.md)."""
 
 import json
+import shutil
 import tarfile
 from functools import partial
 
@@ -8,33 +9,40 @@ from harness import ROOT, basic, wait_until
 from layer_updates import build, changed, layers, program
 from networks import isolate
 from requirements import needs_root
-from rollouts import FAST, progress, site_of
+from rollouts import FAST, key_of, progress, site_of
 from sites import SiteScenario, ask_tls
-from test_site_join import data, is_valid
+from test_site_join import authority, data, is_valid
 from upstreams import digest_of
 
-RELEASED = ROOT / "Tests/Data/releases/0.4.0-fleet"
-TOKENS = json.loads((RELEASED / "tokens.json").read_text())
 
+class ReleasedFleet(SiteScenario):
+    version: str
+    # The size of the file in site/till:1.
+    program_size: int
 
-@needs_root
-class Upgrade(SiteScenario):
     def setUp(self):
         # The nodes have saved each other's ports.
         isolate(self)
+        self.fixture = ROOT / f"Tests/Data/releases/{self.version}-fleet"
+        self.tokens = json.loads((self.fixture / "tokens.json").read_text())
 
     def unpack(self, node, name):
-        with tarfile.open(RELEASED / f"{name}.tar.gz") as archive:
+        with tarfile.open(self.fixture / f"{name}.tar.gz") as archive:
             archive.extractall(node.folder)
+        # In a container, a node reports no machine ID. With another ID than the fixture's, it would count as a clone.
+        node.environment["container"] = "other"
         return node
 
-    def released_shop(self, number):
-        """Starts a node of shop-oslo. `node.ca` is what its clients trust."""
-        node = self.unpack(self.machine(f"oslo-{number}"), f"oslo-{number}")
-        node.ca = (data(node) / "site/tls/ca.crt").read_text()
-        node.environment["EDGENODE_CLUSTER_LISTEN"] = f"127.0.0.{number}:4891"
+    def released_node(self, name, address):
+        """Starts an enrolled node. `node.ca` is what its clients trust."""
+        node = self.unpack(self.machine(name), name)
+        node.ca = authority(node)
+        node.environment["EDGENODE_CLUSTER_LISTEN"] = f"{address}:4891"
         node.start()
         return node
+
+    def released_shops(self):
+        return [self.released_node(f"oslo-{number}", f"127.0.0.{number}") for number in (1, 2)]
 
     def released_office(self):
         self.hq = hq = self.unpack(self.node(), "hq")
@@ -52,26 +60,26 @@ class Upgrade(SiteScenario):
             self.assertEqual(digest_of(reply.body), blob["digest"])
         self.assertTrue(is_valid(node, "localhost", node.ca))
 
-    def test_the_fleet_keeps_its_content_logins_and_trust(self):
-        shops = [self.released_shop(1), self.released_shop(2)]
+    def assert_upgrades(self, in_scope):
+        """Checks what all fleets have in common. `in_scope` is an image that shop-oslo may pull without a rollout."""
+        shops = self.released_shops()
         for shop in shops:
             self.assert_serves(shop, "site/till:2")
 
-        hq, ci = self.released_office(), basic("ci", TOKENS["ci"])
+        hq, ci = self.released_office(), basic("ci", self.tokens["ci"])
         for name in "site/till:1", "site/till:2", "site/lab:1":
             self.assert_serves(hq, name, ci)
-        self.expect(hq.ask("GET", "/api/v1/status", basic("any", TOKENS["admin"])), 200)
+        self.expect(hq.ask("GET", "/api/v1/status", basic("any", self.tokens["admin"])), 200)
         self.assertIn("region=north", hq.command("site", "show", "shop-oslo").stdout)
 
-        image = build(changed(changed(program(700_000)), added=100), 3)
+        image = build(changed(changed(program(self.program_size)), added=100), 3)
         self.expect(hq.push("site/till", "3", image, ci), 201)
         hq.command("rollout", "create", "till", "--from", "site/till:3", "--to", "shop-*")
         hq.command("rollout", "wait", "till", "--timeout", "120s")
         self.assertEqual(progress(hq, "shop-oslo")["active_revision"], 3)
         self.assertGreater(sum(layers(shop)["deltas"] for shop in shops), 0, [layers(shop) for shop in shops])
         for shop in shops:
-            # The default scope of 0.4.0 is all hosted content.
-            for name in "site/till:3", "site/lab:1":
+            for name in "site/till:3", in_scope:
                 self.assert_serves(shop, name)
 
         kiosk = self.unpack(self.node(), "kiosk-1")
@@ -79,3 +87,65 @@ class Upgrade(SiteScenario):
         kiosk.start()
         wait_until(lambda: site_of(hq, "kiosk").get("last_seen_seconds", 60) < 2, "the site that is not adopted still counts")
         self.assertIn("site adopt", hq.command("doctor", check=False).stdout)
+
+
+@needs_root
+class From040(ReleasedFleet):
+    version, program_size = "0.4.0", 700_000
+
+    def test_the_fleet_keeps_its_content_logins_and_trust(self):
+        # The default scope of 0.4.0 is all hosted content.
+        self.assert_upgrades(in_scope="site/lab:1")
+
+
+@needs_root
+class From050(ReleasedFleet):
+    version, program_size = "0.5.0", 60_000
+
+    def assert_has_settings(self, node):
+        """Checks the settings for all sites, for the label of shop-oslo, and for that site."""
+        shown = node.command("config", "show").stdout
+        for setting in 'capacity = "20GiB"', 'rate = "80 Mbit/s"':
+            self.assertIn(setting, shown)
+        self.assertIn(b"use a version", self.expect(node.ask("GET", "/v2/site/tools/manifests/latest"), 403).body)
+
+    def run_in_ci(self, *words):
+        """Runs a command on a machine that has only CI's saved login and the head office's CA."""
+        ci = self.node()
+        ci.configure("")
+        ci.environment["SSL_CERT_FILE"] = str(data(self.hq) / "tls/ca.crt")
+        (ci.folder / ".config/edgenode").mkdir(parents=True)
+        shutil.copy(self.fixture / "logins.json", ci.folder / ".config/edgenode")
+        ci.command(*words, "--url", "https://localhost:4890")
+
+    def test_the_fleet_keeps_its_content_logins_and_trust(self):
+        self.assert_upgrades(in_scope="site/tools:1")
+
+    def test_the_sites_keep_their_settings_scopes_and_revisions(self):
+        shops = self.released_shops()
+        for shop in shops:
+            self.assert_has_settings(shop)
+            self.assert_serves(shop, "site/till:1")
+
+        hq = self.released_office()
+        self.assert_serves(self.released_node("depot-1", "127.0.0.3"), "site/lab:1")
+        self.expect(shops[0].ask("GET", "/v2/site/lab/manifests/1"), 403)
+
+        self.run_in_ci("rollout", "rollback", "till")
+        self.run_in_ci("rollout", "wait", "till", "--timeout", "120s")
+        [image] = json.loads(hq.command("rollout", "show", "till", "--json").stdout)["details"]["images"]
+        self.assertEqual(image["tag"], "1")
+
+    def test_a_new_node_gets_the_ca_and_the_settings_of_its_site(self):
+        self.released_office()
+        shop = self.released_node("oslo-1", "127.0.0.1")
+        # The stored token expires after a week, and then only repeats a join.
+        key = key_of(shop)
+        shop.command("join", "-", stdin=self.tokens["site"])
+        self.assertEqual(key_of(shop), key)
+
+        node = self.join(self.site("token", "shop-oslo")["token"], "oslo-3")
+        node.ca = shop.ca
+        self.assertEqual(self.site("show", "shop-oslo")["sites"][0]["ca"], "head-office")
+        self.assert_serves(node, "site/till:2")
+        self.assert_has_settings(node)

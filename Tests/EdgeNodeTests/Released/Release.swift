@@ -24,7 +24,10 @@ struct Release: Sendable, CustomTestStringConvertible {
     static let v040 = Release(
         name: "0.4.0", founderData: "first",
         founderKey: "edgenode-ed25519:C7ZMKo2fEvwaxa31zNAWN_BiUpfH2L3D_LLs-Ukmf0Q")
-    static let all = [v48882de, vf94722c8, v030, v040]
+    static let v050 = Release(
+        name: "0.5.0", founderData: "first",
+        founderKey: "edgenode-ed25519:mCTcE9x3B3hgdQ-u_QypkAQeLfQUDH42UM5CIEYmv1I")
+    static let all = [v48882de, vf94722c8, v030, v040, v050]
 
     var folder: String { "\(PackagingTests.root)/Tests/Data/releases/\(name)" }
     var testDescription: String { name }

@@ -46,6 +46,12 @@ struct ReleasedStoreTests {
                 release: .v040, name: "first",
                 pins: hostedPins.union(["oci/registry.sample.test/library/base:1"])),
             Store(release: .v040, name: "second", pins: hostedPins),
+            Store(
+                release: .v050, name: "first",
+                pins: hostedPins.union([
+                    "oci/registry.sample.test/library/base:1", "oci/registry.sample.test/library/tool:1",
+                ])),
+            Store(release: .v050, name: "second", pins: hostedPins),
         ] + (6...9).map { Store(release: .vf94722c8, name: "schema\($0)", schema: $0) }
 
     /// The release of the bundle, the inventory and the interrupted download.

@@ -76,7 +76,7 @@ struct SurfaceTests {
         #expect(released.missing(in: today).isEmpty, "\(Surface(release).advice)")
     }
 
-    @Test(arguments: [Release.vf94722c8, .v030, .v040])
+    @Test(arguments: [Release.vf94722c8, .v030, .v040, .v050])
     func keepsRoutesMetricsAndJSONFields(release: Release) async throws {
         let surface = Surface(release)
         let site = try await ReleasedSite(release, release.founderData)
@@ -86,6 +86,8 @@ struct SurfaceTests {
         let (first, url) = try await site.node.start()
         var member = try await ReleasedSite(release, "second")
         member.node.environment["EDGENODE_CLUSTER_SEEDS"] = site.clusterAddress
+        // In a container, a node reports no machine ID. With another ID than the fixture's, it would count as a clone.
+        member.node.environment["container"] = "other"
         let (second, _) = try await member.node.start()
         try await expectRoutes(of: surface, at: url)
         // Some series and fields appear only after the nodes have met.
