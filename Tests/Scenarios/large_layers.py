@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any
 
-from harness import Node
+from harness import ROOT, Node
 
 GO_GZIP = """package main
 
@@ -77,7 +77,8 @@ def docker_gzip(folder: Path) -> list[str]:
     program = folder / "go-gzip"
     if not program.exists():
         (folder / "gzip.go").write_text(GO_GZIP)
-        subprocess.run(["go", "build", "-o", program, "gzip.go"], cwd=folder, check=True)
+        environment = os.environ | {"GOCACHE": str(folder / "go-cache")}
+        subprocess.run([ROOT / ".cache/go/1.27.3/bin/go", "build", "-o", program, "gzip.go"], cwd=folder, env=environment, check=True)
     return [str(program)]
 
 

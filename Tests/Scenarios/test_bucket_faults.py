@@ -258,7 +258,7 @@ class Damage(BucketScenario):
             for key in self.keys(""):
                 self.s3.delete(key)
         wait_until(lambda: self.keys("log/records-"), "the node writes its records again", 20)
-        self.assertEqual(self.s3.get(f"{self.prefix}/version"), b"edgenode bucket 1\n")
+        self.assertEqual(self.s3.get(f"{self.prefix}/version"), b"edgenode bucket 1\n", f"{self.keys('')}\n{node.log}")
         self.assert_pullable(self.office(), image)
 
 

@@ -1,8 +1,10 @@
 """A head office with an inventory: restored from a backup, and replicated between two nodes."""
 
+import contextlib
 import json
 import re
 import shutil
+import ssl
 import sys
 import tarfile
 import time
@@ -40,6 +42,12 @@ def revisions(office):
 
 def sites(office):
     return [site["name"] for site in fleet(office)["sites"]]
+
+
+def has_certificate(node):
+    with contextlib.suppress(ssl.SSLError):
+        return node.ask("GET", "/healthz").status == 200
+    return False
 
 
 class OfficeScenario(SiteScenario):
@@ -223,6 +231,7 @@ class Replicated(OfficeScenario):
         shop = self.enrolled_shop("shop-a", "--scope", "rollouts")
         login = "Bearer " + (data(shop) / "site/login.token").read_text().strip()
         wait_until(lambda: "rollouts" in two.command("site", "list").stdout, "the scope is replicated", 30)
+        wait_until(lambda: has_certificate(two), "the member has a certificate")
         for build in 1, 2:
             self.release(one, build)
         self.expect(one.push(TILL, "stable", BUILDS[3], one.ci), 201)

@@ -323,6 +323,7 @@ class Retries(PackScenario):
         data = program(5_000_000)
         old, new = build(data, 1), build(changed(data), 2)
         self.source.add("app", "next", new)
+        stored = threading.Event()
 
         def cut(request):
             if new.layer_digest not in request.path:
@@ -330,13 +331,17 @@ class Retries(PackScenario):
             if "Range" in request.headers:
                 return error(503, "UNAVAILABLE")
             status, headers, body = self.relay.answer(request)
-            request.close_connection = True
+            # The node loses what it has not read when the connection closes.
+            request.close_connection, request.finish = True, lambda: stored.wait(60)
             return status, headers, body[:-1000]
 
         self.relay.hook = cut
         with closing(http.client.HTTPConnection("127.0.0.1", self.shop.port, timeout=60)) as client:
             client.request("GET", f"/v2/registry.test/app/blobs/{new.layer_digest}")
-            client.getresponse().read(len(new.layer))
+            response = client.getresponse()
+            response.read(2_000_000)
+            stored.set()
+            response.read(len(new.layer))
         self.restart(self.shop)
         self.relay.hook = lambda request: None
         self.publish({"app": old})

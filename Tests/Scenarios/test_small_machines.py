@@ -19,6 +19,7 @@ from harness import Node, wait_until
 from large_layers import Layer, docker_gzip, machine_files, pull, push, write_builds
 from layer_updates import UpdateScenario, below, build, builds, layers
 from memory_limits import MemoryLimit, needs_memory_cgroup
+from requirements import needs_tools
 from rollouts import progress
 from sites import SiteScenario
 from upstreams import Image
@@ -82,6 +83,7 @@ class Limits(UpdateScenario):
 
 
 @needs_memory_cgroup
+@needs_tools("go/1.27.3")
 class Journey(SiteScenario):
     """Prints the peak of each step. EDGENODE_MEMORY_MB chooses other limits, and EDGENODE_LAYERS keeps the input in a directory."""
 
