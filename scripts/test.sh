@@ -52,14 +52,15 @@ step "build" scripts/build-tests.sh
 [ -n "$only" ] || start fuzz nice -n 10 scripts/fuzz.sh --quick
 step "waiting for the test setup" finish setup "The test setup failed."
 seconds=1500
-previous=${EDGENODE_PREVIOUS:-}
+previous=${EDGENODE_PREVIOUS:-} older=${EDGENODE_OLDER:-}
 if [ "${EDGENODE_SOAK:-}" = 1 ]; then
     seconds=14400
-    [ -n "$previous" ] || previous=$(scripts/build-commit.sh 862ec42a)
+    [ -n "$previous" ] || previous=$(scripts/build-commit.sh 243caf47)
+    [ -n "$older" ] || older=$(scripts/build-commit.sh 862ec42a)
 fi
 # Four at a time do well on two processors: many tests wait for clients, disks and clocks.
-step "tests" env EDGENODE_PREVIOUS="$previous" python3 scripts/run_tests.py .build/debug/edgenodePackageTests.xctest \
-    --scenarios .build/debug/edgenode --jobs 4 --seconds "$seconds" --only "$only"
+step "tests" env EDGENODE_PREVIOUS="$previous" EDGENODE_OLDER="$older" python3 scripts/run_tests.py \
+    .build/debug/edgenodePackageTests.xctest --scenarios .build/debug/edgenode --jobs 4 --seconds "$seconds" --only "$only"
 if [ -z "$only" ]; then
     step "waiting for the fuzzers" finish fuzz "A fuzzer failed or could not be built."
     tail -n 3 "$cache/scripts.log"

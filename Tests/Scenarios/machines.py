@@ -37,6 +37,13 @@ def recipe(page, heading, index=0):
     return re.findall(r"(?ms)^```\w*\n(.*?)^```", section)[index]
 
 
+def check_out(case, commit):
+    """Returns a directory with the files of an earlier commit."""
+    source = Path(case.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-")))
+    subprocess.run(["tar", "-xC", source], input=subprocess.check_output(["git", "-C", ROOT, "archive", commit]), check=True)
+    return source
+
+
 def build_package(case, source=ROOT, program=PROGRAM):
     """TEST_PACKAGE names a package to test instead of the current sources."""
     if (source, program) == (ROOT, PROGRAM) and "TEST_PACKAGE" in os.environ:

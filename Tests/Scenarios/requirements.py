@@ -1,21 +1,17 @@
 """Decorators that skip a test or a class unless the machine has what it needs."""
 
 import os
-import subprocess
 import unittest
 
 from harness import ROOT
 
 IS_SOAK = os.environ.get("EDGENODE_SOAK") == "1"
-# Release 0.3.0, and a release without the hosted log, signatures and the vulnerability database.
-PREVIOUS, LEGACY = os.environ.get("EDGENODE_PREVIOUS"), os.environ.get("EDGENODE_LEGACY")
+# Releases 0.4.0 and 0.3.0, and a release without the hosted log, signatures and the vulnerability database.
+PREVIOUS, OLDER, LEGACY = (os.environ.get(f"EDGENODE_{name}") for name in ("PREVIOUS", "OLDER", "LEGACY"))
 
 needs_root = unittest.skipUnless(os.geteuid() == 0, "namespaces need root")
-needs_enrolling_release = unittest.skipUnless(
-    PREVIOUS and "0.4." in subprocess.run([PREVIOUS, "version"], capture_output=True, text=True, check=True).stdout,
-    "needs a build of commit 243caf47 (0.4.0) in EDGENODE_PREVIOUS",
-)
-needs_previous = unittest.skipUnless(PREVIOUS, "needs a build of commit 862ec42a in EDGENODE_PREVIOUS; make soak")
+needs_previous = unittest.skipUnless(PREVIOUS, "needs a build of commit 243caf47 in EDGENODE_PREVIOUS; make soak")
+needs_older = unittest.skipUnless(OLDER, "needs a build of commit 862ec42a in EDGENODE_OLDER; make soak")
 needs_legacy = unittest.skipUnless(LEGACY, "needs a build of commit f94722c8 in EDGENODE_LEGACY")
 
 

@@ -13,7 +13,7 @@ from harness import PROGRAM, wait_until
 from layer_updates import Tunnel
 from networks import isolate
 from ports import free_port
-from requirements import PREVIOUS, needs_enrolling_release, needs_root
+from requirements import PREVIOUS, needs_previous, needs_root
 from rollouts import first_traffic, hours, progress, site_of
 from sites import SiteScenario
 from upstreams import Image
@@ -303,7 +303,7 @@ class OlderHeadOffice(SettingsScenario):
         self.hq.program = program
         self.hq.start()
 
-    @needs_enrolling_release
+    @needs_previous
     def test_settings_begin_with_its_upgrade_and_survive_its_downgrade(self):
         self.head_office()
         self.shop = self.enrolled_shop("shop")

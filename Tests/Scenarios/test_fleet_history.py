@@ -7,7 +7,7 @@ import unittest
 from history.fleet_model import PRESENT, FleetModel
 from history.records import OK, UNKNOWN, Fault, History, Write
 from history.report import Plan, run_cluster
-from requirements import IS_SOAK, PREVIOUS, needs_enrolling_release, needs_root
+from requirements import IS_SOAK, PREVIOUS, needs_previous, needs_root
 
 SEED = int(os.environ.get("EDGENODE_SEED") or (random.randrange(10**6) if IS_SOAK else 1))
 ROUNDS = [["partition", "clock"], ["kill", "pause", "clock"], ["partition", "kill", "clock", "clock"]]
@@ -32,7 +32,7 @@ class FleetHistory(unittest.TestCase):
     def test_three_nodes(self) -> None:
         self.check(3)
 
-    @needs_enrolling_release
+    @needs_previous
     def test_with_the_previous_release(self) -> None:
         self.check(2, PREVIOUS)
 

@@ -16,9 +16,10 @@ from kubernetes_release import (
     node_image,
 )
 from requirements import (
+    OLDER,
     PREVIOUS,
-    needs_enrolling_release,
     needs_kubelets,
+    needs_older,
     needs_previous,
 )
 
@@ -83,19 +84,18 @@ class Growth(Changes):
         self.deploy_a_rollout_offline()
 
 
-@needs_previous
 @needs_kubelets
 class ReleasedChart(Changes):
-    def check_out(self, commit):
-        """Returns the image of the previous program, which is built with the registries' CA."""
+    def check_out(self, commit, program):
+        """Returns the image of that commit's program, which is built with the registries' CA."""
         self.release.checkout = self.cluster.directory
         chart = subprocess.check_output(["git", "-C", ROOT, "archive", commit, "packaging/kubernetes/chart"])
         subprocess.run(["tar", "-xC", self.release.checkout], input=chart, check=True)
-        return read_archive(self.cluster.run(f'{ROOT}/packaging/build-image.py --fast --binary {PREVIOUS} --output "$PWD"').strip())
+        return read_archive(self.cluster.run(f'{ROOT}/packaging/build-image.py --fast --binary {program} --output "$PWD"').strip())
 
     def install_released_chart(self):
         """Includes the manual steps that the chart of 0.3.0 needs."""
-        self.release.install(self.check_out("862ec42a"), configuration='[[registry.upstream]]\nname = "registry.corp.example"\n')
+        self.release.install(self.check_out("862ec42a", OLDER), configuration='[[registry.upstream]]\nname = "registry.corp.example"\n')
         self.release.command(self.workers[0], "cluster init --zone oslo")
         token = self.release.command(self.workers[0], "cluster invite --reusable --zone oslo")
         self.cluster.run("kubectl -n edgenode create secret generic edgenode-join --from-file=token=/dev/stdin", token)
@@ -114,6 +114,7 @@ class ReleasedChart(Changes):
         self.assertEqual(self.internet.copies_sent(application(PUBLIC)), 1)
         self.assert_healthy()
 
+    @needs_older
     def test_an_upgrade_keeps_the_cluster_and_its_content(self):
         self.start_cluster("trixie", "sid")
         settings = self.workers[0].containerd_settings()
@@ -128,12 +129,12 @@ class ReleasedChart(Changes):
         for worker in self.workers:
             self.assertEqual(worker.containerd_settings(), settings)
 
-    @needs_enrolling_release
+    @needs_previous
     def test_one_machine_goes_from_the_chart_with_hooks_and_back_offline(self):
         self.start_cluster("trixie")
         [worker] = self.workers
         settings = worker.containerd_settings()
-        self.release.install(self.check_out("243caf47"))
+        self.release.install(self.check_out("243caf47", PREVIOUS))
         self.release.checkout = ROOT
         self.internet.push(NEXT_IMAGE, node_image())
         self.release.command(worker, f"warm {NEXT_IMAGE}")

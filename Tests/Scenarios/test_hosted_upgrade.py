@@ -6,7 +6,7 @@ import tarfile
 
 from cluster import ClusterScenario, alive_peers, status
 from harness import PROGRAM, ROOT, Scenario, wait_until
-from requirements import LEGACY, PREVIOUS, needs_legacy, needs_previous
+from requirements import LEGACY, OLDER, needs_legacy, needs_older
 from upstreams import Image, Index, descriptor, digest_of, module_zip
 
 FIXTURE = ROOT / "Tests/Data/releases/hosted-log"
@@ -102,9 +102,9 @@ class RollingUpgrade(ClusterScenario):
             for _, kept, *_ in made:
                 self.assertEqual(json.loads(node.ask("GET", f"/v2/site/app/referrers/{kept.digest}").body)["manifests"], [])
 
-    @needs_previous
+    @needs_older
     def test_every_mix_of_versions_converges(self):
-        self.upgrade(PREVIOUS)
+        self.upgrade(OLDER)
 
     @needs_legacy
     def test_nodes_without_a_hosted_log_converge(self):

@@ -2,15 +2,12 @@
 
 import json
 import re
-import subprocess
-import tempfile
 import unittest
-from pathlib import Path
 
-from harness import ROOT, wait_until
-from machines import Machine, build_package, recipe
+from harness import wait_until
+from machines import Machine, build_package, check_out, recipe
 from networks import Network, ShopNetwork
-from requirements import PREVIOUS, needs_previous, needs_root, needs_tools
+from requirements import OLDER, needs_older, needs_root, needs_tools
 
 PAGE = "docs/upgrade.md"
 OFFICE = "hq.corp.example:4890"
@@ -48,14 +45,22 @@ def status(machine):
     return json.loads(machine.run("sudo -u edgenode edgenode status --json"))
 
 
-@needs_previous
+def upgrade(case, machine, package):
+    facts = "sudo -u edgenode edgenode key; find /etc/edgenode -type f | sort | xargs sha256sum"
+    before = machine.run(facts)
+    machine.put(package.name, package.read_bytes())
+    machine.run(recipe(PAGE, "Upgrade a node by hand"))
+    case.assertEqual(status(machine)["node"]["version"], version_of(package))
+    case.assertEqual(machine.run(facts), before)
+    case.assertEqual(machine.run("find /var/lib/edgenode ! -user edgenode"), "")
+
+
+@needs_older
 @needs_root
 @needs_tools("systemd-root/.stamp")
 class FleetUpgrade(unittest.TestCase):
     def setUp(self):
-        source = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="edgenode-")))
-        subprocess.run(f"git -C '{ROOT}' archive 862ec42a | tar -x -C '{source}'", shell=True, check=True)
-        self.old, self.new = build_package(self, source, PREVIOUS), build_package(self)
+        self.old, self.new = build_package(self, check_out(self, "862ec42a"), OLDER), build_package(self)
         self.assertRegex(version_of(self.old), r"^0\.3\.0")
         self.wan, self.image_ids = Network(self, "198.51.100"), {}
         self.set_up_head_office()
@@ -126,21 +131,12 @@ class FleetUpgrade(unittest.TestCase):
                 self.assertEqual(new["deltas"], old["deltas"] + 1, site.run("journalctl -u edgenode -o cat"))
                 self.assertLess(new["delta_bytes"] - old["delta_bytes"], 0.05 * (new["layer_bytes"] - old["layer_bytes"]))
 
-    def upgrade(self, machine):
-        facts = "sudo -u edgenode edgenode key; find /etc/edgenode -type f | sort | xargs sha256sum"
-        before = machine.run(facts)
-        machine.put(self.new.name, self.new.read_bytes())
-        machine.run(recipe(PAGE, "Upgrade a node by hand"))
-        self.assertEqual(status(machine)["node"]["version"], version_of(self.new))
-        self.assertEqual(machine.run(facts), before)
-        self.assertEqual(machine.run("find /var/lib/edgenode ! -user edgenode"), "")
-
     def check_upgrade(self, first, second):
         for machine in first:
-            self.upgrade(machine)
+            upgrade(self, machine, self.new)
         self.release()
         for machine in second:
-            self.upgrade(machine)
+            upgrade(self, machine, self.new)
 
         def versions():
             return [node.get("health", {}).get("version") for site in self.fleet() for node in site["nodes"]]

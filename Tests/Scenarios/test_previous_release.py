@@ -5,14 +5,14 @@ import subprocess
 
 from harness import PROGRAM, ROOT, wait_until
 from layer_updates import APP, Link, below, builds, metric
-from requirements import PREVIOUS, needs_previous, needs_root
+from requirements import OLDER, needs_older, needs_root
 from rollouts import RolloutScenario, progress
 from upstreams import Image
 
 HOSTED = '[[registry.hosted]]\nname = "site"\npush = ["anyone"]\npull = ["anyone"]\n'
 
 
-@needs_previous
+@needs_older
 class Mixed(RolloutScenario):
     def node(self, configuration=None):
         """Runs the next of `self.programs`."""
@@ -25,7 +25,7 @@ class Mixed(RolloutScenario):
 
     def test_rollouts_and_deltas_work_in_both_directions(self):
         old, new = builds()
-        for office, site in (PREVIOUS, PROGRAM), (PROGRAM, PREVIOUS):
+        for office, site in (OLDER, PROGRAM), (PROGRAM, OLDER):
             with self.subTest(office=office):
                 self.programs = [office, site]
                 self.office(old, new)
@@ -39,7 +39,7 @@ class Mixed(RolloutScenario):
 
     def test_cached_deltas_survive_an_upgrade_of_the_head_office(self):
         old, new = builds()
-        self.programs = [PREVIOUS, PREVIOUS, PREVIOUS, PROGRAM]
+        self.programs = [OLDER, OLDER, OLDER, PROGRAM]
         office = self.node(self.upstream(self.registry(old, new)))
         first, older, newer = sites = [self.site(office) for _ in range(3)]
         for shop, _ in sites:
@@ -53,7 +53,7 @@ class Mixed(RolloutScenario):
 
     def test_deltas_pass_through_a_chain_of_alternating_versions(self):
         old, new = builds()
-        self.programs = [PROGRAM, PROGRAM, PREVIOUS, PROGRAM]
+        self.programs = [PROGRAM, PROGRAM, OLDER, PROGRAM]
         chain = [self.node(self.upstream(self.registry(old, new)))]
         while self.programs:
             chain.append(self.site(chain[-1])[0])
@@ -64,7 +64,7 @@ class Mixed(RolloutScenario):
             self.assert_delta(node)
 
     def test_deltas_for_cluster_parents_replicas_pushes_and_bundles(self):
-        for programs in (PREVIOUS, PROGRAM), (PROGRAM, PREVIOUS):
+        for programs in (OLDER, PROGRAM), (PROGRAM, OLDER):
             for check in self.check_cluster_parent, self.check_replica, self.check_push, self.check_bundle:
                 with self.subTest(check.__name__, office=programs[0]):
                     self.programs = list(programs)
@@ -106,7 +106,7 @@ class Mixed(RolloutScenario):
         self.pull(ship, "v2", new)
 
     def test_candidates_during_an_upgrade_of_the_head_office(self):
-        self.programs = [PREVIOUS, PREVIOUS, PROGRAM]
+        self.programs = [OLDER, OLDER, PROGRAM]
         self.office(Image("1"), Image("2"), Image("3"))
         self.create()
         self.create("--canary", "absent", source=f"{APP}:v2")
@@ -123,7 +123,7 @@ class Mixed(RolloutScenario):
 
     def test_remote_commands_work_in_both_directions(self):
         old, _ = builds()
-        for server, client in (PREVIOUS, PROGRAM), (PROGRAM, PREVIOUS):
+        for server, client in (OLDER, PROGRAM), (PROGRAM, OLDER):
             with self.subTest(server=server):
                 self.programs = [server, client]
                 office = self.office(old)
@@ -135,7 +135,7 @@ class Mixed(RolloutScenario):
 
     @needs_root
     def test_peers_share_downloads_during_a_rolling_upgrade(self):
-        environment = {"PATH": f"/usr/sbin:/sbin:{os.environ['PATH']}", "EDGENODE": PROGRAM, "OLD_EDGENODE": PREVIOUS}
+        environment = {"PATH": f"/usr/sbin:/sbin:{os.environ['PATH']}", "EDGENODE": PROGRAM, "OLD_EDGENODE": OLDER}
         words = ["timeout", "--kill-after", "20", "600", "scripts/measure-cluster.sh", "upgrade"]
         result = subprocess.run(words, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
         self.assertEqual(result.returncode, 0, result.stdout + result.stderr)

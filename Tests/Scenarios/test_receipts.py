@@ -7,7 +7,7 @@ import shutil
 
 from harness import ROOT, wait_until
 from ports import free_port
-from requirements import PREVIOUS, needs_enrolling_release
+from requirements import PREVIOUS, needs_previous
 from rollouts import FAST, fleet, key_of, site_of
 from sites import ask_tls
 from test_head_office import OfficeScenario, data, sites
@@ -231,7 +231,7 @@ class Receipts(RestoreScenario):
     def test_a_node_without_a_receipt_holds_up_rollouts_until_it_is_adopted(self):
         self.check_adoption(lambda token: self.join(token, "late-1"), lambda node: self.change_receipt(node, None))
 
-    @needs_enrolling_release
+    @needs_previous
     def test_a_node_of_the_previous_release_is_adopted(self):
         def join(token):
             node = self.machine("late-1")

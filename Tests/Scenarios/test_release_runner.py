@@ -9,7 +9,7 @@ import time
 from full_stores import data_directory
 from harness import ROOT, wait_until
 from layer_updates import APP
-from requirements import PREVIOUS, needs_previous, needs_root
+from requirements import OLDER, needs_older, needs_root
 from rollouts import RolloutScenario, fleet, progress
 from runners import start_runner
 from upstreams import Image
@@ -159,10 +159,10 @@ class Faults(RunnerScenario):
         self.assertEqual((shop.folder / "ids").read_text().split(), ["0", "0"])
         self.assertEqual([path for path in data_directory(shop).rglob("*") if os.lstat(path).st_uid == 0], [])
 
-    @needs_previous
+    @needs_older
     def test_an_older_head_office_waits_for_the_program_and_sees_its_failure(self):
         self.source, self.hq = self.registry(*IMAGES), self.node()
-        self.hq.program = PREVIOUS
+        self.hq.program = OLDER
         self.hq.configure(self.upstream(self.source))
         self.hq.start()
         shop = self.shop("shop-a")

@@ -9,9 +9,9 @@ from hosted_images import signature_tag
 from layer_updates import APP
 from requirements import (
     LEGACY,
-    PREVIOUS,
+    OLDER,
     needs_legacy,
-    needs_previous,
+    needs_older,
     needs_root,
     needs_tools,
 )
@@ -399,9 +399,9 @@ class Sites(SignatureScenario):
 
 
 class OlderParent(SignatureScenario):
-    @needs_previous
+    @needs_older
     def test_signatures_pass_through(self):
-        self.behind_release(PREVIOUS)
+        self.behind_release(OLDER)
 
     @needs_legacy
     def test_signatures_pass_through_a_parent_without_signature_support(self):

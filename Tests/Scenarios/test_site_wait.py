@@ -19,7 +19,7 @@ from kubernetes_release import NODE_IMAGE, ChartScenario, HeadOffice
 from layer_updates import APP, builds
 from machines import recipe
 from ports import free_port
-from requirements import PREVIOUS, needs_enrolling_release, needs_kubelets
+from requirements import PREVIOUS, needs_previous, needs_kubelets
 from rollouts import RolloutScenario
 from sites import SiteScenario
 from upstreams import Image
@@ -175,7 +175,7 @@ class Refusals(SiteScenario):
         node.start()
         Waiter(self, node.url, f"{APP}:v1", timeout="0s").exits(1, "no longer stored")
 
-    @needs_enrolling_release
+    @needs_previous
     def test_a_node_of_the_previous_release(self):
         node = self.node()
         node.program = PREVIOUS

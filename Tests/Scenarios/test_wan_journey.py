@@ -6,7 +6,7 @@ from contextlib import contextmanager
 
 from harness import wait_until
 from layer_updates import program
-from requirements import PREVIOUS, needs_enrolling_release, needs_tools
+from requirements import PREVIOUS, needs_previous, needs_tools
 from wan import LTE, SATELLITE, Shape, WanScenario
 from wan_images import image_of, patched
 from wan_proxies import HAProxy, Nginx, Tinyproxy
@@ -115,7 +115,7 @@ class Proxies(Journey):
         self.through(Tinyproxy())
 
 
-@needs_enrolling_release
+@needs_previous
 class PreviousRelease(Journey):
     def test_at_the_site(self):
         self.follow(self.wan().site(program=PREVIOUS))

@@ -24,8 +24,8 @@ def missing_lines(shown, output):
 class Tutorial:
     """An `sh` block has commands, and a `text` block directly after it has lines of their output."""
 
-    def __init__(self, name):
-        sections = re.split(r"(?m)^## (?:\d+\. )?(.*)\n", (ROOT / f"docs/tutorials/{name}.md").read_text())
+    def __init__(self, name, source=ROOT):
+        sections = re.split(r"(?m)^## (?:\d+\. )?(.*)\n", (source / f"docs/tutorials/{name}.md").read_text())
         self.blocks = {
             (heading, index): block for heading, text in zip(sections[1::2], sections[2::2]) for index, block in enumerate(BLOCK.findall(text))
         }
