@@ -30,6 +30,14 @@ struct DeltaSizeTests {
         #expect(try await share(of: Samples.gzip(Self.new, encoder), from: Samples.gzip(Self.old)) < 0.01)
     }
 
+    /// The first run of such a layer does not identify its encoder.
+    @Test(arguments: [StreamEncoder.go(level: 6), .go(level: 9), .pgzip(level: 5, .new), .zlib(level: 6)])
+    func deltaIsSmallIfTheLayerStartsWithIncompressibleData(encoder: StreamEncoder) async throws {
+        let (start, count) = (randomBytes(2_300_000, seed: 5), 1_500_000)
+        let new = Samples.gzip(start + Self.new[..<count], encoder)
+        #expect(try await share(of: new, from: Samples.gzip(start + Self.old[..<count], encoder)) < 0.005)
+    }
+
     @Test(arguments: [
         "cat", "gzip -1", "gzip", "gzip -9", "pigz", "pigz -9", "zstd -q", "zstd -q -7 --single-thread",
         "zstd -qc \"$0\"",

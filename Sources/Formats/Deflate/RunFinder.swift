@@ -57,18 +57,28 @@ package struct RunFinder {
         defer { isFirstRun = false }
         if let encoder {
             if let run = reproduce(with: encoder, window, packed) { return run }
-            guard isFirstRun else { return nil }
+            guard isFirstRun else {
+                // Related encoders write the same bytes until the data becomes compressible.
+                for candidate in Self.candidates where candidate != encoder {
+                    switch (encoder, candidate) {
+                    case (.go(4...), .go(4...)), (.pgzip, .pgzip):
+                        if let run = reproduce(with: candidate, window, packed) { return run }
+                    default: continue
+                    }
+                }
+                return nil
+            }
         }
         let parsed = parse(window, packed)
-        // The right level predicts all but a few tokens.
-        if let parsed,
+        // The Go encoders end a stream with an empty block.
+        let mayBeGo = isFirstRun && (parsed?.blocks.last.map { !$0.isLast || $0.length == 0 } ?? true)
+        // The right level predicts all but a few tokens. Any level does so for incompressible data, whatever wrote it.
+        if let parsed, !mayBeGo || parsed.bitCount < 6 * parsed.length,
             let run = predict(parsed, window, levels: [level], budget: parsed.bitCount / 4096 + 12)
         {
             return run
         }
-        // The Go encoders end a stream with an empty block.
-        let mayBeGo = parsed?.blocks.last.map { !$0.isLast || $0.length == 0 } ?? true
-        for candidate in Self.candidates where isFirstRun && mayBeGo && candidate != encoder {
+        for candidate in Self.candidates where mayBeGo && candidate != encoder {
             if let run = reproduce(with: candidate, window, packed) { return run }
         }
         return parsed.flatMap {
