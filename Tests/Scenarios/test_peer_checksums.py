@@ -1,10 +1,15 @@
 """A node that cannot reach the checksum database verifies modules with the records and tiles of its peers."""
 
 import json
+import re
 
 from cluster import ClusterScenario
 from harness import wait_until
-from test_read_ahead import LEAVES, ModuleScenario
+from test_read_ahead import LEAVES, MORE, ModuleScenario
+
+
+def served_from_peers(node):
+    return int(re.search(r'edgenode_served_total{source="peer"} (\d+)', node.ask("GET", "/metrics").body.decode())[1])
 
 
 class Tiles(ModuleScenario, ClusterScenario):
@@ -30,3 +35,12 @@ class Tiles(ModuleScenario, ClusterScenario):
             self.expect(holder.ask("GET", path), 200)
             wait_until(lambda before=before: announced() > before, "the record is announced")
             self.expect(offline.ask("GET", path), 200)
+
+        # A client that has seen a newer tree at another node needs that node's tile.
+        before = announced()
+        lookup = self.expect(online[0].ask("GET", f"/sumdb/{self.about['databaseName']}/lookup/{MORE[0]}@v1.0.0"), 200).body.decode()
+        wait_until(lambda: announced() > before, "the record is announced")
+        number, width = divmod(int(re.search(r"go.sum database tree\n(\d+)", lookup)[1]), 256)
+        served = served_from_peers(offline)
+        self.expect(offline.ask("GET", f"/sumdb/{self.about['databaseName']}/tile/8/0/{number:03}.p/{width}"), 200)
+        self.assertEqual(served_from_peers(offline), served + 1)

@@ -62,15 +62,20 @@ struct StoreFirstSource: SumDBSource {
 
     func tile(_ tile: Tile) async throws -> [UInt8] {
         if let cached = await sumStore.tile(tile) { return cached }
-        if let lent = await borrowed.tile(tile) { return lent }
-        if let given = await tileFromPeers(tile) { return given }
+        return try await fetch(tile).hashes
+    }
+
+    /// Gets a tile that the store lacks.
+    func fetch(_ tile: Tile) async throws -> (hashes: [UInt8], isFromPeer: Bool) {
+        if let lent = await borrowed.tile(tile) { return (lent, false) }
+        if let given = await tileFromPeers(tile) { return (given, true) }
         let download = RequestChain.carrying { () -> Result<[UInt8], any Error> in
             let limit = Int64(tile.byteCount ?? 16 << 20)
             do { return .success(try await get(SumDBRequest.tile(tile).requestPath, limit: limit)) } catch {
                 return .failure(error)
             }
         }
-        return try await tileDownloads.run(tile, download).0.get()
+        return (try await tileDownloads.run(tile, download).0.get(), false)
     }
 
     func save(_ tiles: [(tile: Tile, hashes: [UInt8])]) async { await sumStore.keep(tiles) }

@@ -145,9 +145,10 @@ public final class SumDBs: SumAuthority {
         if let cached = await database.sumStore.tile(tile) { return Self.response(cached, cacheFor: 10800) }
         if request.forbidsFetching { return GoResponses.response(.notCached) }
         do {
+            let (hashes, isFromPeer) = try await database.source.fetch(tile)
             return Self.response(
-                try await database.source.tile(tile), type: "application/octet-stream", cacheFor: 60,
-                source: .upstream)
+                hashes, type: "application/octet-stream", cacheFor: 60, source: isFromPeer ? .peer : .upstream
+            )
         } catch let failure as UpstreamFailure {
             return GoResponses.response(.upstream(failure))
         } catch {
