@@ -9,6 +9,7 @@ import NodeConfig
 import NodeEnvironment
 import PeerExchange
 import Support
+import Upstream
 
 /// Checks this node's cluster credentials and its connectivity to peers.
 package struct ClusterChecks {
@@ -120,6 +121,14 @@ package struct ClusterChecks {
         var findings: [Finding] = []
         for address in Set(addresses).subtracting(known).sorted().prefix(32) {
             guard let location = try? ListenAddress(parsing: address) else { continue }
+            guard await Self.resolves(location.host) else {
+                findings.append(
+                    .warning(
+                        "seed", "cannot resolve the name of \(address) within 3 seconds",
+                        "check the name and DNS; if the DNS server is beyond the WAN link, use an IP address")
+                )
+                continue
+            }
             do {
                 try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
                     .connectTimeout(.seconds(3)).connect(host: location.host, port: location.port).get()
@@ -135,6 +144,15 @@ package struct ClusterChecks {
             }
         }
         return findings
+    }
+
+    private static func resolves(_ host: String) async -> Bool {
+        // A lookup that times out keeps its thread, so it must not share one with the next.
+        let (thread, result) = (NIOThreadPool(numberOfThreads: 1), OneShot<Bool>())
+        thread.start()
+        defer { thread.shutdownGracefully { _ in } }
+        thread.submit { _ in result.fulfil(!SystemHostResolver.lookUp(host).isEmpty) }
+        return (try? await result.value(within: .seconds(3))) == true
     }
 
     private static func words(_ error: any Error) -> String {
