@@ -266,8 +266,8 @@ final class NodeStatusSource: StatusSource {
     static func detail(of upstream: UpstreamPool.Health?, now: ContinuousClock.Instant) -> String {
         guard let upstream else { return "not asked yet" }
         guard upstream.state == .up else { return upstream.lastFailure ?? "" }
-        guard let age = upstream.lastAnswer.map({ now - $0 }), age >= .seconds(300) else { return "" }
-        return "last response \(ContentTable.span(age))"
+        guard let age = upstream.lastAnswer.map({ now - $0 }) else { return "no response yet" }
+        return age >= .seconds(300) ? "last response \(ContentTable.span(age))" : ""
     }
 
     /// The states of the registries that have cached content, have reported a rate limit, or are not being

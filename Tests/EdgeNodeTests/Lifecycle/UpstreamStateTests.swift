@@ -17,6 +17,7 @@ struct UpstreamStateTests {
 
     @Test(arguments: [
         (nil, "not asked yet"),
+        (health(.up, answered: nil), "no response yet"),
         (health(.up, answered: .seconds(20), failure: "it did not answer"), ""),
         (health(.up, answered: .seconds(7300)), "last response 2 h ago"),
         (
