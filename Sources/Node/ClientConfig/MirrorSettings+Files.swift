@@ -18,7 +18,7 @@ extension MirrorSettings {
             path: "/etc/docker/daemon.json", text: "{\n" + lines.joined(separator: ",\n") + "\n}\n")
     }
 
-    /// Returns the hosts.toml that containerd reads, as does Docker since release 29. The registry is also in
+    /// Returns the hosts.toml that containerd reads, as does Docker since release 28.5. The registry is also in
     /// the path, because lazy snapshotters request layers without `?ns=`. A node that is powered off delays
     /// each request by `dial_timeout`.
     package func hosts(of registry: Registry, below folder: String) -> ClientFile {
@@ -181,7 +181,7 @@ extension MirrorSettings {
             // With its proxy, dockerd pulls every registry from the nodes.
             if isApplied, registryAuthority != nil, hasAllRegistries { break }
             notes.append(
-                "docker before release 29, or without its containerd image store, mirrors docker.io only;"
+                "docker before release 28.5, or without its containerd image store, mirrors docker.io only;"
                     + " pull from other registries as \(directNodes[0].authority)/quay.io/...")
         case .containerd:
             guard hostsFolder == Self.standardHostsFolder else { break }

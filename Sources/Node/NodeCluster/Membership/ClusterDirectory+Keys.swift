@@ -46,7 +46,7 @@ extension ClusterDirectory {
         do { key = try NodeKeyFile.load(from: rootKey) } catch {
             throw CommandFailure(
                 .noInput,
-                "cannot load the cluster's root key \(rootKey) (\(error)); copy it here temporarily from the machine where `edgenode cluster init` was run, or from where you keep it"
+                "cannot load the cluster's root key \(rootKey) (\(error)); copy it here temporarily from the machine where `edgenode cluster init` was run, or from where you keep it, and give it the owner of the data directory and mode 600"
             )
         }
         guard current ?? key.id == key.id else {
