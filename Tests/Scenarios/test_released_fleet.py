@@ -1,4 +1,4 @@
-"""Upgrades a head office and its sites as each release left them (Tests/Data/releases/VERSION-fleet/README.md)."""
+"""Upgrades a head office and its sites as each release left them (Tests/Data/releases/README.md)."""
 
 import json
 import shutil

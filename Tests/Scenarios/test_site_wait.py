@@ -19,7 +19,7 @@ from kubernetes_release import NODE_IMAGE, ChartScenario, HeadOffice
 from layer_updates import APP, builds
 from machines import recipe
 from ports import free_port
-from requirements import PREVIOUS, needs_previous, needs_kubelets
+from requirements import PREVIOUS, needs_kubelets, needs_previous
 from rollouts import RolloutScenario
 from sites import SiteScenario
 from upstreams import Image
