@@ -27,6 +27,8 @@
 # It fails when a pull fails, a byte is wrong, a stranger gets something, or upstream sent too much; seconds and
 # processor time are only reported. EDGENODE names another binary.
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
+# `make soak` sets this variable, and a node refuses it as an unknown setting.
+unset EDGENODE_SOAK
 source "$(dirname "${BASH_SOURCE[0]}")/testnet.sh"
 source "$(dirname "${BASH_SOURCE[0]}")/site.sh"
 for part in private liars skew later addresses sites upgrade; do source "$(dirname "${BASH_SOURCE[0]}")/cluster/$part.sh"; done

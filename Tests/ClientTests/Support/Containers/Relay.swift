@@ -63,8 +63,8 @@ final class Relay: Sendable {
             for (name, size) in plan.synthetic { words += ["-synthetic", "\(name)=\(size)"] }
             if let (file, key) = plan.certificate { words += ["-certificate", file, "-key", key] }
             let process = try network.start(Project.tool("relay"), words)
-            // It reads its synthetic layers first.
-            let line = try process.outputLine(0, seconds: 120)
+            // It reads its synthetic layers first, which are up to 10 GiB.
+            let line = try process.outputLine(0, seconds: 600)
             guard let locations = try? JSONDecoder().decode([String: String].self, from: Data(line.utf8))
             else {
                 throw TestFailure("the relay does not start: \(line)\n\(process.text)")
