@@ -1,6 +1,7 @@
 import AutoTLS
 import Certificates
 import FleetModel
+import Gossip
 import HostedLog
 import Hosting
 import NodeConfig
@@ -46,8 +47,11 @@ package struct HeadOffice: Sendable {
         hosting.content.hosted.read { $0.uses.groups.filter { $0.registry != nil } }.compactMap(\.repository)
     }
 
-    func releaseHolds(ofSite name: String) async throws -> Int {
-        try await hosting.content.releaseHolds(ofSite: name)
+    /// - Parameter counted: nodes to leave out of the result. A report in progress can renew their holds.
+    /// - Returns: the number of other nodes that had holds, or nil if nothing was released.
+    func releaseHolds(ofSite name: String, counted: some Sequence<NodeID>) async throws -> Int? {
+        let keys = counted.map { HostingNode($0, name: nil).key }
+        return try await hosting.content.releaseHolds(ofSite: name)?.subtracting(keys).count
     }
 
     /// Protects the hosted images that a site's node needs. In the denied repositories, the earlier ones stay protected.

@@ -45,15 +45,15 @@ extension ReplicatedContent {
         }
     }
 
-    /// Releases the holds of all nodes of a site, and those that no site has any more. Returns the number of nodes,
-    /// or 1 if there were only the latter.
-    package func releaseHolds(ofSite name: String) async throws -> Int {
+    /// Releases the holds of all nodes of a site, and those that no site has any more.
+    /// - Returns: the `HostingNode` keys of the site's nodes that had holds, or nil if nothing was released.
+    package func releaseHolds(ofSite name: String) async throws -> Set<String>? {
         let uses = hosted.read { $0.protections.all(.use) }
         let keys = Set(
             uses.filter { $0.label == ($0.joinedSet == nil ? Self.legacyPrefix + name : name) }.map(\.node))
         if keys.isEmpty {
             let unused = try await write(removal: .released) { ([], $0.protections.addingUnusedSets(to: [])) }
-            return min(1, unused.count)
+            return unused.isEmpty ? nil : []
         }
         let writer = tables.node?.key
         for key in keys {
@@ -63,7 +63,7 @@ extension ReplicatedContent {
                 ) { _ in false }
             }
         }
-        return keys.count
+        return keys
     }
 
     /// Releases the holds of the rollouts and `[keep]` on the other nodes with this name, unless they are reachable.

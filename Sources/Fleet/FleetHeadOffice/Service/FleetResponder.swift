@@ -107,9 +107,11 @@ package struct FleetResponder: Responder {
             for (node, row) in before where fleet.table.value.rows[node] == nil {
                 try await fleet.office.value.protect([], except: [], for: row.signed)
             }
-            // The holds outlast a row that is lost, or that a node of release 0.4.0 has removed.
-            count += try await fleet.office.value.releaseHolds(ofSite: site)
             count += try await fleet.dismissRefused(site)
+            // The holds outlast a row that is lost, or that a node of release 0.4.0 has removed.
+            if let others = try await fleet.office.value.releaseHolds(ofSite: site, counted: before.keys) {
+                count = max(1, count + others)
+            }
             guard count > 0 || site == "*" else {
                 throw CommandFailure(.usage, "no site or node named \(QuotedText(site)) has reported")
             }
