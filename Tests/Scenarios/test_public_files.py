@@ -45,7 +45,10 @@ class PublicFiles(Scenario):
         modules = [*MODULES, "secret.test/lib"]
         for _ in range(3):
             self.assertEqual({reply[0] for reply in self.get_all(modules)}, {200})
-        self.edge.stop()
+        # A killed node can lose the file, and would then fetch it again as a public one.
+        wait_until(lambda: b"\nedgenode_ingests_in_flight 0" in self.edge.ask("GET", "/metrics").body, "the files are stored")
+        self.edge.process.terminate()
+        self.edge.process.wait()
         self.edge.configure(self.base.replace('private = ["secret.test"]\n', ""))
         self.edge.start()
         for _ in range(3):
