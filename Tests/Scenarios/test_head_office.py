@@ -363,6 +363,24 @@ class Replicated(OfficeScenario):
             self.assertEqual(digests, [BUILDS[number].digest for number in (1, 2, 3)])
             self.assertIn("has two revisions 2", office.command("alarms", check=False).stdout)
 
+    def test_too_many_rollouts_from_disconnected_nodes_are_reported_until_one_is_removed(self):
+        one, two = self.hq, self.member("hq-2", "private", "rollout")
+        self.add_site("shop-a")
+        for number in range(31):
+            self.release(one, 1, name=f"shared-{number}")
+        wait_until(lambda: len(revisions(two)) == 31 and (data(two) / "tls/node.crt").exists(), "the replica", 30)
+        two.stop()
+        self.release(one, 2, name="first")
+        one.stop()
+        two.start()
+        self.release(two, 3, name="second")
+        one.start()
+        self.shows(one, "rollout second: a node has at most 32 rollouts; remove one first")
+        self.shows(two, "rollout first: a node has at most 32 rollouts; remove one first")
+        rollout(one, "remove", name="shared-0")
+        wait_until(lambda: revisions(one) == revisions(two), "both agree", 30)
+        self.assertLessEqual({"first", "second"}, set(revisions(one)))
+
     def test_a_replica_needs_both_roles_and_the_same_tables(self):
         self.add_site("shop-a")
         other = self.member("other", "rollout")

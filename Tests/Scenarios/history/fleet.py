@@ -14,7 +14,7 @@ from harness import wait_until
 from . import content
 from .client import Client, now
 from .faults import Injector, wait_until_serving
-from .fleet_client import ACCESS, IMAGE, FleetClient, Round
+from .fleet_client import ACCESS, IMAGE, ROLLOUTS, FleetClient, Round
 from .fleet_model import ROLLOUT, FleetModel
 from .nodes import Node
 from .records import OK, History, Violation
@@ -94,6 +94,9 @@ class FleetRun:
             for job in jobs:
                 job.result()
         state = self.converged_state(auditor)
+        # A node has at most 32 rollouts, so the next rounds need the room.
+        for name in set(names.rollouts) & set(state):
+            assert auditor.request(auditor.node, "DELETE", ROLLOUTS + name).status == 200, f"{name} cannot be removed"
         auditor.client.close()
         # The logs have the alarms that a node has dropped from its last twenty.
         alarms = [line for node in self.nodes for line in re.findall(r" error .*disconnected.*", node.file("log").read_text())]

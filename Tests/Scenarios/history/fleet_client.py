@@ -27,6 +27,8 @@ IMAGE = f"{REGISTRY}/app"
 ACCESS = f'[access]\ntrusted_proxies = ["{HOST}"]\n{token_table("operator", "admin")}'
 PROXY = {"X-Forwarded-Proto": "https", "X-Forwarded-For": HOST}
 PARENT = "https://hq.test:4890"
+# Longer than any clock is wrong, so that no token expires.
+TOKEN_SECONDS = 730 * 86_400
 # Release 0.4.0 acknowledges and ignores these.
 NEWER_KINDS = {"set scope", "set ca", "set allow", "unset allow"}
 ZONES = sorted(zone for zone in zoneinfo.available_timezones() if "/" in zone and zone[0].isupper())
@@ -123,7 +125,7 @@ class FleetClient:
 
     def add_token(self) -> None:
         shop = self.random.choice(self.round.shops)
-        write, result = self.write("token", f"{shop} token", PRESENT, {"action": "token", "name": shop})
+        write, result = self.write("token", f"{shop} token", PRESENT, {"action": "token", "name": shop, "valid_seconds": TOKEN_SECONDS})
         for token in result.get("tokens", []):
             write.key += f".{token['id']}"
             self.round.removable.append(("revoke", write.key, {"action": "revoke", "name": token["id"]}))
