@@ -4,9 +4,10 @@ import json
 import re
 import shutil
 import subprocess
+import tarfile
 import tomllib
 
-from harness import Scenario, wait_until
+from harness import ROOT, Scenario, wait_until
 
 CLIENTS = "docker", "containerd", "podman", "cri-o", "buildkit", "k3s", "rke2", "k0s", "microk8s"
 HOSTED = '[[registry.hosted]]\nname = "site"\n'
@@ -159,6 +160,15 @@ class Scripts(Scenario):
         for name in CLIENTS:
             self.script(name, "https")
         self.assertNotIn("http://edge.internal:4890/v2", str({path: text for path, text in self.files().items() if not path.endswith(".old")}))
+
+    def test_the_released_records_are_used(self):
+        with tarfile.open(ROOT / "Tests/Data/releases/client-records/root.tar.gz") as archive:
+            archive.extractall(self.root)
+        self.change(registries("a.test"))
+        self.script("containerd")
+        self.assertFalse((self.root / "etc/containerd/certs.d/b.test").exists())
+        self.script("uninstall")
+        self.assertEqual(self.files(), {"etc/docker/daemon.json": '{\n  "debug": true\n}\n'})
 
     def test_go_bypasses_a_proxy(self):
         text = self.edge.ask("GET", "/client-config/go?url=http://edge.internal:4890").body.decode()

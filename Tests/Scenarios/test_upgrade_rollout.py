@@ -3,6 +3,7 @@
 import json
 import shutil
 import subprocess
+import tarfile
 import unittest
 
 from harness import PROGRAM, ROOT, Scenario, wait_until
@@ -28,7 +29,9 @@ from upgrades import (
 from upstreams import Image
 
 RELEASED = ROOT / "Tests/Data/releases/signed-package"
+RELEASED_STATE = ROOT / "Tests/Data/releases/package-upgrade/state.tar.gz"
 RUNNER = "edgenode-run@edgenode"
+HANG_ONCE = "#!/bin/sh\n[ -e /var/lib/edgenode/{0} ] || {{ touch /var/lib/edgenode/{0}; sleep 600; }}\n"
 
 
 class Signatures(Scenario):
@@ -218,15 +221,26 @@ class Faults(Fleet):
             systemctl stop {RUNNER} edgenode && systemctl start --no-block edgenode {RUNNER}""")
 
     def test_an_interrupted_upgrade_is_finished_or_undone(self):
-        hang_once = "#!/bin/sh\n[ -e /var/lib/edgenode/{0} ] || {{ touch /var/lib/edgenode/{0}; sleep 600; }}\n"
-        self.roll_out("2", files={"DEBIAN/postinst": hang_once.format("configuring")})
+        self.roll_out("2", files={"DEBIAN/postinst": HANG_ONCE.format("configuring")})
         self.interrupt("configuring")
         self.assert_result("2")
         # Neither the program nor the script of this version works.
-        self.roll_out("3", program=hang_once.format("starting") + "exit 1\n", files={"usr/lib/edgenode/upgrade": CRASHING})
+        self.roll_out("3", program=HANG_ONCE.format("starting") + "exit 1\n", files={"usr/lib/edgenode/upgrade": CRASHING})
         self.interrupt("starting")
         self.assert_result("2", "3 did not start .*returned to 2")
         self.assertEqual(self.log().count("installing 3"), 1)
+
+    def test_the_released_script_resumes_an_upgrade_and_its_result_is_read(self):
+        with tarfile.open(RELEASED_STATE) as archive:
+            script, failure = (archive.extractfile(name).read() for name in ("trial/upgrade", "failure"))
+        install(self.node, self.packages.variant("1", files={"usr/lib/edgenode/upgrade": script.decode()}))
+        self.roll_out("2", files={"DEBIAN/postinst": HANG_ONCE.format("configuring")})
+        self.interrupt("configuring")
+        self.assert_result("2")
+        image, result = failure.decode().splitlines()
+        self.node.put("failure", failure)
+        output = self.node.run(f"mv failure /var/lib/edgenode-upgrade && ! ROLLOUT_IMAGES={image} /usr/lib/edgenode/upgrade install")
+        self.assertEqual(output.strip(), result)
 
     def test_a_version_that_has_migrated_the_store_stays(self):
         # The previous version refuses the store from the first start of the new one on, after which that one does not report.
