@@ -82,12 +82,12 @@ let package = Package(
             name: "HTTPFront",
             dependencies: ["Support", .product(name: "NIOCore", package: "swift-nio")],
             sources: [
-                "ByteClass", "BodyParser", "ByteSearch", "ClientCertificate", "Conditions", "Exchange",
-                "FieldSection",
-                "HTTPServerMetrics", "HTTPMethod", "HeadWriter", "HeaderLines", "Headers",
-                "KnownFields", "Multipart", "PreparedResponse",
-                "RangeRequest", "Request", "RequestHead", "RequestLine", "RequestParser", "RequestUpload",
-                "Responder", "Response", "ResponseReuse", "Status",
+                "BodyParser", "ByteClass", "ByteSearch", "ClientCertificate", "Conditions", "ConnectParser",
+                "ConnectionCounter", "ConnectionSlot", "Exchange", "FieldSection", "HTTPMethod",
+                "HTTPServerLimits", "HTTPServerMetrics", "HeadWriter", "HeaderLines", "Headers",
+                "KnownFields", "Multipart", "PreparedResponse", "RangeRequest", "Request", "RequestHead",
+                "RequestLine", "RequestParser", "RequestUpload", "Responder", "Response", "ResponseReuse",
+                "Status",
             ].map { "\($0).swift" },
             swiftSettings: settings + [.unsafeFlags(["-enable-testing"])]
         ),

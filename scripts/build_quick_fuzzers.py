@@ -40,6 +40,21 @@ def shared_checks(target: str) -> list[str]:
     return sorted(folder.name for folder in folders if folder.is_dir() and not folder.is_symlink())
 
 
+def check_partial_targets() -> None:
+    """Type-checks the targets of which the fuzzing package builds only some files, since their lists go out of date."""
+    manifest = subprocess.run(["swift", "package", "dump-package"], cwd=SOURCES.parent, check=True, stdout=subprocess.PIPE)
+    options = ["-typecheck", "-wmo", "-parse-as-library", "-suppress-warnings", "-I", f"{BUILD}/Modules", *import_options()]
+    for target in json.loads(manifest.stdout)["targets"]:
+        name = target["name"]
+        paths = [SOURCES / name / source for source in target.get("sources") or []]
+        files = [file for path in paths for file in (path.rglob("*.swift") if path.is_dir() else [path])]
+        # As a part of the module, a fuzzer sees only the listed files.
+        users = [file for file in SOURCES.glob("Fuzz*/*.swift") if f"import {name}\n" in file.read_text()]
+        fuzzers = sorted(file for folder in {user.parent for user in users} for file in folder.glob("*.swift"))
+        if files and subprocess.run(["swiftc", *options, "-module-name", name, *files, *fuzzers], check=False).returncode:
+            sys.exit(f"The target {name} of Fuzz/Package.swift does not compile; update its list of sources.")
+
+
 def build(directory: Path, fuzzers: list[str]) -> None:
     directory.mkdir(parents=True, exist_ok=True)
     link_modules(directory)
@@ -57,4 +72,5 @@ def build(directory: Path, fuzzers: list[str]) -> None:
 
 
 if __name__ == "__main__":
+    check_partial_targets()
     build(Path(sys.argv[1]).resolve(), sys.argv[2:])
