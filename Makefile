@@ -32,7 +32,7 @@ check: ## Run the unit tests, which need neither root nor downloaded tools (only
 test: ## Download the test tools, run all but the long tests, and run each fuzzer briefly (only=REGEX)
 	@scripts/test.sh '$(value only)'
 
-soak: ## Run all tests including the long ones and those beside an older node, then each fuzzer 10^7 times (only=REGEX)
+soak: ## Run all tests including the long ones and those beside an older node, then each fuzzer for five minutes (only=REGEX)
 	@EDGENODE_SOAK=1 scripts/test.sh '$(value only)'
 	@[ -n '$(value only)' ] || scripts/fuzz.sh
 

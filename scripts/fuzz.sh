@@ -1,6 +1,7 @@
 #!/bin/bash
-# Runs the fuzzers under the address sanitizer: RUNS executions each (10^7 unless set), one after the other, or only
-# those named as arguments (FuzzZip ...). A finding stops the script; its input is left in Fuzz/.build/findings.
+# Runs the fuzzers under the address sanitizer: all of them one after the other, or only those named as arguments
+# (FuzzZip ...). Each ends after RUNS executions (10^7) or FUZZ_SECONDS (300; 0 for no limit), and keeps its corpus for the
+# next run. A finding stops the script; its input is left in Fuzz/.build/findings.
 #
 #   fuzz.sh [--quick] [FUZZER...]
 #
@@ -23,15 +24,16 @@ if [ ${#targets[@]} -eq 0 ]; then
 fi
 
 if $quick; then
-    runs=${RUNS:-2000} seed=1 corpus=.build/quick-corpus bin=.build/quick
+    runs=${RUNS:-2000} seconds=0 seed=1 corpus=.build/quick-corpus bin=.build/quick
     export SWIFT_DETERMINISTIC_HASHING=1
     rm -rf "$corpus"
     python3 ../scripts/build_quick_fuzzers.py "$bin" "${targets[@]}"
 else
-    runs=${RUNS:-10000000} seed=0 corpus=.build/corpus bin=.build/release
+    runs=${RUNS:-10000000} seconds=${FUZZ_SECONDS:-300} seed=0 corpus=.build/corpus bin=.build/release
     build=(swift build -c release --sanitize fuzzer --sanitize address)
     if [ $# -eq 1 ]; then build+=(--product "$1"); fi
-    "${build[@]}"
+    # SwiftPM passes the sanitizers in the order of a set, and compiles everything again when that order changes.
+    SWIFT_DETERMINISTIC_HASHING=1 "${build[@]}"
 fi
 mkdir -p .build/findings
 
@@ -40,11 +42,11 @@ for target in "${targets[@]}"; do
     mkdir -p "$corpus/$name"
     # A trusted root and a bundle together exceed the usual length.
     length=$([ "$target" = FuzzSignature ] && echo 16384 || echo 4096)
-    echo "== $target: $runs executions"
+    echo "== $target: up to $runs executions"
     # Leaks are looked for by the tests; here the check would stop the process at every time-out. Freed memory is
     # kept from reuse for some dozen executions; for more, fresh pages for it would take most of the time.
     ASAN_OPTIONS=detect_leaks=0:quarantine_size_mb=8 \
-        "$bin/$target" -runs="$runs" -seed="$seed" -max_len="$length" -print_final_stats=1 \
+        "$bin/$target" -runs="$runs" -max_total_time="$seconds" -seed="$seed" -max_len="$length" -print_final_stats=1 \
         -artifact_prefix=".build/findings/$name-" "$corpus/$name" "../Tests/Corpus/$name" \
         >".build/findings/$name.log" 2>&1 || {
         tail -n 40 ".build/findings/$name.log"
