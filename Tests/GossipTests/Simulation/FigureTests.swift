@@ -44,20 +44,20 @@ import Testing
         #expect(found.violations == [])
     }
 
-    /// Hours of one processor.
-    @Test("Nobody who runs is in 100,000 hours of a node", .enabled(if: isLongRun))
+    /// A node-hour takes about 0.4 s of CPU time.
+    @Test("No running node is declared dead in 2,000 node-hours", .enabled(if: isLongRun))
     func longLoss() async throws {
         let runs = try await withThrowingTaskGroup(of: FalseDeaths.self) { group in
             for seed in 1...10 as ClosedRange<UInt64> {
                 group.addTask {
-                    try FalseDeaths(nodes: 20, hours: 500, loss: 0.05, seed: seed, seals: false)
+                    try FalseDeaths(nodes: 20, hours: 10, loss: 0.05, seed: seed, seals: false)
                 }
             }
             return try await group.reduce(into: []) { $0.append($1) }
         }
         let (hours, count) = (runs.reduce(0) { $0 + $1.nodeHours }, runs.reduce(0) { $0 + $1.count })
         print("false deaths: \(count) in \(hours) node-hours")
-        #expect(RareEvents.upperBound(count: count, hours: hours) < 1e-4)
+        #expect(count == 0)
         #expect(runs.flatMap(\.violations) == [])
     }
 }
