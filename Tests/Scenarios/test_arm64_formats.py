@@ -77,8 +77,9 @@ SCENARIOS = {
 }
 # The fixtures that the class Fixtures opens itself, because only Swift tests do so on amd64.
 OPENED_HERE = {*STORES, "distributed-settings", "inventory-fields", "layer-delta-2", "site-clients"}
-# Messages of a past conversation, which no running node accepts, and a file that only the clients' script reads.
-NOT_OPENED = {"client-refresh", "delta-no-memory", "delta-status", "diagnostics", "long-poll", "module-batch", "pack", "zip-delta"}
+# Messages of a past conversation, which no running node accepts, and files that only shell scripts read.
+NOT_OPENED = {"delta-no-memory", "delta-status", "diagnostics", "long-poll", "module-batch", "pack", "zip-delta"}
+NOT_OPENED |= {"client-records", "client-refresh", "package-upgrade"}
 
 
 class Coverage(unittest.TestCase):
