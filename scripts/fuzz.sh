@@ -9,6 +9,8 @@
 # each with a fixed seed, from Tests/Corpus alone.
 set -euo pipefail
 cd "$(dirname "$0")/../Fuzz"
+# The sanitizer reports the reads of Swift's crash handler, which hides the finding.
+export SWIFT_BACKTRACE=enable=no
 
 quick=false
 if [ "${1:-}" = --quick ]; then

@@ -61,7 +61,7 @@ package enum PeerRequest: Hashable, Sendable {
             writer.write(UInt8(7))
             contentRequest.write(to: &writer)
             digest.write(to: &writer)
-            if version > Recipe.layerVersion { writer.write(version) }
+            if version != Recipe.layerVersion { writer.write(version) }
         case .chunks(let contentRequest, let digest, let ids):
             writer.write(UInt8(8))
             contentRequest.write(to: &writer)
