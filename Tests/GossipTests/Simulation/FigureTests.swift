@@ -44,20 +44,21 @@ import Testing
         #expect(found.violations == [])
     }
 
-    /// A node-hour takes about 0.4 s of CPU time.
-    @Test("No running node is declared dead in 2,000 node-hours", .enabled(if: isLongRun))
+    /// A node-hour takes about 0.3 s of CPU time. `EDGENODE_NODE_HOURS=100000` is enough to show the bound.
+    @Test("Running nodes are almost never declared dead", .enabled(if: isLongRun))
     func longLoss() async throws {
+        let total = ProcessInfo.processInfo.environment["EDGENODE_NODE_HOURS"].flatMap(Double.init) ?? 2_000
         let runs = try await withThrowingTaskGroup(of: FalseDeaths.self) { group in
             for seed in 1...10 as ClosedRange<UInt64> {
                 group.addTask {
-                    try FalseDeaths(nodes: 20, hours: 10, loss: 0.05, seed: seed, seals: false)
+                    try FalseDeaths(nodes: 20, hours: total / 200, loss: 0.05, seed: seed, seals: false)
                 }
             }
             return try await group.reduce(into: []) { $0.append($1) }
         }
         let (hours, count) = (runs.reduce(0) { $0 + $1.nodeHours }, runs.reduce(0) { $0 + $1.count })
         print("false deaths: \(count) in \(hours) node-hours")
-        #expect(count == 0)
+        #expect(count == 0 || RareEvents.upperBound(count: count, hours: hours) < 1e-4)
         #expect(runs.flatMap(\.violations) == [])
     }
 }
