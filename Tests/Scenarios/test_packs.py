@@ -12,7 +12,7 @@ from full_stores import MIB, leave_room, mount_disk
 from harness import token, token_table, wait_until
 from layer_updates import TAR, below, build, changed, layers, program
 from requirements import needs_root
-from rollouts import FAST, RolloutScenario, hours, progress
+from rollouts import FAST, RolloutScenario, hours, progress, site_of
 from upstreams import MANIFEST, Image, Server, descriptor, digest_of, error
 from wan import WanScenario
 
@@ -192,6 +192,23 @@ class Faults(PackScenario):
         self.office()
         self.images = {f"app-{n}": small(n) for n in range(6)}
         self.size = sum(len(image.layer) for image in self.images.values())
+
+    def test_a_revision_that_arrives_right_after_an_outage_uses_packs(self):
+        shop = self.relayed_shop()
+        wait_until(lambda: site_of(self.hq, "shop-a"), "the shop has reported")
+        self.relay.down = True
+        self.publish(self.images)
+
+        def is_backing_off():
+            shop.ask("GET", "/v2/registry.test/unknown/manifests/1")
+            return "circuit breaker opened" in shop.log
+
+        wait_until(is_backing_off, "the circuit breaker is open")
+        self.relay.take()
+        self.relay.down = False
+        self.wait()
+        self.assertEqual(self.relay.take(), (2, []))
+        self.assertNotIn("revision 1: failed", shop.log)
 
     def test_a_pack_that_is_cut_continues_with_the_missing_entries(self):
         shop, seed = self.relayed_shop(), random.randrange(1 << 32)

@@ -56,6 +56,8 @@ struct PackDownload: Sendable {
         var request = UpstreamRequest(parent.base.appending(PackRequest.path), limit: 1 << 30)
         request.method = .change(
             UpstreamWriteRequest(.post, contentType: PackFrame.contentType, body: .bytes(pack.encoded)))
+        // After an outage, a revision can arrive while the parent's circuit breaker is still open.
+        request.restDeadline = pool.restDeadline
         if pack.onlyWaits {
             request.longPoll = Self.silenceLimit
             request.timeout = Self.silenceLimit
