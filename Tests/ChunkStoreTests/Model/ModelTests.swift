@@ -10,6 +10,8 @@ struct ModelTests {
         return environment["EDGENODE_MODEL_SEEDS"].flatMap(Int.init)
             ?? (environment["EDGENODE_SOAK"] == "1" ? 10_000 : 100)
     }
+    static let firstSeed =
+        ProcessInfo.processInfo.environment["EDGENODE_MODEL_FIRST_SEED"].flatMap(UInt64.init) ?? 0
 
     /// What went wrong in one seed; nil = nothing.
     private static func failure(
@@ -32,15 +34,15 @@ struct ModelTests {
         let failures = await withTaskGroup(of: String?.self) { group in
             var failures: [String] = []
             var next = 0
-            for _ in 0..<2 {
-                let seed = UInt64(next)
+            for _ in 0..<min(2, Self.seeds) {
+                let seed = Self.firstSeed + UInt64(next)
                 group.addTask { await Self.failure(seed: seed, steps: Self.steps) }
                 next += 1
             }
             while let result = await group.next() {
                 if let result { failures.append(result) }
                 if next < Self.seeds, failures.count < 5 {
-                    let seed = UInt64(next)
+                    let seed = Self.firstSeed + UInt64(next)
                     group.addTask { await Self.failure(seed: seed, steps: Self.steps) }
                     next += 1
                 }
