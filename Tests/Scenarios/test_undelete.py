@@ -1,5 +1,6 @@
 """A deletion can be undone until it is purged, and retention asks before it empties a repository."""
 
+import json
 import os
 
 from cluster import status
@@ -43,6 +44,30 @@ class Undelete(DeletionScenario):
         node.command("undelete", f"{APP}@{old.digest}")
         self.assert_pullable(node, old)
         self.assertEqual(node.ask("GET", f"/v2/{APP}/manifests/1").body, new.manifest)
+
+    def test_a_tag_that_the_deletion_had_not_seen_returns_only_if_it_is_reported(self):
+        first, second = nodes = self.cluster(2, hosted("replicas = 2"))
+        cases = {f"{APP}-{n}": Image(str(n)) for n in range(3)}
+        for repository, image in cases.items():
+            self.expect(first.push(repository, "1", image), 201)
+        second.stop()
+        for repository, image in cases.items():
+            self.expect(first.push(repository, "unseen", image), 201)
+        first.stop()
+        second.start()
+        for repository, image in cases.items():
+            self.expect(second.ask("DELETE", f"/v2/{repository}/manifests/{image.digest}"), 202)
+        first.start()
+        self.wait_for_peers(nodes)
+
+        for (repository, image), suffix, tags in zip(
+            cases.items(), (":1", "@{}", ""), (["1"], ["1", "unseen"], ["1", "unseen"]), strict=True
+        ):
+            with self.subTest(suffix):
+                report = json.loads(first.command("undelete", "--json", repository + suffix.format(image.digest)).stdout)
+                self.assertEqual(sorted(name.split(":")[1] for name in report["restored"] if "@" not in name), tags)
+                for node in nodes:
+                    self.assertEqual(json.loads(node.ask("GET", f"/v2/{repository}/tags/list").body)["tags"], tags)
 
     def test_a_module_returns_until_it_is_purged(self):
         node = self.node('[[go.hosted]]\nmodules = ["corp.test/*"]\npush = ["anyone"]\n')

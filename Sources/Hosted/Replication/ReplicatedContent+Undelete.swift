@@ -95,13 +95,15 @@ extension ReplicatedContent {
                 targets.allSatisfy({ keys.contains($0) || state.exists($0) })
             else { throw ReplicationError.busy(group) }
             let registry = tables.protectedRegistry(of: group, in: state)
-            return undo.changes.map { change in
-                var change = change
-                if case .tag(_, let tag) = change.key {
-                    change.isWriteOnce = registry?.isImmutable(tag: tag) == true
+            let released = undo.changes.flatMap { state.releasingHiddenTags(of: $0.key, except: keys) }
+            return released
+                + undo.changes.map { change in
+                    var change = change
+                    if case .tag(_, let tag) = change.key {
+                        change.isWriteOnce = registry?.isImmutable(tag: tag) == true
+                    }
+                    return change
                 }
-                return change
-            }
         }
         for change in undo.changes {
             hosted.audit.record(AuditEvent(.push, "\(change.key)", origin: "undelete"))

@@ -77,6 +77,18 @@ struct LogSuffixTests {
         #expect(node.state.record(key)?.winner?.presence == .deleted)
     }
 
+    @Test func listsAHiddenTagAsDeletedWithItsManifest() {
+        var (node, peer) = (SimulatedNode(writer: 1, run: 1), SimulatedNode(writer: 2, run: 1))
+        let tag = HostedKey.tag(repository: "one/app", "dev")
+        _ = peer.commit([HostedChange(tag, .live, .tag(image.digest))], time: 1, witnesses: 1)
+        _ = node.commit(
+            node.state.deleting(.manifest(repository: "one/app", image.digest)), time: 9, witnesses: 1)
+        read(&peer, at: &node)
+        let deleted = DeletedNames(in: node.state) { _ in true }
+        #expect(deleted.roots(deletedAfter: 5) == [tag])
+        #expect(deleted.roots(deletedAfter: 9).isEmpty)
+    }
+
     @Test func servesBlobPushedAgainAfterOldDeletion() throws {
         var (source, reader) = (SimulatedNode(writer: 1, run: 1), SimulatedNode(writer: 2, run: 1))
         let key = HostedKey.blob(repository: "one/app", image.record.blobs[0].digest)

@@ -35,7 +35,13 @@ package struct DeletedNames: Sendable {
 
     /// Returns the names that were deleted after a time and that no other such name leads to, in order of their pushes.
     package func roots(deletedAfter time: Int64) -> [HostedKey] {
-        let recent = records.values.filter { $0.legacyTime > time }
+        let recent = records.values.filter { record in
+            // A hidden tag went when its manifest was deleted.
+            let manifest = record.value?.target.flatMap {
+                records[.manifest(repository: record.key.group.description, $0)]
+            }
+            return max(record.legacyTime, manifest?.legacyTime ?? 0) > time
+        }
         let parts = Set(recent.flatMap { links.reached(from: [$0.key]).dropFirst() })
         return recent.filter { !parts.contains($0.key) && !$0.key.isBlob }
             .sorted { ($0.pushTime, $0.key.description) < ($1.pushTime, $1.key.description) }
@@ -50,21 +56,24 @@ package struct DeletedNames: Sendable {
         func isNotEarlier(_ key: HostedKey, than other: HostedKey) -> Bool {
             records[key]?.winner?.time ?? 0 >= records[other]?.winner?.time ?? .max
         }
-        let keys = links.reached(from: [name] + (tags[name] ?? []).filter { isNotEarlier($0, than: name) }) {
-            from, to in
+        // A tag that still has its value was hidden by the manifest's deletion.
+        let ownTags = (tags[name] ?? []).filter { records[$0]?.value != nil || isNotEarlier($0, than: name) }
+        let keys = links.reached(from: [name] + ownTags) { from, to in
             let subject = to.signedDigest ?? records[to]?.winner?.value.manifest?.subject
             return subject.map { HostedKey.manifest(repository: to.group.description, $0) } != from
                 || isNotEarlier(to, than: from)
         }
         var (undo, seen) = (Undo(name: name), Set<HostedKey>())
         func restore(_ key: HostedKey) {
-            guard seen.insert(key).inserted, !state.exists(key), let record = records[key],
+            guard seen.insert(key).inserted, !state.exists(key), var record = records[key],
                 let value = record.winner?.value
             else { return }
             let repository = key.group.description
             switch value {
             case .empty: if !key.isBlob { undo.isComplete = false }
             case .tag(let digest):
+                // The undoing of another tag of this manifest may have deleted a hidden one since.
+                if let current = state.record(key), current.winner?.value == value { record = current }
                 let target = HostedKey.manifest(repository: repository, digest)
                 if records[target] == nil, !state.exists(target) { undo.isComplete = false }
                 restore(target)

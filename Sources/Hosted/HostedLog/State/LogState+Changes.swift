@@ -18,14 +18,8 @@ extension LogState {
         isImmutable: (String) -> Bool
     ) -> [HostedChange] {
         let key = HostedKey.manifest(repository: repository, digest)
-        var changes: [HostedChange] = []
-        // Tags that the manifest's deletion hides must not come back with it.
-        if record(key) != nil, !exists(key) {
-            changes += self.tags(of: digest, in: repository).subtracting(tags).sorted().map {
-                HostedChange(.tag(repository: repository, $0), .released, .tag(digest))
-            }
-        }
-        // Neither must the platforms of a deleted index, whose layers may be gone.
+        var changes = releasingHiddenTags(of: key, except: Set(tags.map { .tag(repository: repository, $0) }))
+        // The platforms of a deleted index must not come back with it, because their layers may be gone.
         for child in manifest.children {
             let childKey = HostedKey.manifest(repository: repository, child)
             if record(childKey)?.winner?.presence == .released, !exists(childKey) {
@@ -41,6 +35,15 @@ extension LogState {
                 HostedChange(
                     .tag(repository: repository, $0), .live, .tag(digest), isWriteOnce: isImmutable($0))
             }
+    }
+
+    /// Deletes the tags that the deletion of their manifest had not seen and only hides, so that they do not come back
+    /// with the manifest.
+    package func releasingHiddenTags(of key: HostedKey, except kept: Set<HostedKey>) -> [HostedChange] {
+        guard case .manifest(_, let digest) = key, record(key) != nil, !exists(key) else { return [] }
+        return tagKeys(of: key).filter { !kept.contains($0) }.map {
+            HostedChange($0, .released, .tag(digest))
+        }
     }
 
     /// Deletes a name. A manifest takes along its tags, and an index the platforms that have no tag of their own and
