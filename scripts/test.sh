@@ -54,7 +54,8 @@ step "waiting for the test setup" finish setup "The test setup failed."
 seconds=1500
 previous=${EDGENODE_PREVIOUS:-} older=${EDGENODE_OLDER:-}
 if [ "${EDGENODE_SOAK:-}" = 1 ]; then
-    seconds=14400
+    # The longest suites need two hours of CPU time, and share the processors with three others.
+    seconds=43200
     [ -n "$previous" ] || previous=$(scripts/build-commit.sh 243caf47)
     [ -n "$older" ] || older=$(scripts/build-commit.sh 862ec42a)
 fi
