@@ -16,6 +16,8 @@ package struct UndeleteReport: Codable, Sendable, Equatable {
 
 /// Undoes deletions (docs/hosting.md).
 extension ReplicatedContent {
+    private static let undeleteAttempts = 4
+
     /// Restores a tag, a digest or a module version, or all recently deleted names of a repository or module.
     /// - Parameter name: nil for all repositories and modules.
     /// - Returns: an empty report if no such deletion is on record.
@@ -36,8 +38,8 @@ extension ReplicatedContent {
             guard let undo = hosted.read({ deleted.undo(of: key, in: $0) }) else { continue }
             do {
                 try await hosted.reserving(undo.blobs.map(\.digest)) {
-                    try await check(undo, isDryRun: isDryRun)
-                    if !isDryRun, let warning = try await apply(undo).warning { warnings.insert(warning) }
+                    guard !isDryRun else { return try await check(undo, isDryRun: true) }
+                    if let warning = try await checkAndApply(undo).warning { warnings.insert(warning) }
                 }
                 report.restored += undo.changes.map(\.key.description).sorted()
                 if tables.registry(of: key.group)?.retention.isEmpty == false {
@@ -53,16 +55,20 @@ extension ReplicatedContent {
         return report
     }
 
+    /// Until the write holds the bucket's lock, another node's garbage collection may delete the blobs again.
+    private func checkAndApply(_ undo: DeletedNames.Undo) async throws -> Acknowledgement {
+        for _ in 0..<Self.undeleteAttempts {
+            try await check(undo, isDryRun: false)
+            do { return try await apply(undo) } catch HostingRefusal.missingBlob { continue }
+        }
+        throw HostingRefusal.purged
+    }
+
     private func check(_ undo: DeletedNames.Undo, isDryRun: Bool) async throws {
         let group = undo.name.group
         guard tables.replicas(of: group) != nil else { throw HostingRefusal.unconfigured(group) }
         var missing = Set(undo.blobs.map(\.digest))
         missing.subtract(try await hosted.recoverable(Array(missing)).map(\.digest))
-        if let remote = bucket?.remote {
-            for digest in missing where try await remote.bucket.size(of: BucketStore.key(of: digest)) != nil {
-                missing.remove(digest)
-            }
-        }
         // A peer uploads the blobs that it finds to the bucket, which a dry run must not cause.
         for peer in replicator.reachablePeers(of: group).map(\.member.name) where bucket == nil || !isDryRun {
             for page in Array(missing).batches(of: ReplicationRequest.blobLimit) {
@@ -74,6 +80,12 @@ extension ReplicatedContent {
                     let reply = await replicator.parse(bytes, from: peer, as: LocateReply.init(parsing:))
                 else { break }
                 missing.subtract(reply.blobs.map(\.digest))
+            }
+        }
+        // The bucket is asked last, so that a peer also replaces a corrupt copy.
+        if let remote = bucket?.remote {
+            for digest in missing where try await remote.bucket.size(of: BucketStore.key(of: digest)) != nil {
+                missing.remove(digest)
             }
         }
         guard undo.isComplete, missing.isEmpty else { throw HostingRefusal.purged }

@@ -128,8 +128,14 @@ extension HostedBucket {
     /// - Returns: false if the write will be queued.
     @discardableResult
     func prepare(_ blobs: [HostedBlob]) async throws -> Bool {
-        let unknown = hosted.read { state in blobs.filter { !state.uploads.contains($0.digest) } }
-        return try await attempt { _ = try await ensure(unknown) }
+        try await repair(hosted.read { state in blobs.filter { !state.uploads.contains($0.digest) } })
+    }
+
+    /// Uploads this node's copies of the blobs that are missing or corrupt in the bucket.
+    /// - Returns: false if the bucket is unavailable and writes are queued.
+    @discardableResult
+    func repair(_ blobs: [HostedBlob]) async throws -> Bool {
+        try await attempt { _ = try await ensure(blobs) }
     }
 
     /// Saves the names that a restore has merged. A node that may not change the bucket keeps them to itself.

@@ -37,7 +37,7 @@ extension Replicator {
         case .recover(let group, let digests):
             let blobs = try await hosted.recoverable(hosted.tables.isReplicated(group) ? digests : [])
             // The peer can write its records only once the bucket has the blobs again.
-            _ = try await bucket?.prepare(blobs)
+            try await bucket?.repair(blobs)
             return .ok(LocateReply(blobs).encoded)
         case .upload: return .unsupported
         }
