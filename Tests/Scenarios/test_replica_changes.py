@@ -1,5 +1,8 @@
 """Hosted content while tables change, nodes restart, and garbage is collected."""
 
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
 from cluster import ClusterScenario, status
 from harness import wait_until
 from upstreams import Image, module_zip
@@ -51,6 +54,27 @@ class Changes(ClusterScenario):
         for node in others:
             node.start()
         self.expect(others[0].ask("GET", layer), 503)
+
+    def test_the_first_push_after_a_restart_is_replicated_to_a_peer_that_has_just_failed_to_connect(self):
+        # The second node has a seed, so it finds the first even if it is killed before it has saved its members.
+        busy, restarted = self.cluster(2, registry(2))
+        for number in range(4):
+            restarted.stop()
+            is_up = threading.Event()
+
+            def push_during_the_outage(is_up=is_up):
+                while not is_up.wait(0.02):
+                    self.expect(busy.push("site/other", "v1", Image("other")), 201)
+
+            with ThreadPoolExecutor(1) as pool:
+                pushes = pool.submit(push_during_the_outage)
+                try:
+                    restarted.start()
+                finally:
+                    is_up.set()
+                reply = self.expect(restarted.push("site/app", f"v{number}", Image(str(number))), 201)
+                pushes.result()
+            self.assertIsNone(reply.headers.get("Warning"))
 
     def test_a_table_without_replicas_names_the_remedy(self):
         holders, [other], layer = self.with_one_image(3)

@@ -117,6 +117,9 @@ package final class PeerConnections: PeerCaller, ExchangeTransport {
         retire(state.withLock { $0.sessions.removeValue(forKey: peer) ?? [] })
     }
 
+    /// Lets the next call dial a peer at once, although the last dial has just failed.
+    package func forgetFailure(of peer: NodeID) { state.withLock { $0.failed[peer] = nil } }
+
     /// Closes all connections, including those being dialed.
     package func dropAll() {
         let sessions = state.withLock { state in

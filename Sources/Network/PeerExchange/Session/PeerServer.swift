@@ -17,11 +17,12 @@ package final class PeerServer: Sendable {
 
     /// - Parameters:
     ///   - host: a numeric address to bind to.
+    ///   - onConnect: is called when a member has connected, before its first call.
     ///   - serve: handles a member's call.
     /// - Throws: the system's error for the socket.
     package static func start(
         host: String, port: Int, identity: SessionIdentity, limits: SessionLimits, counters: ExchangeCounters,
-        group: any EventLoopGroup, logger: Logger,
+        group: any EventLoopGroup, logger: Logger, onConnect: @escaping @Sendable (NodeID) -> Void = { _ in },
         serve: @escaping @Sendable (PeerRequest, PeerIdentity) async -> PeerReply
     ) async throws -> PeerServer {
         let limiter = HandshakeLimiter()
@@ -59,7 +60,9 @@ package final class PeerServer: Sendable {
                     handler.ready.futureResult.whenComplete { result in
                         limiter.end(source)
                         switch result {
-                        case .success(let record): sessions.add(channel, of: record.node, begun: begun)
+                        case .success(let record):
+                            sessions.add(channel, of: record.node, begun: begun)
+                            onConnect(record.node)
                         case .failure(let failure):
                             logger.debug("handshake with \(address) failed: \(failure)")
                         }

@@ -251,14 +251,16 @@ package final class ClusterRuntime: Sendable {
         do {
             server = try await PeerServer.start(
                 host: settings.host, port: settings.listen.port, identity: identity, limits: limits,
-                counters: network.counters, group: MultiThreadedEventLoopGroup.singleton, logger: logger
-            ) { request, peer in
-                switch request {
-                case .exchange(let bytes): .ok(await gossip.answerExchange(bytes, from: peer.id))
-                case .trial: await connectivityProbes.answer(peer.id)
-                default: await answers.answer(request, for: peer)
-                }
-            }
+                counters: network.counters, group: MultiThreadedEventLoopGroup.singleton, logger: logger,
+                // A peer that has just restarted may ask this node to read its log.
+                onConnect: { [connections] in connections.forgetFailure(of: $0) },
+                serve: { request, peer in
+                    switch request {
+                    case .exchange(let bytes): .ok(await gossip.answerExchange(bytes, from: peer.id))
+                    case .trial: await connectivityProbes.answer(peer.id)
+                    default: await answers.answer(request, for: peer)
+                    }
+                })
         } catch {
             throw CommandFailure(
                 .unavailable,
