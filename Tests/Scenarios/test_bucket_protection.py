@@ -1,5 +1,7 @@
 """Nodes that share only a bucket see each other's protections, and can undo each other's deletions."""
 
+import time
+
 from bucket_nodes import IMMUTABLE, BucketScenario, Gateway, await_saved, large
 from harness import wait_until
 from hosted_images import APP, hosted, rule
@@ -34,42 +36,6 @@ class Protection(BucketScenario):
         self.assertFalse(self.keys("blobs/"))
         self.refused(second, 1, "undelete", f"{APP}:1")
 
-    def test_an_undelete_outlasts_the_garbage_collection_of_another_node(self):
-        gateway = self.serve(Gateway(self.s3))
-        settings = self.s3.settings(self.node(), self.prefix, 'collect_after = "0s"\n', gateway.port)
-        holder, restorer, collector = self.cluster(3, hosted("replicas = 1") + settings)
-        image = self.push(holder, "1", large("1"))
-        self.delete(holder, image.digest)
-        holder.command("gc")
-        remaining = []
-
-        def collect_before_the_first_lock(request):
-            if request.command == "PUT" and "/log/lock-" in request.path:
-                gateway.hook = lambda request: None
-                remaining.append(len(self.keys("blobs/")))
-                collector.command("gc")
-                remaining.append(len(self.keys("blobs/")))
-
-        gateway.hook = collect_before_the_first_lock
-        restorer.command("undelete", f"{APP}:1")
-        self.assertEqual(remaining, [3, 0])
-        holder.stop()
-        self.assert_pullable(restorer, image)
-
-    def test_an_undelete_replaces_a_corrupt_blob_with_the_copy_of_a_peer(self):
-        holder, restorer = self.cluster(2, hosted("replicas = 1") + self.s3.settings(self.node(), self.prefix))
-        image = self.push(holder, "1", large("1"))
-        self.delete(holder, image.digest)
-        key = self.blob_key(image.layer_digest)
-        self.s3.put(key, bytes(len(self.s3.get(key))))
-        holder.stop()
-        self.assertIn("edgenode restore", self.refused(restorer, 1, "undelete", f"{APP}:1"))
-        holder.start()
-        self.wait_for_peers([holder, restorer])
-        restorer.command("undelete", f"{APP}:1")
-        holder.stop()
-        self.assert_pullable(restorer, image)
-
     def test_other_rules_pause_retention(self):
         strict = self.office(tables=IMMUTABLE)
         for tag in "12":
@@ -80,3 +46,56 @@ class Protection(BucketScenario):
         strict.stop()
         self.assertIn("differ", self.refused(lenient, 1, "retention"))
         self.assertEqual(self.tags(lenient), ["1", "2"])
+
+
+class UndeleteFromAPeer(BucketScenario):
+    """Only the disk of `holder` has an intact copy of the deleted image."""
+
+    def setUp(self):
+        super().setUp()
+        self.gateway = self.serve(Gateway(self.s3))
+        settings = self.s3.settings(self.node(), self.prefix, 'collect_after = "0s"\n', self.gateway.port)
+        self.holder, self.restorer, self.collector = self.nodes = self.cluster(3, hosted("replicas = 1") + settings)
+        self.image = self.push(self.holder, "1", large("1", 900_000))
+        self.delete(self.holder, self.image.digest)
+        self.key = self.blob_key(self.image.layer_digest)
+
+    def assert_restores(self):
+        self.restorer.command("undelete", f"{APP}:1")
+        self.holder.stop()
+        self.assert_pullable(self.restorer, self.image)
+
+    def test_another_node_collects_garbage_before_the_write(self):
+        self.holder.command("gc")
+        blobs = []
+
+        def collect_before_the_first_write(request):
+            if request.command == "PUT" and "/log/lock-" in request.path and "/log/lock-all-" not in request.path:
+                self.gateway.hook = lambda request: None
+                blobs.append(len(self.keys("blobs/")))
+                self.collector.command("gc")
+                blobs.append(len(self.keys("blobs/")))
+
+        self.gateway.hook = collect_before_the_first_write
+        self.assert_restores()
+        self.assertEqual(blobs, [3, 0])
+
+    def test_the_copy_in_the_bucket_is_corrupt(self):
+        self.s3.put(self.key, bytes(len(self.s3.get(self.key))))
+        self.holder.stop()
+        self.assertIn("edgenode restore", self.refused(self.restorer, 1, "undelete", f"{APP}:1"))
+        self.holder.start()
+        self.wait_for_peers(self.nodes)
+        self.assert_restores()
+
+    def test_the_upload_takes_longer_than_a_call(self):
+        self.holder.command("gc")
+        self.assertFalse(self.keys("blobs/"))
+        self.gateway.hook = lambda request: time.sleep(12) if request.command == "PUT" and self.key in request.path else None
+        self.assert_restores()
+
+    def test_the_peer_has_a_pending_upload_of_the_layer(self):
+        path = f"/v2/site/other/blobs/uploads/?digest={self.image.layer_digest}"
+        self.expect(self.holder.ask("POST", path, body=self.s3.get(self.key)), 201)
+        self.s3.delete(self.key)
+        self.assert_restores()

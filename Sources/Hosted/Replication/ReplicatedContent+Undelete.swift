@@ -16,7 +16,7 @@ package struct UndeleteReport: Codable, Sendable, Equatable {
 
 /// Undoes deletions (docs/hosting.md).
 extension ReplicatedContent {
-    private static let undeleteAttempts = 4
+    private static let attemptsPerBlob = 4
 
     /// Restores a tag, a digest or a module version, or all recently deleted names of a repository or module.
     /// - Parameter name: nil for all repositories and modules.
@@ -55,37 +55,41 @@ extension ReplicatedContent {
         return report
     }
 
-    /// Until the write holds the bucket's lock, another node's garbage collection may delete the blobs again.
+    /// Until the write holds the bucket's lock, a blob may turn out to be corrupt there, or another node's garbage
+    /// collection may delete it.
     private func checkAndApply(_ undo: DeletedNames.Undo) async throws -> Acknowledgement {
-        for _ in 0..<Self.undeleteAttempts {
-            try await check(undo, isDryRun: false)
-            do { return try await apply(undo) } catch HostingRefusal.missingBlob { continue }
+        var failures: [Digest: Int] = [:]
+        while true {
+            try await check(undo, isDryRun: false, absentFromBucket: Set(failures.keys))
+            do { return try await apply(undo) } catch HostingRefusal.missingBlob(let digest, _) {
+                failures[digest, default: 0] += 1
+                guard failures[digest, default: 0] < Self.attemptsPerBlob else {
+                    throw ReplicationError.bucket(
+                        "a peer has \(digest), but has not uploaded it; check the bucket in `edgenode status` on the other nodes, and try again"
+                    )
+                }
+            }
         }
-        throw HostingRefusal.purged
     }
 
-    private func check(_ undo: DeletedNames.Undo, isDryRun: Bool) async throws {
+    private func check(_ undo: DeletedNames.Undo, isDryRun: Bool, absentFromBucket: Set<Digest> = [])
+        async throws
+    {
         let group = undo.name.group
         guard tables.replicas(of: group) != nil else { throw HostingRefusal.unconfigured(group) }
         var missing = Set(undo.blobs.map(\.digest))
         missing.subtract(try await hosted.recoverable(Array(missing)).map(\.digest))
+        if let remote = bucket?.remote {
+            for digest in missing.subtracting(absentFromBucket)
+            where try await remote.bucket.size(of: BucketStore.key(of: digest)) != nil {
+                missing.remove(digest)
+            }
+        }
         // A peer uploads the blobs that it finds to the bucket, which a dry run must not cause.
         for peer in replicator.reachablePeers(of: group).map(\.member.name) where bucket == nil || !isDryRun {
             for page in Array(missing).batches(of: ReplicationRequest.blobLimit) {
-                // Release 0.3.0 refuses the request, for which `call` would count it as unreachable.
-                let request = ReplicationRequest.recover(group, Array(page)).encoded
-                guard
-                    case .ok(let bytes)? = await replicator.client?.callHosting(
-                        request, at: peer, silence: .seconds(10)),
-                    let reply = await replicator.parse(bytes, from: peer, as: LocateReply.init(parsing:))
-                else { break }
-                missing.subtract(reply.blobs.map(\.digest))
-            }
-        }
-        // The bucket is asked last, so that a peer also replaces a corrupt copy.
-        if let remote = bucket?.remote {
-            for digest in missing where try await remote.bucket.size(of: BucketStore.key(of: digest)) != nil {
-                missing.remove(digest)
+                guard let found = await replicator.recover(Array(page), of: group, at: peer) else { break }
+                missing.subtract(found.map(\.digest))
             }
         }
         guard undo.isComplete, missing.isEmpty else { throw HostingRefusal.purged }

@@ -34,11 +34,7 @@ extension Replicator {
             return .ok(LocateReply(try await servable(digests, of: group)).encoded)
         case .usage(let group, let digests):
             return .ok(try await hosted.usageReply(of: digests, in: group, to: peer))
-        case .recover(let group, let digests):
-            let blobs = try await hosted.recoverable(hosted.tables.isReplicated(group) ? digests : [])
-            // The peer can write its records only once the bucket has the blobs again.
-            try await bucket?.repair(blobs)
-            return .ok(LocateReply(blobs).encoded)
+        case .recover(let group, let digests): return try await answerRecovery(of: digests, in: group)
         case .upload: return .unsupported
         }
     }

@@ -17,7 +17,7 @@ extension Replicator {
     /// How long a write waits for another node's write to the same group.
     private static let lockTimeout = Duration.seconds(60)
     /// How long a write waits for a peer to fetch its blobs.
-    private static let storeTimeout = Duration.seconds(1800)
+    static let storeTimeout = Duration.seconds(1800)
 
     /// Runs `body` after this node has seen all writes of reachable peers to the group, and while none of them writes
     /// to it.

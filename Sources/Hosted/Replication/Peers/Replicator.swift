@@ -38,6 +38,8 @@ package final class Replicator: Sendable {
     let census = Mutex(ReplicaCensus())
     /// The `store` requests of peers that are in progress.
     let storeJobs = SingleFlight<UInt64, StoreReply>()
+    /// The uploads to the bucket that the `recover` requests of peers have started.
+    let recoveries = SingleFlight<Set<HostedBlob>, PeerReply>()
     private let polls = SingleFlight<PeerName, Void>()
     private let startup = SingleFlight<Bool, Void>()
     private let start = ContinuousClock.now
