@@ -77,6 +77,7 @@ class Injector:
             releases[node] = self.operator().create_releases(node)
         if "config" in kinds:
             self.releases = self.operator().create_releases(self.nodes[0])
+        self.workload.loses_objects = "lose" in kinds
         earlier = set(bucket.keys(f"{BUCKET_PREFIX}/")) if "lose" in kinds else None
         wanted, deadline = len(self.history.writes) + plan.quiet_writes, now() + LONGEST_QUIET
         with self.workload.running():
@@ -187,7 +188,7 @@ class Injector:
             reload(is_lenient=False)
 
     def lose_objects(self, bucket, earlier):
-        """Deletes or corrupts objects of this round, whose contents are still on the disk of the node that wrote them."""
+        """Deletes or corrupts objects of this round, whose contents are still on a disk, because it has no purge."""
         self.operator().create_releases(self.random.choice(self.nodes))
         keys = sorted(set(bucket.keys(f"{BUCKET_PREFIX}/")) - earlier)
         blobs, segments = ([key for key in keys if part in key] for part in ("/blobs/", "/log/records-"))
