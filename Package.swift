@@ -166,7 +166,7 @@ let cache: [Target] = [
 ]
 
 let hosted: [Target] = [
-    library("HostedLog", ["Support", "OrderedCollections"], optimized),
+    library("HostedLog", ["Support", "OrderedCollections"]),
     library(
         "BucketStore",
         [
@@ -233,8 +233,8 @@ let security: [Target] = [
 ]
 
 let fleet: [Target] = [
-    library("FleetModel", ["Support", "Gossip", "Bandwidth", "OCI"], optimized),
-    library("FleetPlan", ["Support", "Gossip", "Bandwidth", "FleetModel"], optimized),
+    library("FleetModel", ["Support", "Gossip", "Bandwidth", "OCI"]),
+    library("FleetPlan", ["Support", "Gossip", "Bandwidth", "FleetModel"]),
     library("FleetUpgrade", ["Support", "Certificates", "OCI"], compact),
     library(
         "FleetPack",
