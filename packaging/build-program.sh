@@ -5,7 +5,6 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 product=${1:-edgenode}
-EDGENODE_BUILD=$(scripts/version.sh build)
-export EDGENODE_BUILD
-scripts/swift-build.sh release --product "$product" >&2
+version=$(packaging/version-object.sh .build clang)
+scripts/swift-build.sh release --product "$product" -Xlinker "$version" >&2
 echo "$PWD/.build/release/$product"

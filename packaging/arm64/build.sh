@@ -16,7 +16,7 @@ in_toolchain() {
         --symlink usr/bin /bin --symlink usr/lib /lib --symlink usr/lib64 /lib64 \
         --ro-bind "$base/sysroot" /sysroot --ro-bind "$base/runtime/usr/libexec/swift/lib" /runtime \
         --bind "$root" "$root" --chdir "$root" --setenv HOME "$root/$scratch/home" \
-        --setenv PATH /usr/libexec/swift/bin:/usr/bin --setenv EDGENODE_BUILD "$(scripts/version.sh build)" "$@"
+        --setenv PATH /usr/libexec/swift/bin:/usr/bin "$@"
 }
 
 # This machine's Swift downloads the dependencies, with its Git settings and proxy.
@@ -25,8 +25,9 @@ clang=(clang -target aarch64-unknown-linux-gnu --sysroot /sysroot -O2)
 in_toolchain "${clang[@]}" -fvisibility=hidden -Wall -Werror -c packaging/arm64/compat.c -o "$scratch/compat.o"
 in_toolchain "${clang[@]}" -std=c++17 -fblocks -fpch-instantiate-templates -x c++-header scripts/standard-headers.h \
     -o "$scratch/standard.pch"
+version=$(packaging/version-object.sh "$scratch" clang -target aarch64-unknown-linux-gnu)
 in_toolchain swift build -c release --scratch-path "$scratch" --swift-sdks-path packaging/arm64 --swift-sdk arm64 \
     --static-swift-stdlib --pkg-config-path /sysroot/usr/lib/aarch64-linux-gnu/pkgconfig --disable-index-store \
     -debug-info-format none --disable-automatic-resolution -Xlinker "$root/$scratch/compat.o" \
-    -Xcxx -include-pch -Xcxx "$root/$scratch/standard.pch" "$@" >&2
+    -Xlinker "$version" -Xcxx -include-pch -Xcxx "$root/$scratch/standard.pch" "$@" >&2
 echo "$root/$scratch/release/edgenode"

@@ -3,9 +3,9 @@
 // scripts/version.sh reads the release here.
 #define RELEASE "0.5.0"
 
-// Package.swift passes it on from the environment.
+// packaging/version-object.sh compiles this file again with BUILD, and the linker prefers that definition.
 #ifndef BUILD
 #define BUILD ""
+__attribute__((weak))
 #endif
-
 const char *edgenode_version(void) { return RELEASE BUILD; }
