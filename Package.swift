@@ -13,9 +13,6 @@ let optimized = settings + [.unsafeFlags(["-O"], .when(configuration: .debug))]
 /// For code that no cache hit runs: optimizing it for size shortens the release build.
 let compact = settings + [.unsafeFlags(["-Osize"], .when(configuration: .release))]
 
-/// The build metadata of the version (scripts/version.sh). It is set only for release builds.
-let build = Context.environment["EDGENODE_BUILD"].flatMap { $0.isEmpty ? nil : "\"+\($0)\"" }
-
 /// The package of each module that is not one of the targets below.
 let externalModules = [
     "ArgumentParser": "swift-argument-parser",
@@ -65,7 +62,7 @@ let base: [Target] = [
     .systemLibrary(name: "CHeap"),
     .target(name: "CCryptoSetup", dependencies: ["CCipher"]),
     .target(name: "CTOMLParser"),
-    .target(name: "CVersion", cSettings: build.map { [.define("BUILD", to: $0)] }),
+    .target(name: "CVersion"),
     library("Support", ["CSHA", "CSodium", "DequeModule", "Logging"], optimized),
     library("Bandwidth", ["Support"], optimized),
     library("Certificates", ["Support", "CCipher"], compact),
@@ -593,8 +590,8 @@ let testSuites: [Target] = [
             "NIOCore",
         ]),
     tests("HeadOfficeSetupTests", ["HeadOfficeSetup"]),
-    tests("ClientTests", ["Support", "NodeTestSupport", "ServerTesting"]),
-    tests("ClusterTests", ["LyingNode"]),
+    tests("ClientTests", ["Support", "NodeTestSupport", "ServerTesting", "EdgeNode"]),
+    tests("ClusterTests", ["LyingNode", "EdgeNode"]),
 ]
 
 let folders: KeyValuePairs<String, [Target]> = [
@@ -617,6 +614,21 @@ let folders: KeyValuePairs<String, [Target]> = [
     return target
 }
 
+/// Leaves out the test targets that those in `TEST_TARGETS` do not need, because all of them go into one bundle.
+/// scripts/build-tests.sh sets the variable.
+@MainActor func selected(_ targets: [Target]) -> [Target] {
+    var needed = (Context.environment["TEST_TARGETS"] ?? "").split(separator: " ").map(String.init)
+    guard !needed.isEmpty else { return targets }
+    var names = Set<String>()
+    while let name = needed.popLast() {
+        guard names.insert(name).inserted, let target = targets.first(where: { $0.name == name }) else {
+            continue
+        }
+        for case .targetItem(let dependency, _) in target.dependencies { needed.append(dependency) }
+    }
+    return targets.filter { !$0.isTest || names.contains($0.name) }
+}
+
 let package = Package(
     name: "edgenode",
     products: [
@@ -630,7 +642,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.0"),
         .package(url: "https://github.com/swift-server/async-http-client", from: "1.37.0"),
     ],
-    targets: folders.flatMap { folder, targets in targets.map { place($0, in: folder) } },
+    targets: selected(folders.flatMap { folder, targets in targets.map { place($0, in: folder) } }),
     // The standard of the precompiled header in scripts/swift-build.sh.
     cxxLanguageStandard: .cxx17
 )

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Builds the test bundle and the programs that the tests run, in .build/debug.
+# build-tests.sh [TARGET...]: builds the test bundle and the programs that the tests run, in .build/debug. With the names
+# of test targets, it builds only those and what they depend on.
 # shellcheck source=common.sh
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 cd "$root" || exit
@@ -11,4 +12,8 @@ trap 'rm -f Tests/XCTMain.swift' EXIT
 cp -p scripts/TestEntryPoint.swift Tests/XCTMain.swift
 # SwiftPM would reuse a build plan that was made without the entry point.
 grep -qs XCTMain.swift .build/debug.yaml || rm -f .build/debug.yaml
-scripts/swift-build.sh debug --build-tests
+if [ $# = 0 ]; then
+    scripts/swift-build.sh debug --build-tests
+else
+    TEST_TARGETS="$*" scripts/swift-build.sh debug --product edgenodePackageTests
+fi

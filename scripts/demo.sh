@@ -31,16 +31,14 @@ find_program() {
 build_and_fetch() {
     # Packages are installed first, because apt can upgrade headers that the compiler is reading.
     "$root/scripts/setup.sh"
-    mkdir -p "$cache" "$root/.build"
+    mkdir -p "$cache"
     set -m
     "$root/scripts/setup-demo.sh" </dev/null >"$cache/demo.log" 2>&1 &
     fetch=$!
     set +m
     trap 'kill -- "-$fetch" 2>/dev/null || true; wait' EXIT
     say "== Building edgenode without optimization. The first build takes several minutes; make test reuses it."
-    # An existing build keeps its mode, because a change would recompile everything.
-    [ -e "$root/.build/debug" ] || touch "$root/.build/whole-module"
-    "$root/scripts/swift-build.sh" debug --product edgenode
+    WHOLE_MODULE=true "$root/scripts/swift-build.sh" debug --product edgenode
     ! kill -0 "$fetch" 2>/dev/null || say "waiting for the demo's downloads (see $cache/demo.log)"
     local status=0
     wait "$fetch" || status=$?

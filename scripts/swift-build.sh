@@ -11,8 +11,13 @@ flags=(-c "$configuration" --disable-index-store -debug-info-format none "$@")
 case $configuration in
 debug)
     optimization=-O0
-    # Compiling each module as a whole takes less CPU time, but is not incremental. `make demo` creates the file.
-    if [ "${CI:-}" = true ] || [ -e .build/whole-module ]; then
+    # Compiling each module as a whole takes less CPU time, but is not incremental. CI and `make demo` choose that for
+    # their first build. An existing build keeps its mode, because a change would recompile everything.
+    if [ ! -e .build/debug ] && [[ ${CI:-} = true || ${WHOLE_MODULE:-} = true ]]; then
+        mkdir -p .build
+        touch .build/whole-module
+    fi
+    if [ -e .build/whole-module ]; then
         flags+=(-Xswiftc -whole-module-optimization -Xswiftc -disable-batch-mode -Xswiftc -num-threads -Xswiftc "$(nproc)")
         # A separate job for the .swiftmodule would check all declarations twice, and SwiftPM waits for both jobs.
         flags+=(-Xswiftc -no-emit-module-separately-wmo)
@@ -59,6 +64,7 @@ prepare_pch() {
 swift_build() {
     env -u MAKEFLAGS -u MFLAGS -u MAKELEVEL -u MAKEOVERRIDES -u MAKE_TERMOUT -u MAKE_TERMERR -u SHLVL -u OLDPWD -u _ \
         -u only -u config -u sections -u quick -u options -u arch -u prefix -u DESTDIR -u EDGENODE_SOAK \
+        -u minutes -u CI -u WHOLE_MODULE -u SWIFT_BACKTRACE \
         swift build "${flags[@]}" "$@"
 }
 
