@@ -4,6 +4,7 @@ config ?=
 sections ?=
 quick ?=
 only ?=
+minutes ?=
 options ?=
 repository ?=
 tag ?=
@@ -32,9 +33,8 @@ check: ## Run the unit tests, which need neither root nor downloaded tools (only
 test: ## Download the test tools, run all but the long tests, and run each fuzzer briefly (only=REGEX)
 	@scripts/test.sh '$(value only)'
 
-soak: ## Run all tests including the long ones and those beside an older node, then each fuzzer for five minutes (only=REGEX)
-	@EDGENODE_SOAK=1 scripts/test.sh '$(value only)'
-	@[ -n '$(value only)' ] || scripts/fuzz.sh
+soak: ## Run all tests, long ones and fuzzers included, starting with the most overdue (minutes=N, only=REGEX)
+	@EDGENODE_SOAK=1 scripts/test.sh '$(value only)' '$(minutes)'
 
 bench: ## Compare edgenode with nginx, Varnish, docker-registry and others (sections="hot-small cluster", quick=1, long=1)
 	@scripts/bench.sh $(if $(quick),--quick) $(if $(long),--long) $(sections)

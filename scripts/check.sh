@@ -4,13 +4,16 @@
 # shellcheck source=common.sh
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 cd "$root" || exit
+# shellcheck source=selection.sh
+source scripts/selection.sh
 
 only=${1:-}
-selection=(--only "$only" --scenarios .build/debug/edgenode)
-[ -n "$only" ] || selection=(--quick)
-
 scripts/setup.sh check
-scripts/build-tests.sh
+if [ -n "$only" ]; then
+    build_selection "$only"
+else
+    scripts/build-tests.sh
+    sources=("$bundle" --quick)
+fi
 # Tests that need more are skipped here by design, also in CI.
-CI='' SWIFT_BACKTRACE=enable=no python3 scripts/run_tests.py .build/debug/edgenodePackageTests.xctest \
-    --jobs 4 --unit "${selection[@]}"
+CI='' SWIFT_BACKTRACE=enable=no python3 scripts/run_tests.py "${sources[@]}" --jobs 4 --unit --only "$only"

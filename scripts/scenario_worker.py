@@ -10,6 +10,7 @@ Testing's event stream that suite_results.py reads.
 
 import importlib
 import json
+import signal
 import sys
 import unittest
 from collections.abc import Iterator
@@ -56,7 +57,7 @@ class Reporter(unittest.TestResult):
         unexpected = [(test, "unexpected success") for test in self.unexpectedSuccesses]
         for test, trace in self.errors + self.failures + unexpected:
             print(f"FAIL: {test}\n{trace}")
-            self.emit("issueRecorded", issue={"isKnown": False})
+            self.emit("issueRecorded", issue={"isKnown": False}, messages=[{"text": trace}])
             self.has_failed = True
         self.errors, self.failures, self.unexpectedSuccesses = [], [], []
 
@@ -76,6 +77,13 @@ class Reporter(unittest.TestResult):
 def run(events: TextIO, tests: list[str]) -> bool:
     """Runs tests of one class, and returns whether none failed."""
     reporter = Reporter(events, tests)
+
+    def stop(*_: object) -> None:
+        # unittest runs a test's cleanups after any exception except KeyboardInterrupt.
+        reporter.stop()
+        raise SystemExit("stopped by the test runner")
+
+    signal.signal(signal.SIGTERM, stop)
     try:
         importlib.import_module(tests[0].split(".")[1])
     except unittest.SkipTest as reason:

@@ -1,21 +1,24 @@
-"""Results of test suites, read from Swift Testing's event stream, and the check of skipped tests."""
+"""Results of test suites, read from Swift Testing's event stream."""
 
 import json
 import re
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 
 # In events, but not in the output of --list-tests, a test's ID ends with its source location.
 LOCATION = re.compile(r"/[^/]+:\d+:\d+$")
+MESSAGE_LINES = 12
 
 
 @dataclass
 class Results:
-    """Test IDs by outcome. A skipped test maps to its reason."""
+    """Test IDs by outcome. A failed test maps to its message, and a skipped one to its reason."""
 
     passed: list[str] = field(default_factory=list)
-    failed: list[str] = field(default_factory=list)
+    failed: dict[str, str] = field(default_factory=dict)
     skipped: dict[str, str] = field(default_factory=dict)
+    # Tests whose suite was stopped by an interrupt, or at the end of `--minutes`.
+    unfinished: list[str] = field(default_factory=list)
 
     @property
     def counts(self) -> str:
@@ -24,24 +27,36 @@ class Results:
     def select(self, names: Collection[str]) -> "Results":
         return Results(
             [test for test in self.passed if test in names],
-            [test for test in self.failed if test in names],
+            {test: message for test, message in self.failed.items() if test in names},
             {test: reason for test, reason in self.skipped.items() if test in names},
+            [test for test in self.unfinished if test in names],
         )
 
     def add(self, other: "Results") -> None:
         self.passed += other.passed
-        self.failed += other.failed
+        self.failed.update(other.failed)
         self.skipped.update(other.skipped)
+        self.unfinished += other.unfinished
 
 
-def read_results(suite: str, tests: Iterable[str], events: Iterable[str], status: int) -> Results:
-    """Classifies the tests of one process, given its event stream and exit status.
+def excerpt(text: str) -> str:
+    """Shortens a message to its start, its end, and the lines in which a script reports a failure."""
+    lines = [line[:300] for line in text.splitlines() if line.strip()]
+    if len(lines) > MESSAGE_LINES:
+        half = MESSAGE_LINES // 2
+        middle = [line for line in lines[half:-half] if re.search(r"FAILED|^\S*Error: |^error: ", line)]
+        lines = [*lines[:half], "...", *middle[:half], *lines[-half:]]
+    return "\n".join(lines)
 
-    A test that neither ended nor was skipped has failed. If the process failed although no test did, the suite
-    itself counts as one failure.
+
+def read_results(suite: str, tests: Iterable[str], events: Iterable[str], status: int | None, output: str) -> Results:
+    """Classifies the tests of one process, given its event stream and exit status, which is None if it was stopped.
+
+    Otherwise, a test that neither ended nor was skipped has failed. If the process failed although no test did, the
+    suite itself counts as one failure. The end of the output is the message of such failures.
     """
     ended: set[str] = set()
-    with_issues: set[str] = set()
+    issues: dict[str, list[str]] = {}
     skipped: dict[str, str] = {}
     for line in events:
         try:
@@ -51,72 +66,26 @@ def read_results(suite: str, tests: Iterable[str], events: Iterable[str], status
             break
         test = LOCATION.sub("", payload.get("testID", ""))
         kind = payload.get("kind")
+        texts = [message["text"] for message in payload.get("messages", [])]
         if kind == "testEnded":
             ended.add(test)
         elif kind == "issueRecorded" and not payload["issue"]["isKnown"]:
-            with_issues.add(test)
+            issues.setdefault(test, []).extend(texts)
         elif kind == "testSkipped":
-            text = " ".join(message["text"] for message in payload["messages"])
-            skipped[test] = text.partition(" skipped: ")[2].strip('"') or "no reason given"
+            skipped[test] = " ".join(texts).partition(" skipped: ")[2].strip('"') or "no reason given"
+    ending = excerpt("\n".join(output.strip().splitlines()[-MESSAGE_LINES:]))
     results = Results()
     for test in tests:
-        if test in skipped and test not in with_issues:
+        if test in issues:
+            results.failed[test] = excerpt("\n".join(issues[test])) or ending
+        elif test in skipped:
             results.skipped[test] = skipped[test]
-        elif test in ended and test not in with_issues:
+        elif test in ended:
             results.passed.append(test)
+        elif status is None:
+            results.unfinished.append(test)
         else:
-            results.failed.append(test)
-    if status != 0 and not results.failed:
-        results.failed.append(suite)
+            results.failed[test] = ending
+    if status and not results.failed:
+        results.failed[suite] = ending
     return results
-
-
-def without_target(test: str) -> str:
-    """The name of a test in the list of expected skips, which stays valid when its suite moves to another target."""
-    return test.partition(".")[2]
-
-
-def read_expected_skips(path: str) -> dict[str, str]:
-    """Reads lines of the form `SUITE/TEST REASON`. Raises ValueError for an entry without a reason."""
-    expected = {}
-    with open(path, encoding="utf-8") as file:
-        for number, line in enumerate(file, 1):
-            words = line.split(maxsplit=1)
-            if not words or words[0].startswith("#"):
-                continue
-            if len(words) < 2:
-                raise ValueError(f"{path}:{number}: add a reason after {words[0]}")
-            expected[words[0]] = words[1].strip()
-    return expected
-
-
-def summarize(
-    results: Results, expected: Mapping[str, str], existing: Collection[str], list_path: str, is_ci: bool
-) -> tuple[list[str], bool]:
-    """Returns the lines of the summary, and whether the run succeeded.
-
-    `existing` holds every test, including those that were not selected.
-    """
-    listed = {test: expected[without_target(test)] for test in existing if without_target(test) in expected}
-    unexpected = sorted(results.skipped.keys() - listed.keys())
-    # A Python module that cannot be imported is listed without its tests.
-    names = set(map(without_target, existing))
-    missing = sorted(name for name in expected if names.isdisjoint([name, name.partition(".")[0]]))
-    lines = [f"skipped: {test}: {listed[test]}" for test in sorted(results.skipped) if test in listed]
-    label = "UNEXPECTED SKIP" if is_ci else "skipped"
-    lines += [f"{label}: {test}: {results.skipped[test]}" for test in unexpected]
-    need_root = sum(1 for test in unexpected if re.search(r"\broot\b", results.skipped[test]))
-    if need_root:
-        lines.append(f'note: to run the tests that need root ({need_root}), use: sudo env "PATH=$PATH" make test')
-    lines += [f"STALE ENTRY: {test} does not exist; remove it from {list_path}" for test in missing]
-    # Not an error: `make soak` runs tests that are skipped otherwise.
-    lines += [
-        f"note: {test} ran; if it always does, remove it from {list_path}"
-        for test in sorted(results.passed + results.failed)
-        if test in listed
-    ]
-    lines += [f"FAILED: {test}" for test in sorted(results.failed)]
-    if is_ci and unexpected:
-        lines.append(f"error: CI must run every test that {list_path} does not list with a reason")
-    lines.append(results.counts)
-    return lines, not results.failed and not (is_ci and (unexpected or missing))

@@ -5,6 +5,8 @@ from collections import deque
 from collections.abc import Mapping, Sized
 from enum import Enum
 
+Rank = tuple[float, ...]
+
 # These suites measure the memory of their process or change its limits.
 ISOLATED = {
     "HTTPFrontTests.CrowdTests",
@@ -18,13 +20,14 @@ ISOLATED = {
 class Kind(Enum):
     """Each value is the estimated duration of one test, in seconds."""
 
+    FUZZER = 300
     SCENARIO = 6
     SYSTEM = 20
     UNIT = 1
 
     @staticmethod
     def of(name: str) -> "Kind":
-        targets = {"Scenarios": Kind.SCENARIO, "ClientTests": Kind.SYSTEM, "ClusterTests": Kind.SYSTEM}
+        targets = {"Scenarios": Kind.SCENARIO, "ClientTests": Kind.SYSTEM, "ClusterTests": Kind.SYSTEM, "Fuzzers": Kind.FUZZER}
         return targets.get(name.partition(".")[0], Kind.UNIT)
 
 
@@ -54,19 +57,24 @@ def batch_suites(suites: Mapping[str, Sized], durations: Mapping[str, int], limi
 
 
 class Schedule:
-    """Hands out the longest suites first. It mixes the kinds, so that suites that wait run beside suites that compute."""
+    """Hands out the longest suites first. It mixes the kinds, so that suites that wait run beside suites that compute.
 
-    def __init__(self, suites: Mapping[str, Sized], durations: Mapping[str, int]) -> None:
+    With `ranks`, a suite starts only after all suites of a lower rank.
+    """
+
+    def __init__(self, suites: Mapping[str, Sized], durations: Mapping[str, int], ranks: Mapping[str, Rank]) -> None:
         self.lock = threading.Lock()
         self.seconds = {name: durations.get(name, len(tests) * Kind.of(name).value) for name, tests in suites.items()}
+        self.ranks = {name: ranks.get(name, ()) for name in suites}
         self.waiting: dict[Kind, deque[str]] = {kind: deque() for kind in Kind}
         self.running = dict.fromkeys(Kind, 0)
-        for name in sorted(suites, key=lambda name: -self.seconds[name]):
+        for name in sorted(suites, key=lambda name: (self.ranks[name], -self.seconds[name])):
             self.waiting[Kind.of(name)].append(name)
 
     def start(self) -> str:
-        def rank(kind: Kind) -> tuple[int, int]:
-            return self.running[kind], -sum(self.seconds[name] for name in self.waiting[kind])
+        def rank(kind: Kind) -> tuple[Rank, int, int]:
+            queue = self.waiting[kind]
+            return self.ranks[queue[0]], self.running[kind], -sum(self.seconds[name] for name in queue)
 
         with self.lock:
             kind = min((kind for kind in Kind if self.waiting[kind]), key=rank)

@@ -1,10 +1,15 @@
-"""The two sources of test suites: a Swift test bundle, and a directory of Python scenarios."""
+"""The sources of test suites: a Swift test bundle, a directory of Python scenarios, and the fuzzers."""
 
+import json
 import os
 import re
 import subprocess
+from abc import ABC, abstractmethod
+from collections.abc import Iterable
 from pathlib import Path
 
+ROOT = Path(__file__).resolve().parents[1]
+SCENARIOS = str(ROOT / "Tests/Scenarios")
 # Only the scenarios get these paths of other builds, because a node refuses unknown EDGENODE_* variables.
 OTHER_BUILDS = ("EDGENODE_PREVIOUS", "EDGENODE_OLDER", "EDGENODE_LEGACY", "EDGENODE_ARM64")
 # A Debian package, and the prefix of a `make install`, to test instead of those that the scenarios make.
@@ -15,7 +20,22 @@ def output_lines(command: list[str], environment: dict[str, str]) -> list[str]:
     return subprocess.check_output(command, env=environment, text=True).strip().splitlines()
 
 
-class SwiftBundle:
+class Source(ABC):
+    environment: dict[str, str]
+
+    @abstractmethod
+    def tests(self) -> list[str]: ...
+
+    @abstractmethod
+    def command(self, tests: list[str], events: str) -> list[str]:
+        """Returns the command that runs the tests, and writes Swift Testing's event stream to the file `events`."""
+
+    def events(self, tests: list[str], written: Iterable[str], status: int) -> Iterable[str]:
+        """Returns the events of a command that has ended by itself."""
+        return written
+
+
+class SwiftBundle(Source):
     def __init__(self, path: str) -> None:
         self.program = [path, "--testing-library", "swift-testing"]
         self.environment = {name: value for name, value in os.environ.items() if name not in OTHER_BUILDS}
@@ -31,7 +51,7 @@ class SwiftBundle:
         return [*self.program, "--no-parallel", *stream, *patterns]
 
 
-class Scenarios:
+class Scenarios(Source):
     """Uses Debian's Python and a fixed environment, so that the caller's proxies and logins cannot affect a test."""
 
     def __init__(self, directory: str, node: str) -> None:
@@ -48,3 +68,19 @@ class Scenarios:
 
     def command(self, tests: list[str], events: str) -> list[str]:
         return [*self.program, "run", events, *tests]
+
+
+class Fuzzers(Source):
+    """Each fuzzer is one test, which builds and runs it with the address sanitizer."""
+
+    def __init__(self) -> None:
+        self.environment = dict(os.environ)
+
+    def tests(self) -> list[str]:
+        return sorted(f"Fuzzers.{path.name}" for path in ROOT.glob("Fuzz/Sources/Fuzz*/") if path.name != "FuzzChecks")
+
+    def command(self, tests: list[str], events: str) -> list[str]:
+        return [str(ROOT / "scripts/fuzz.sh"), *(test.partition(".")[2] for test in tests)]
+
+    def events(self, tests: list[str], written: Iterable[str], status: int) -> Iterable[str]:
+        return [json.dumps({"payload": {"kind": "testEnded", "testID": test}}) for test in tests if status == 0]

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# test.sh [REGEX]: sets up what the tests need, builds once, runs the suites in parallel, and runs each fuzzer briefly.
+# test.sh [REGEX [MINUTES]]: sets up what the tests need, builds once, runs the suites in parallel, and runs each fuzzer briefly.
 # Tests that need root are skipped without it. With a regular expression, only the suites and tests whose names match
-# it run (such as Corpus), and no fuzzer.
+# it are built and run (such as Corpus). With EDGENODE_SOAK=1, the long tests and fuzzers run too, for at most MINUTES.
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 cd "$root"
+source scripts/selection.sh
 export SWIFT_BACKTRACE=enable=no
 
 times=()
@@ -40,31 +41,40 @@ finish() {
     fail "$2" "The full log is $cache/$1.log"
 }
 
-only=${1:-}
+only=${1:-} minutes=${2:-} soak=${EDGENODE_SOAK:-}
+[[ -z $minutes || $minutes =~ ^[1-9][0-9]*$ ]] || fail "minutes is not a positive whole number: $minutes" "For example: make soak minutes=60"
 step "build dependencies" scripts/setup.sh
 # Not beside the build: apt can upgrade headers that the compiler is reading.
 step "packages for the tests" scripts/setup-tests.sh packages
 start setup scripts/setup-tests.sh
-[ -n "$only" ] || start scripts python3 -m unittest discover --start-directory Tests/Scripts
-step "build" scripts/build-tests.sh
-[ -n "$only" ] || step "waiting for the tests of the scripts" finish scripts "A test of the scripts failed."
-# At a low priority the fuzzers mostly use the CPU time that the tests leave idle.
-[ -n "$only" ] || start fuzz nice -n 10 scripts/fuzz.sh --quick
-step "waiting for the test setup" finish setup "The test setup failed."
-seconds=1500
-previous=${EDGENODE_PREVIOUS:-} older=${EDGENODE_OLDER:-}
-if [ "${EDGENODE_SOAK:-}" = 1 ]; then
-    # The longest suites need two hours of CPU time, and share the processors with three others.
-    seconds=43200
-    [ -n "$previous" ] || previous=$(scripts/build-commit.sh 243caf47)
-    [ -n "$older" ] || older=$(scripts/build-commit.sh 862ec42a)
-fi
-# Four at a time do well on two processors: many tests wait for clients, disks and clocks.
-step "tests" env EDGENODE_PREVIOUS="$previous" EDGENODE_OLDER="$older" python3 scripts/run_tests.py \
-    .build/debug/edgenodePackageTests.xctest --scenarios .build/debug/edgenode --jobs 4 --seconds "$seconds" --only "$only"
-if [ -z "$only" ]; then
-    step "waiting for the fuzzers" finish fuzz "A fuzzer failed or could not be built."
+if [ -n "$only" ]; then
+    step "build" build_selection "$only"
+else
+    start scripts python3 -m unittest discover --start-directory Tests/Scripts
+    step "build" scripts/build-tests.sh
+    python3 -B scripts/select_tests.py --verify "$bundle"
+    sources=("$bundle" --scenarios .build/debug/edgenode) needs="PREVIOUS OLDER"
+    step "waiting for the tests of the scripts" finish scripts "A test of the scripts failed."
     tail -n 3 "$cache/scripts.log"
-    grep -E '^(== Fuzz|Done )' "$cache/fuzz.log"
+    # At a low priority the fuzzers mostly use the CPU time that the tests leave idle.
+    [ "$soak" = 1 ] || start fuzz nice -n 10 scripts/fuzz.sh --quick
+fi
+step "waiting for the test setup" finish setup "The test setup failed."
+limits=(--seconds 1500)
+previous=${EDGENODE_PREVIOUS:-} older=${EDGENODE_OLDER:-}
+if [ "$soak" = 1 ]; then
+    # The longest suites need two hours of CPU time, and share the processors with three others.
+    limits=(--seconds 43200 --fuzzers --history "$cache/soak-history.json" ${minutes:+--minutes "$minutes"})
+    # Building a release takes longer than most limits, so a limited run uses only those that exist.
+    [[ -n $previous || $needs != *PREVIOUS* ]] || previous=$(scripts/build-commit.sh ${minutes:+--if-built} 243caf47)
+    [[ -n $older || $needs != *OLDER* ]] || older=$(scripts/build-commit.sh ${minutes:+--if-built} 862ec42a)
 fi
 printf '%s\n' "${times[@]}"
+say "== tests"
+# Four at a time do well on two processors: many tests wait for clients, disks and clocks.
+runner=(env EDGENODE_PREVIOUS="$previous" EDGENODE_OLDER="$older" python3 scripts/run_tests.py "${sources[@]}" --jobs 4 "${limits[@]}" --only "$only")
+# With nothing left to wait for, the runner takes this script's place, and so gets its signals.
+[ -n "${running[fuzz]:-}" ] || exec "${runner[@]}"
+"${runner[@]}"
+finish fuzz "A fuzzer failed or could not be built. To repeat them, run: scripts/fuzz.sh --quick"
+say "$(grep -c '^Done ' "$cache/fuzz.log") fuzzers passed; the whole run took $((SECONDS / 60)) minutes"

@@ -5,12 +5,15 @@ on:
     branches: [main]
     tags: ["v*"]
   pull_request:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.ref }}-${{ github.event_name }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 defaults:
@@ -20,6 +23,7 @@ defaults:
 jobs:
   test:
     name: Test (${{ matrix.arch }})
+    if: github.event_name == 'push' || github.event_name == 'pull_request'
     strategy:
       fail-fast: false
       matrix:
@@ -57,9 +61,52 @@ jobs:
       - run: make lint
       - run: make test
 
+  soak:
+    name: Soak
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    container:
+      image: swift:6.3.1-bookworm
+      options: --privileged --init
+    steps:
+      - name: Prepare the container
+        run: |
+          apt-get update
+          apt-get install -y --no-install-recommends bzip2 make zstd
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/checkout@v4
+        with:
+          # Some tests run earlier releases.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - uses: actions/cache/restore@v4
+        with:
+          path: &soak-state |
+            .cache/releases/*/edgenode
+            .cache/soak-history.json
+            Fuzz/.build/corpus
+          key: soak-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: soak-
+      - name: Build the earlier releases
+        run: |
+          scripts/setup.sh
+          scripts/build-commit.sh 243caf47
+          scripts/build-commit.sh 862ec42a
+      - run: make soak minutes=200
+      # The history of a failed run makes the next one start with its failures.
+      - uses: actions/cache/save@v4
+        if: always()
+        with:
+          path: *soak-state
+          key: soak-${{ github.run_id }}-${{ github.run_attempt }}
+
   package:
     name: Package (${{ matrix.arch }})
-    if: github.ref_type == 'tag'
+    if: github.event_name == 'push' && github.ref_type == 'tag'
     strategy:
       matrix:
         include:

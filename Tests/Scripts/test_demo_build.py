@@ -65,6 +65,17 @@ class DemoBuild(unittest.TestCase):
         (self.root / ".build/debug").mkdir(parents=True)
         self.assertNotIn("whole-module", self.demo())
 
+    def test_ci_and_other_builds_share_the_mode_of_the_first(self):
+        self.program("bin/swift", '[ "$1" = build ] && mkdir -p .build/debug && echo "$* $CI"')
+
+        def build(ci):
+            return subprocess.check_output(["scripts/swift-build.sh", "debug"], cwd=self.root, env={**self.environment, "CI": ci}, text=True)
+
+        for first, second in ("true", ""), ("", "true"):
+            command = build(first)
+            self.assertEqual((build(second), "whole-module" in command), (command, bool(first)))
+            shutil.rmtree(self.root / ".build")
+
     def test_a_failed_download_is_shown(self):
         self.program("scripts/setup-demo.sh", "echo $$ >fifo; echo unreachable; exit 1")
         self.assertIn("unreachable", self.demo(1))

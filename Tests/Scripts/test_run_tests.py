@@ -36,11 +36,14 @@ for test in tests:
     if "failsOnce" in test and not os.path.exists("ran"):
         open("ran", "w").close()
         print("expectation failed")
-        event("issueRecorded", test, issue={"isKnown": False})
+        event("issueRecorded", test, issue={"isKnown": False}, messages=[{"text": "1 is not 2"}])
         status = 1
     if "crashes" in test:
         stream.write('{"kind": "ev')
         sys.exit(4)
+    if "interrupts" in test:
+        os.kill(os.getppid(), 2)
+        time.sleep(600)
     if "hangs" in test:
         time.sleep(600)
     if "failsAtExit" in test:
@@ -50,7 +53,7 @@ sys.exit(status)
 """
 
 
-class RunnerTests(unittest.TestCase):
+class RunnerCase(unittest.TestCase):
     def run_tests(self, tests: str, *options: str, skips: str = "", long: str = "", ci: bool = True, soak: bool = False) -> tuple[int, str]:
         with tempfile.TemporaryDirectory() as folder:
             bundle = Path(folder, "bundle")
@@ -74,12 +77,24 @@ class RunnerTests(unittest.TestCase):
         for text in texts:
             self.assertIn(text, result[1])
 
+
+class RunnerTests(RunnerCase):
     def test_passing_tests_are_counted(self) -> None:
         self.expect(self.run_tests("M.A/a() M.A/b(x:) M.B/a()"), 0, "3 passed, 0 failed, 0 skipped")
 
     def test_a_failed_suite_is_not_rerun(self) -> None:
         result = self.run_tests("M.A/failsOnce() M.A/b() M.B/a()")
         self.expect(result, 1, "expectation failed", "FAILED: M.A/failsOnce()", "2 passed, 1 failed")
+
+    def test_a_run_ends_with_each_failure_and_the_command_that_repeats_it(self) -> None:
+        _, output = self.run_tests("M.A/failsOnce(x:) M.A/skips() M.B/crashes() M.B/it's()", "--batch", "1")
+        self.assertEqual(output[output.index("FAILED: "):].splitlines(), [
+            "FAILED: M.A/failsOnce(x:)", "    1 is not 2", r"    repeat: make test only='M.A/failsOnce\(x:\)'",
+            "FAILED: M.B/crashes()", "    M.B ended with status 4", r"    repeat: make test only='M.B/crashes\(\)'",
+            "FAILED: M.B/it's()", "    (the same message as above)", r"    repeat: make test only='M.B/it.s\(\)'",
+            "0 passed, 3 failed, 1 skipped",
+        ])
+        self.expect(self.run_tests("M.A/failsOnce()", soak=True), 1, "repeat: make soak only=")
 
     def test_a_crash_fails_the_tests_that_did_not_end(self) -> None:
         self.expect(self.run_tests("M.A/a() M.A/crashes() M.A/c()"), 1, "status 4", "1 passed, 2 failed")
@@ -94,9 +109,10 @@ class RunnerTests(unittest.TestCase):
         self.expect(self.run_tests("M.A/failsAtExit()"), 1, "FAILED: M.A\n")
 
     def test_an_unexpected_skip_fails_only_ci(self) -> None:
-        for ci, label in ((False, "skipped"), (True, "UNEXPECTED SKIP")):
+        for ci in False, True:
             result = self.run_tests("M.A/a() M.A/skips()", ci=ci)
-            self.expect(result, int(ci), f"{label}: M.A/skips(): needs root", "sudo", "1 passed, 0 failed, 1 skipped")
+            self.expect(result, int(ci), "1 skipped: needs root", "sudo", "1 passed, 0 failed, 1 skipped")
+            self.assertEqual("UNEXPECTED SKIP: M.A/skips(): needs root" in result[1], ci)
 
     def test_system_tests_and_slow_suites_can_be_left_out(self) -> None:
         tests = "M.A/a() M.ModelTests/a() ClientTests.A/a() ClientTests.A/b() ClusterTests.A/a()"
@@ -105,13 +121,13 @@ class RunnerTests(unittest.TestCase):
         self.expect(self.run_tests(tests, "--unit", "--quick"), 0, "1 passed", "not selected: 4 ")
         self.expect(self.run_tests(tests, "--unit", "--only", "Cluster"), 1, "run only in make test")
 
-    def test_an_expected_skip_is_named(self) -> None:
+    def test_an_expected_skip_is_counted_by_its_reason(self) -> None:
         result = self.run_tests("M.A/skips()", skips="# comment\n\nA/skips() long run\n")
-        self.expect(result, 0, "skipped: M.A/skips(): long run", "0 passed, 0 failed, 1 skipped")
+        self.expect(result, 0, "1 skipped: long run", "0 passed, 0 failed, 1 skipped")
 
     def test_long_tests_run_only_in_a_soak_run(self) -> None:
         tests, long = "M.A/a() M.A/b() M.AB/a() M.B/a() M.B/b()", "# comment\nM.A\n\nM.B/b()\n"
-        self.expect(self.run_tests(tests, long=long), 0, "skipped: M.B/b(): long run; make soak", "2 passed, 0 failed, 3 skipped")
+        self.expect(self.run_tests(tests, long=long), 0, "3 skipped: long run; make soak", "2 passed, 0 failed, 3 skipped")
         self.expect(self.run_tests(tests, "--only", "M.B", long=long), 0, "1 passed, 0 failed, 1 skipped")
         self.expect(self.run_tests(tests, "--only", "M.A/", long=long), 1, "Run them with make soak")
         self.expect(self.run_tests(tests, long=long, soak=True), 0, "5 passed, 0 failed, 0 skipped")
@@ -181,6 +197,20 @@ class RunnerTests(unittest.TestCase):
         failed = "a.Subtest/test_a", "a.Setup/test_a", "a.Teardown", "a.Exit/test_a", "b"
         self.expect(result, 1, *(f"FAILED: Scenarios.test_{name}\n" for name in failed))
         self.expect(result, 1, "wrong reply", "ZeroDivisionError", "absent_module", "3 passed, 5 failed, 0 skipped")
+        self.assertRegex(result[1], r"(?s)FAILED: Scenarios.test_a.Subtest/test_a\n.*wrong reply\n +repeat: make test only='Scenarios.test_a.Subtest/test_a\\b'")
+
+    def test_an_interrupted_scenario_cleans_up(self) -> None:
+        marker = Path(self.enterContext(tempfile.TemporaryDirectory()), "cleaned")
+        module = f"""
+            import time
+            class A(TestCase):
+                def test_a(self):
+                    self.addCleanup(os.mkdir, "{marker}")
+                    os.kill(os.getppid(), 15)
+                    time.sleep(600)
+            """
+        self.expect(self.run_scenarios(test_a=module), 143, "interrupted: ", " 0 failed")
+        self.assertTrue(marker.exists())
 
     def test_skipped_scenarios_are_named(self) -> None:
         case = "class A(TestCase):\n def test_a(self): pass\n def test_b(self): pass"
@@ -190,7 +220,7 @@ class RunnerTests(unittest.TestCase):
             test_b=f"def setUpModule(): raise SkipTest('setup')\n{case}",
             test_c="raise SkipTest('import')",
         )
-        self.expect(result, 1, "skipped: Scenarios.test_a.A/test_a: expected", "STALE ENTRY: test_a.A/test_gone", "0 failed, 5 skipped")
+        self.expect(result, 1, "1 skipped: expected", "STALE ENTRY: test_a.A/test_gone", "0 failed, 5 skipped")
         self.expect(result, 1, *(f"UNEXPECTED SKIP: Scenarios.test_{end}" for end in ("a.A/test_b: class", "b.A/test_b: setup", "c: import")))
         self.assertNotIn("STALE ENTRY: test_c", result[1])
 
