@@ -505,8 +505,7 @@ let testSuites: [Target] = [
     tests("FleetSiteTests", ["FleetSite", "Gossip", "FleetModel", "NodeTestSupport", "Logging"]),
     tests(
         "FleetPlanTests",
-        ["FleetPlan", "FleetModel", "Support", "Bandwidth", "Gossip", "OCI", "ServerTesting"],
-        optimized),
+        ["FleetPlan", "FleetModel", "Support", "Bandwidth", "Gossip", "OCI", "ServerTesting"]),
     tests(
         "FleetHeadOfficeTests",
         [
@@ -541,7 +540,7 @@ let testSuites: [Target] = [
             "Support", "Bandwidth", "OCI", "Routing", "Holds", "Prefetch", "NodeConfig", "StatusReport",
             "Selectors", "Warming", "Logging", "NodeTestSupport", "ServerTesting",
         ]),
-    tests("HostedLogTests", ["Support", "HostedLog", "ServerTesting"], optimized),
+    tests("HostedLogTests", ["Support", "HostedLog", "ServerTesting"]),
     tests(
         "HostingTests",
         [
