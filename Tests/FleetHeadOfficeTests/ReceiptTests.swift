@@ -11,8 +11,49 @@ extension TestOffice {
         return try SiteReceipt(parsing: try #require(index.receipt(ofSite: id)).encoded)
     }
 
-    fileprivate mutating func merge(_ receipt: SiteReceipt) {
-        index = InventoryMerge(index.change(merging: receipt, now: now), into: index).index
+    /// The site's newest node returns the receipt.
+    fileprivate func review(_ receipt: SiteReceipt) -> ReceiptReview {
+        let nodes = receipt.records.members.values.map(\.value.node)
+        let key = nodes.max { ($0.enrolled, $0.name) < ($1.enrolled, $1.name) }?.key ?? ""
+        return ReceiptReview(receipt, from: key, in: index, now: now)
+    }
+
+    fileprivate func ignores(_ receipt: SiteReceipt) -> Bool {
+        let result = review(receipt)
+        return result.records.isEmpty && result.changes.isEmpty && !result.hasNews
+    }
+
+    fileprivate var waiting: [String] {
+        index.waitingChanges.map { index.status(of: $1, id: $0).description }.sorted()
+    }
+
+    /// Returns the alarms, as do the next two.
+    @discardableResult
+    fileprivate mutating func take(_ receipt: SiteReceipt) throws -> [String] {
+        let result = review(receipt)
+        var records = result.records
+        records.merge(try index.holding(result.changes, now: now))
+        return commit(records)
+    }
+
+    @discardableResult
+    fileprivate mutating func decideAll(approves: Bool) -> [String] {
+        let changes = index.waitingChanges
+        var records = index.dismissing(Array(changes.keys))
+        if approves { records.merge(index.applying(Array(changes.values))) }
+        return commit(records)
+    }
+
+    @discardableResult
+    fileprivate mutating func merge(_ receipt: SiteReceipt) throws -> [String] {
+        let alarms = try take(receipt)
+        return alarms + decideAll(approves: true)
+    }
+
+    private mutating func commit(_ records: Inventory) -> [String] {
+        let result = InventoryMerge(records, into: index)
+        index = result.index
+        return result.alarms
     }
 
     fileprivate mutating func open(_ site: String) throws { try enroll("\(site)-1", try apply(.add, site)) }
@@ -64,9 +105,72 @@ struct ReceiptTests {
         try office.apply(.remove, "closed")
         try office.enroll("oslo-2", try office.apply(.replace, "oslo"))
         receipts.append(try office.receipt("oslo"))
-        for position in order { restored.merge(receipts[position]) }
+        for position in order { try restored.merge(receipts[position]) }
         #expect(restored.nodes == ["oslo": ["oslo-2"]])
         #expect(restored.index.directory.revokedKeys == office.index.directory.revokedKeys)
+    }
+
+    @Test(arguments: [false, true]) func aSuspendedSiteYieldsItsNameUntilTheDecision(approves: Bool) throws {
+        var office = TestOffice()
+        try office.open("oslo")
+        var restored = office
+        office.now = 1500
+        try office.apply(.remove, "oslo")
+        try office.enroll("other", try office.apply(.add, "oslo"))
+        let receipt = try office.receipt("oslo")
+        let alarms = try restored.take(receipt)
+        #expect(alarms.isEmpty)
+        #expect(restored.waiting == ["remove the site oslo"])
+        #expect(restored.nodes == ["oslo": ["other"]])
+        restored.decideAll(approves: approves)
+        try restored.take(receipt)
+        #expect(restored.waiting.isEmpty)
+        #expect(restored.nodes == ["oslo": [approves ? "other" : "oslo-1"]])
+        #expect(restored.index.directory.suspendedKeys.isEmpty)
+    }
+
+    @Test func aRemovedNodeThatReturnsLaterIsSuspended() throws {
+        var office = TestOffice()
+        var restored = office
+        for name in ["oslo", "closed"] { try office.open(name) }
+        let late = try office.receipt("closed")
+        try office.apply(.remove, "closed")
+        try restored.take(try office.receipt("oslo"))
+        #expect(restored.waiting.isEmpty)
+        try restored.take(late)
+        #expect(restored.waiting == ["remove the site closed"])
+        #expect(restored.index.directory.suspendedKeys == office.index.directory.revokedKeys)
+        #expect(InventoryIndex(restored.index.inventory).directory.suspendedKeys.count == 1)
+    }
+
+    @Test func onlyANarrowerScopeTakesEffectWithoutApproval() throws {
+        var office = TestOffice()
+        try office.open("oslo")
+        var restored = office
+        try office.setScope(.rollouts, of: "oslo")
+        try restored.take(try office.receipt("oslo"))
+        try office.setScope(.all, of: "oslo")
+        try office.apply(.set, "oslo") { $0.labels = ["ring=1"] }
+        try restored.take(try office.receipt("oslo"))
+        #expect(restored.index.directory.scopes["oslo"]?.mode == .rollouts)
+        #expect(restored.site("oslo")?.settings.labels == [])
+        #expect(
+            restored.waiting == ["for oslo: set scope.mode = all", "for oslo: set site.label.ring = ring=1"])
+    }
+
+    @Test func aReceiptChangesNoRecordOfAnotherSite() throws {
+        var office = TestOffice()
+        for name in ["oslo", "bergen"] { try office.open(name) }
+        var copy = office
+        copy.now = 2000
+        try copy.apply(.set, "bergen") { $0.labels = ["ring=1"] }
+        try copy.enroll("bergen-2", try copy.apply(.token, "bergen"))
+        let id = try #require(copy.index.site(named: "oslo")?.key)
+        var writer = WireWriter()
+        writer.writeText(id)
+        writer.writeBlock(copy.index.inventory.encoded)
+        writer.writeNumber(0)
+        #expect(office.ignores(try SiteReceipt(parsing: writer.bytes)))
     }
 
     @Test func anOldReceiptChangesNothing() throws {
@@ -75,9 +179,9 @@ struct ReceiptTests {
         try office.setScope(.all, of: "oslo")
         let old = try office.receipt("oslo")
         try office.setScope(.rollouts, of: "oslo")
-        #expect(office.index.change(merging: old, now: 5000).isEmpty)
+        #expect(office.ignores(old))
         try office.apply(.remove, "oslo")
-        #expect(office.index.change(merging: old, now: 5000).isEmpty)
+        #expect(office.ignores(old))
     }
 
     @Test(arguments: [false, true]) func theLaterScopeWinsWithoutAConflict(isReversed: Bool) throws {
@@ -90,9 +194,8 @@ struct ReceiptTests {
             receipts.append(try office.receipt("oslo"))
         }
         for receipt in isReversed ? receipts.reversed() : receipts {
-            let change = restored.index.change(merging: receipt, now: 5000)
-            #expect(InventoryMerge(change, into: restored.index).alarms.isEmpty)
-            restored.merge(receipt)
+            let alarms = try restored.merge(receipt)
+            #expect(alarms.isEmpty)
         }
         #expect(restored.index.directory.scopes["oslo"]?.mode == .rollouts)
     }
@@ -107,8 +210,8 @@ struct ReceiptTests {
         try empty.setScope(.rollouts, of: "oslo")
         var joined = empty
         try joined.enroll("other", token)
-        empty.merge(try office.receipt("oslo"))
-        joined.merge(try office.receipt("oslo"))
+        try empty.merge(try office.receipt("oslo"))
+        try joined.merge(try office.receipt("oslo"))
         #expect(empty.nodes == ["oslo": ["oslo-1"]])
         #expect(empty.index.directory.scopes["oslo"]?.mode == .rollouts)
         #expect(joined.nodes == ["oslo": ["other"]])
@@ -122,9 +225,9 @@ struct ReceiptTests {
         for label in ["a=1", "b=2"] { try office.apply(.set, "oslo") { $0.labels = [label] } }
         restored.now = 2000
         try restored.apply(.set, "oslo") { $0.removeLabels = ["canary"] }
-        restored.merge(try office.receipt("oslo"))
+        try restored.merge(try office.receipt("oslo"))
         #expect(restored.site("oslo")?.settings.labels == ["a=1", "b=2"])
-        #expect(restored.index.change(merging: try office.receipt("oslo"), now: 5000).isEmpty)
+        #expect(restored.ignores(try office.receipt("oslo")))
     }
 
     @Test(arguments: [false, true], [false, true])
@@ -139,7 +242,7 @@ struct ReceiptTests {
         restored.now = 2000
         if !isInBackup { try restored.readmit("n1", from: office, to: "oslo") }
         if isRemoved { try restored.apply(.remove, "oslo") { $0.node = "n1" } }
-        restored.merge(try office.receipt("oslo"))
+        try restored.merge(try office.receipt("oslo"))
         #expect(restored.nodes == ["oslo": isRemoved ? ["oslo-1"] : ["n1", "oslo-1"]])
     }
 
@@ -150,7 +253,7 @@ struct ReceiptTests {
         try office.apply(.remove, "oslo") { $0.node = "oslo-1" }
         var restored = office
         try office.enroll("oslo-1", try office.apply(.token, "oslo"))
-        restored.merge(try office.receipt("oslo"))
+        try restored.merge(try office.receipt("oslo"))
         #expect(restored.nodes == ["oslo": ["oslo-1"]])
     }
 
@@ -166,7 +269,7 @@ struct ReceiptTests {
             try office.apply(.remove, "oslo") { $0.node = "n1" }
             receipt = try office.receipt("oslo")
         }
-        restored.merge(receipt)
+        try restored.merge(receipt)
         #expect(restored.nodes == ["oslo": wasRemoved ? ["oslo-1"] : ["n1", "oslo-1"]])
         #expect(restored.site("oslo")?.secret == office.site("oslo")?.secret)
     }
@@ -187,7 +290,7 @@ struct ReceiptTests {
         try office.enroll("oslo-1", first)
         restored.now = 2000
         if !returnsFirst { try add(secret, to: &restored) }
-        restored.merge(try office.receipt("oslo"))
+        try restored.merge(try office.receipt("oslo"))
         if returnsFirst || !isSameSecret { try add(secret, to: &restored) }
         let before = restored.index.inventory
         try add(secret, to: &restored)
@@ -211,7 +314,7 @@ struct ReceiptTests {
         restored.now = 2000
         let results = [try restored.repeatChange(change), try restored.repeatChange(change)]
         #expect(results == [true, false])
-        restored.merge(try office.receipt("oslo"))
+        try restored.merge(try office.receipt("oslo"))
         #expect(restored.index.directory.scopes["oslo"]?.mode == .rollouts)
         #expect(restored.site("oslo")?.settings.labels == ["region=north", "ring=2"])
     }

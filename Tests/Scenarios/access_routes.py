@@ -76,6 +76,7 @@ NODE_ROWS = [
     Row("statusPath", "/api/v1/fleet", reading("status"), {200}),
     Row("ReadinessQuery.path", "/api/v1/fleet/ready", reading("status"), {400}),
     Row("statusPath", "/api/v1/fleet?site=absent", {"DELETE": "administrator"}, {400}),
+    Row("RecoveryRequest.path", "/api/v1/fleet/recovery", {"POST": "administrator"}, {400}),
     Row("rolloutsPath", "/api/v1/rollouts/absent", {**reading("revisions"), "POST": "administrator", "DELETE": "administrator"}, {400}),
     Row("SiteChange.path", "/api/v1/sites?site=absent", {**reading("operator"), "POST": "administrator"}, {400}),
     Row("SettingsChange.path", "/api/v1/sites/settings?site=absent", {**reading("operator"), "POST": "administrator"}, {400}),

@@ -54,6 +54,7 @@ SCENARIOS = {
     "login-2": ["test_identity_uncertain.Sessions.test_the_second_formats_open"],
     "login-proofs": ["test_containerd_logins.Files.test_proofs_are_private_limited_to_their_registry_and_removed"],
     "protections": ["test_protection.Pins.test_the_released_records_are_read"],
+    "recovery": ["test_recovery.Decisions.test_the_released_formats_open"],
     "registry-authority": ["test_registry_tunnel.Protocol.test_a_stored_ca_is_kept"],
     "registry-hosts": ["test_image_names.Requests.test_stored_names_of_an_earlier_release_apply"],
     "rollout": ["test_rollouts.Offline.test_the_released_formats_open"],

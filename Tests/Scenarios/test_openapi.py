@@ -251,4 +251,7 @@ class OpenAPIResponses(SiteScenario):
         self.api("removeRollout", TILL)
         self.assertEqual(self.api("forgetSite", {"site": "shop-oslo"}), {"nodes": 2})
         self.api("forgetSite", {"site": "absent"}, status=400)
+        self.assertIn("seconds_left", self.api("changeRecovery", body={"action": "open"}))
+        self.assertEqual(self.api("getFleet")["recovery"]["pending"], [])
+        self.api("changeRecovery", body={"action": "approve", "ids": ["absent"]}, status=400)
         self.assertEqual(len(self.api("changeSite", body={"action": "remove", "name": "shop-oslo"})["revoked_nodes"]), 2)

@@ -25,7 +25,20 @@ def refused(office):
     return {node["name"]: node["awaited"] for node in fleet(office).get("refused", [])}
 
 
+def recovery(office):
+    return fleet(office).get("recovery", {})
+
+
+def pending(office):
+    """Returns the IDs of the changes that wait for a decision, by their descriptions."""
+    return {change["description"]: change["id"] for change in recovery(office).get("pending", [])}
+
+
 class RestoreScenario(OfficeScenario):
+    def approve(self, count):
+        wait_until(lambda: len(pending(self.hq)) == count, f"{count} changes wait", 30)
+        self.hq.command("fleet", "approve", "--all")
+
     def back_up(self):
         self.hq.command("backup", self.hq.folder / "backup")
 
@@ -70,6 +83,7 @@ class Receipts(RestoreScenario):
         self.assertIn("has access again", self.lose_and_restore())
         wait_until(lambda: self.is_admitted(shop), "the node returns", 30)
         before["nodes"][0]["returned"] = True
+        self.approve(1)
         self.assertEqual(self.site("show", "oslo")["sites"][0], before)
         self.completes(hq, "oslo")
         self.release(hq, 2)
@@ -102,6 +116,8 @@ class Receipts(RestoreScenario):
         new.start()
         wait_until(lambda: self.is_admitted(new), "the successor returns", 30)
         self.assertEqual([self.is_admitted(node) for node in (early, closed, old)], [False] * 3)
+        # The site, and the replaced node with its token.
+        self.approve(3)
         self.assertEqual(self.nodes("oslo"), {"oslo-2": True})
         self.release(hq, 1)
         self.assertEqual(self.wait("30s"), 0)
@@ -121,7 +137,10 @@ class Receipts(RestoreScenario):
 
         self.lose_and_restore()
         wait_until(lambda: self.site("show", "oslo")["sites"][0]["scope"] == "rollouts", "the scope returns", 30)
+        self.approve(4)
         self.settles(shop)
+        # The approved records have other versions.
+        profile["additions"]["receipt"] = receipt(shop)
         self.assertEqual(enrollment(shop)["profile"], profile)
         self.assertEqual(len(profile["additions"]["settings"]), 3)
         self.assertEqual(self.nodes("oslo"), {"oslo-1": False})
@@ -173,6 +192,7 @@ class Receipts(RestoreScenario):
             self.assertEqual([self.site(*words)["changed"] for _ in range(2)], [True, False])
         self.site("set", "oslo", "--remove-label", "canary")
         shop.start()
+        self.approve(2)
         self.settles(shop)
         site = self.site("show", "oslo")["sites"][0]
         self.assertEqual((site["scope"], site["labels"]), ("rollouts", ["a=1", "b=2"]))
@@ -317,6 +337,8 @@ class Released(RestoreScenario):
         (folder / "fleet").mkdir(exist_ok=True)
         shutil.copyfile(FIXTURE / "refused-nodes.json", folder / "fleet/refused-nodes.json")
         hq.start()
+        self.expect(hq.ask("PUT", SELF, login, request), 401)
+        hq.command("fleet", "recover")
         self.expect(hq.ask("PUT", SELF, login, request[:40] + bytes([request[40] ^ 1]) + request[41:]), 401)
         profile = json.loads(self.expect(hq.ask("PUT", SELF, login, request), 200).body)
         self.assertEqual((profile["site"]["labels"], profile["ca"]), (["region=north"], "head-office"))

@@ -156,6 +156,8 @@ class Unattended(unittest.TestCase):
         self.office.run("chown -R edgenode /srv/backup\n" + recipe("docs/backup.md", "Replace a machine"))
         wait_until(lambda: second in self.states(), "the second shop returns", 280)
         self.tills_pull("restoring the old backup")
+        wait_until(lambda: "40 Mbit/s" in self.office.run("edgenode fleet"), "the settings return", 280)
+        self.office.run("edgenode fleet approve --all")
         self.push(3)
         self.roll_out()
         for shop, _, _ in self.shops:

@@ -79,6 +79,41 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         default: {$ref: "#/components/responses/Error"}
 
+  /api/v1/fleet/recovery:
+    post:
+      operationId: changeRecovery
+      tags: [Fleet]
+      summary: Open or close recovery, or decide on returned changes
+      description: Requires the role `admin`. Opening and closing affect only this head office node.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [action]
+              properties:
+                action: {type: string, enum: [open, close, approve, reject], description: What to do.}
+                ids: {type: array, items: {type: string}, description: "For `approve` and `reject`: 1 to 64 changes. Decided ones are skipped."}
+      responses:
+        "200":
+          description: The request has taken effect.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [decided, notes]
+                properties:
+                  seconds_left: {type: integer, description: How long recovery stays open. Absent if it is closed.}
+                  decided: {type: array, items: {$ref: "#/components/schemas/ReturnedChange"}, description: The changes that were approved or rejected.}
+                  notes: {type: array, items: {type: string}, description: Messages for the operator.}
+        "400":
+          description: The request is invalid, or an ID is unknown.
+          content: {text/plain: {schema: {type: string}}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        default: {$ref: "#/components/responses/Error"}
+
   /api/v1/fleet/ready:
     get:
       operationId: getReadiness
@@ -1444,6 +1479,24 @@ components:
           items: {$ref: "#/components/schemas/RefusedNode"}
           description: Up to 1,024 nodes whose site login the site list does not know. Absent if there are none.
         restore_seconds_left: {type: integer, description: "After a restore: how long running sites may still need to report. Until then, no rollout counts as complete."}
+        recovery:
+          type: object
+          description: The recovery after a restore or a reverted snapshot. Absent in normal operation.
+          required: [pending, refused]
+          properties:
+            seconds_left: {type: integer, description: How long this node still accepts receipts and lists. Absent if recovery is closed.}
+            pending: {type: array, items: {$ref: "#/components/schemas/ReturnedChange"}, description: The changes that wait for a decision.}
+            refused: {type: array, items: {type: string}, description: Up to 16 nodes whose receipts or lists were refused because recovery is closed.}
+
+    ReturnedChange:
+      type: object
+      description: A change that a site has returned to the head office.
+      required: [id, kind, description, returned_by]
+      properties:
+        id: {type: string, description: The ID with which to approve or reject it.}
+        kind: {type: string, enum: [removal, rollout, setting], description: A removal suspends access until the decision.}
+        description: {type: string, description: "What an approval does, or a placeholder for callers that may not read it."}
+        returned_by: {type: string, description: "The first node that returned it, and its site."}
 
     RefusedNode:
       type: object
@@ -2275,6 +2328,7 @@ components:
           description: The progress by rollout name.
         problems: {type: array, items: {type: string}, description: Problems other than failed rollouts.}
         failed_pulls: {type: array, items: {$ref: "#/components/schemas/FailedPull"}, description: The pulls that have failed recently.}
+        recovery: {type: string, description: "At a head office whose recovery is open: for how long, and how to close it."}
 
     Keep:
       type: object

@@ -12,6 +12,10 @@ func checkReceipt(_ input: [UInt8], key: NodeKey) {
     guard let receipt = try? SiteReceipt(parsing: input) else { return }
     precondition((try? SiteReceipt(parsing: receipt.encoded)) == receipt)
     let empty = InventoryIndex()
-    _ = InventoryMerge(empty.change(merging: receipt, now: 1), into: empty).index.receipt(
-        ofSite: receipt.site)
+    let review = ReceiptReview(receipt, from: "\(key.id)", in: empty, now: 1)
+    var records = review.records
+    records.merge((try? empty.holding(review.changes, now: 1)) ?? Inventory())
+    let held = InventoryMerge(records, into: empty).index
+    for (id, change) in held.waitingChanges { _ = held.status(of: change, id: id) }
+    _ = InventoryMerge(held.applying(review.changes), into: held).index.receipt(ofSite: receipt.site)
 }

@@ -20,7 +20,8 @@ struct FleetOptions: ParsableArguments {
 struct FleetCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "fleet", abstract: "Show the sites that report to this node.",
-        subcommands: [Show.self, Forget.self], defaultSubcommand: Show.self)
+        subcommands: [Show.self, Forget.self, Recover.self, Approve.self, Reject.self],
+        defaultSubcommand: Show.self)
 
     struct Show: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
@@ -36,7 +37,7 @@ struct FleetCommand: AsyncParsableCommand {
                 "no site has reported; sites report to their parent, and to members with the cluster role rollout"
             var sites: [String] { fleet.sites.isEmpty ? [none] : FleetText.sites(fleet) }
             let others = FleetText.candidates(fleet.candidates ?? []) + FleetText.refused(fleet.refused ?? [])
-            try options.show(fleet, lines: sites + others)
+            try options.show(fleet, lines: sites + others + FleetText.recovery(fleet.recovery))
         }
     }
 

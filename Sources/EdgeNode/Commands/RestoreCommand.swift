@@ -161,13 +161,23 @@ struct RestoreCommand: AsyncParsableCommand {
                 if hasRecords || hasPeers { try checkAge(of: snapshot) }
                 if restoresQueue { try target.addLogins(from: files) }
             }
+            var restored: [String] = []
             if RolloutBackup.isAmong(snapshot.files.keys) {
-                notes += try await restoreFleet(
+                restored = try await restoreFleet(
                     from: try await repository.files(of: snapshot), to: target.folder,
                     hasKey: installsIdentity || key == savedKey, isRunning: isRunning)
             }
+            notes += restored
             if Self.isOfHeadOffice(snapshot), !isRunning, installsIdentity || key == savedKey {
-                notes += try InventoryBackup(dataDirectory: target.folder.path).markRestored()
+                // A pod with headOffice.restoreFrom repeats the restore at every start, which must not reopen recovery.
+                if installsIdentity || !restored.isEmpty {
+                    notes += try InventoryBackup(dataDirectory: target.folder.path)
+                        .markRestored(snapshotTime: snapshot.time)
+                } else {
+                    notes.append(
+                        "the node already has the snapshot's sites and rollouts; if it has lost later ones, start it "
+                            + "and run edgenode fleet recover")
+                }
             }
             if installsIdentity {
                 let previous = try target.installIdentity(from: files)
@@ -229,7 +239,7 @@ struct RestoreCommand: AsyncParsableCommand {
         }
     }
 
-    /// Returns notes for the operator.
+    /// Returns a note for each part that the data directory lacked.
     private func restoreFleet(
         from files: [String: [UInt8]], to folder: DataDirectory, hasKey: Bool, isRunning: Bool
     ) async throws -> [String] {

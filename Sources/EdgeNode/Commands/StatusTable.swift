@@ -127,6 +127,7 @@ enum StatusTable {
         for (name, progress) in (node.site?.rollouts ?? [:]).sorted(by: { $0.key < $1.key }) {
             rows.append(("rollout", rollout(name, progress)))
         }
+        if let notice = node.site?.recovery { rows.append(("recovery", notice)) }
         for failure in node.site?.failedPulls ?? [] { rows.append(("failed pull", failure.summary)) }
         if let clients = node.httpClients {
             let shown = clients.map {

@@ -29,6 +29,16 @@ enum FleetChecks {
                     "nodes outside the site list report, and get no rollouts: \(abridged(candidates.map(\.site), to: 5))",
                     "see edgenode fleet, and adopt those that are yours"))
         }
+        if let notice = fleet.recovery?.notice {
+            findings.append(.warning("fleet", notice, "edgenode fleet shows which sites have reported"))
+        }
+        if configuration.fleet.trustsReturns {
+            findings.append(
+                .warning(
+                    "fleet",
+                    "anyone with a backup of this head office can change its sites, settings and rollouts",
+                    "remove fleet.trust_returns"))
+        }
         return findings
     }
 }

@@ -73,6 +73,21 @@ enum FleetText {
             ]
     }
 
+    static func recovery(_ recovery: FleetStatus.Recovery?) -> [String] {
+        guard let recovery else { return [] }
+        var lines: [String] = []
+        if !recovery.pending.isEmpty {
+            let rows = recovery.pending.map { [$0.id, $0.returnedBy, $0.description] }
+            lines += ["", "Sites have returned these changes. A removal suspends access until you decide:"]
+            lines += TextTable.lines([["ID", "RETURNED BY", "CHANGE"]] + rows)
+            lines += [
+                "If you made a change, run: sudo edgenode fleet approve ID",
+                "Otherwise run: sudo edgenode fleet reject ID",
+            ]
+        }
+        return lines + [recovery.refusalProblem, recovery.notice].compactMap(\.self).flatMap { ["", $0] }
+    }
+
     private static func state(of site: FleetStatus.Site) -> String {
         site.state.rawValue
             + (site.nodes.isEmpty ? " (not joined)" : site.enrolled == false ? " (not enrolled)" : "")

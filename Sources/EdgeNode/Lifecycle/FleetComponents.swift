@@ -152,14 +152,15 @@ struct FleetComponents: Sendable {
                 + [enrollmentProblem, parts.persistent.profiles.problem.value].compactMap(\.self)
                 + [parts.persistent.settings.problem.value].compactMap(\.self) + clients.problems
         )
-        let failedPulls = clients.failedPulls
-        if !rollouts.isEmpty || !problems.isEmpty || failedPulls?.isEmpty == false {
+        let (failedPulls, recovery) = (clients.failedPulls, service.recoveryNotice)
+        if !rollouts.isEmpty || !problems.isEmpty || failedPulls?.isEmpty == false || recovery != nil {
             let lostDeltas = rollouts.sorted { $0.key < $1.key }.flatMap { name, progress in
                 (progress.wholeLayers ?? []).compactMap { $0.problem(in: name) }
             }
             status.site = NodeStatus.Site(
                 name: service.site.name, rollouts: rollouts, problems: problems + lostDeltas)
             status.site?.failedPulls = failedPulls
+            status.site?.recovery = recovery
         }
         status.keep = keeper.status.value
     }

@@ -14,6 +14,8 @@ package struct FleetSettings: Sendable, Equatable {
     package var reports = true
     package var requiresLogin = false
     package var acceptsSettings = true
+    /// Whether a head office accepts receipts and returned lists at any time, and without approval.
+    package var trustsReturns = false
 
     /// Never empty. A site adds the platforms of its clients, unless some are listed.
     package var platforms: [Platform] { listedPlatforms.isEmpty ? [.ofThisMachine] : listedPlatforms }
@@ -35,6 +37,7 @@ extension FleetSettings: KeyedSection {
             SectionKey("report", \.reports, .flag, on: .reload),
             SectionKey("require_login", \.requiresLogin, .flag, on: .reload),
             SectionKey("accept_settings", \.acceptsSettings, .flag, on: .reload),
+            SectionKey("trust_returns", \.trustsReturns, .flag, on: .reload),
         ]
     }
 

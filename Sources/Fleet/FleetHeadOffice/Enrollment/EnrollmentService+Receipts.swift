@@ -47,18 +47,18 @@ extension EnrollmentService {
         return receipt?.hasNode(key: "\(request.node)") == true ? receipt : nil
     }
 
-    /// Merges a receipt, and returns descriptions of the changes for the audit log.
-    func merge(_ receipt: SiteReceipt) async throws -> [String] {
-        let revokedBefore = store.directory.revokedKeys
-        let change = store.read { $0.change(merging: receipt, now: Self.now) }
-        guard !change.isEmpty else { return [] }
-        let unknown = store.read { $0.unknownMembers(in: change) }
-        let removed = store.read { index in
-            receipt.records.members.filter { id, _ in
-                index.inventory.members[id] == nil && change.members[id]?.removed == true
-            }
+    /// Saves the records and the changes of a receipt, and returns descriptions of them for the audit log.
+    func merge(_ review: ReceiptReview) async throws -> [String] {
+        let (change, before) = (review.records, store.read { $0 })
+        let held = try before.holding(review.changes, now: Self.now)
+        guard !change.isEmpty || !held.isEmpty else { return [] }
+        let unknown = before.unknownMembers(in: change)
+        let removed = change.members.filter { $1.removed && before.inventory.members[$0] == nil }
+        try await store.merge { _ in
+            var records = change
+            records.merge(held)
+            return records
         }
-        try await store.merge(change.encoded)
         if !removed.isEmpty {
             let names = removed.values.map(\.value.node.name).sorted().joined(separator: ", ")
             let alarm =
@@ -70,10 +70,20 @@ extension EnrollmentService {
         let returned = unknown.filter { after.member(key: $1.value.node.key)?.key == $0 }.map(\.value.value)
         store.refusals.noteReturn(
             of: returned.map { "\($0.node.name) of \(after.site(id: $0.site)?.name ?? $0.site)" })
-        let revoked = after.directory.revokedKeys.subtracting(revokedBefore)
-        return ["merged \(pluralize(change.count, "record"))"]
-            + returned.map { "returned \($0.node.key)" }.sorted()
-            + revoked.sorted().map { "revoked \($0)" }
+        let suspended = after.directory.suspendedKeys.subtracting(before.directory.suspendedKeys)
+        let counts = [
+            "merged \(pluralize(change.count, "record"))", "held \(pluralize(held.count, "change"))",
+        ]
+        return counts + returned.map { "returned \($0.node.key)" }.sorted()
+            + suspended.sorted().map { "suspended \($0)" }
+    }
+
+    /// Returns the undecided settings that a node keeps, and the receipt that has them.
+    func retained(byNode key: String, in index: InventoryIndex) -> (
+        settings: RetainedSettings, receipt: String
+    )? {
+        guard let kept = store.recovery.keptReceipt(ofNode: key) else { return nil }
+        return RetainedSettings(kept.changes, in: index).map { ($0, kept.text) }
     }
 
     /// Returns the refused node that an operator adopts by its key.

@@ -66,6 +66,7 @@ package final class EnrollmentService: Sendable {
     var profileVersion: Int {
         var hasher = Hasher()
         hasher.combine(store.generation)
+        hasher.combine(store.recovery.generation)
         hasher.combine(Set(replicator.value?.peerURLs ?? []))
         hasher.combine(Set(office.signers()))
         hasher.combine(office.revocationNumber())
@@ -93,27 +94,41 @@ package final class EnrollmentService: Sendable {
         }
         guard let (base, index) = try? await baseProfile(ofNode: key) else { return nil }
         guard report.sections != nil else { return base.baseHash }
+        // Such a profile is not that of the site's other nodes, and its receipt is already sealed.
+        if retained(byNode: key, in: index) != nil { return completing(base, ofNode: key, from: index).hash }
         let version = ProfileHashCache.Version(
             base: base, receipt: index.receiptVersion(ofSite: base.site.id, signers: base.signers),
             epoch: office.revocationNumber())
-        return hashes.hash(of: version) { completing(base, from: index).hash }
+        return hashes.hash(of: version) { completing(base, ofNode: nil, from: index).hash }
     }
 
     func profile(ofNode key: String) async throws -> SiteProfile {
         let (base, index) = try await baseProfile(ofNode: key)
-        return completing(base, from: index)
+        return completing(base, ofNode: key, from: index)
     }
 
-    private func completing(_ base: SiteProfile, from index: InventoryIndex) -> SiteProfile {
+    /// - Parameter key: nil for the profile that all nodes of the site get.
+    private func completing(_ base: SiteProfile, ofNode key: String?, from index: InventoryIndex)
+        -> SiteProfile
+    {
+        let own = key.flatMap { retained(byNode: $0, in: index) }
         var profile = base
         profile.additions = SiteProfile.Additions()
-        profile.additions?.settings = index.settingsLayers(ofSite: base.site.id, labels: base.site.labels)
-        profile.additions?.receipt = receipt(for: base, in: index)
+        profile.additions?.settings = SettingsScope.of(site: base.site.id, labels: base.site.labels).layers {
+            scope in
+            let values = index.settings(of: scope)
+            return own?.settings.applied(to: values, of: scope.owner, prefix: SettingsScope.fieldPrefix)
+                ?? values
+        }
+        profile.additions?.receipt = own?.receipt ?? receipt(for: base, in: index)
         return profile
     }
 
     /// Returns a profile without `additions`, and the inventory that it is from.
-    private func baseProfile(ofNode key: String) async throws -> (SiteProfile, InventoryIndex) {
+    /// - Parameter isApproved: whether to leave out the undecided settings that the node keeps.
+    func baseProfile(ofNode key: String, isApproved: Bool = false) async throws -> (
+        SiteProfile, InventoryIndex
+    ) {
         let url = try await address().url
         await publishReceiptKey()
         return try store.read { index in
@@ -123,9 +138,21 @@ package final class EnrollmentService: Sendable {
                     "this node was adopted after a restore and keeps its profile; for a new one, join with a new token"
                 )
             }
-            guard let id = index.member(key: key)?.value.value.site, let site = index.site(id: id),
-                let record = index.record(id: id)
+            guard let id = index.member(key: key)?.value.value.site, var site = index.site(id: id),
+                var record = index.record(id: id)
             else { throw JoinRefusal.site("this node was removed from its site") }
+            guard !index.isSuspended(node: key) else {
+                throw JoinRefusal.site(SiteDirectory.suspensionReason)
+            }
+            record.nodes.removeAll { index.isSuspended(node: $0.key) }
+            var authority = index.authority(ofSite: id)
+            if !isApproved, let own = retained(byNode: key, in: index)?.settings {
+                site = own.applied(to: site, id: id)
+                authority = own.applied(to: authority, ofSite: id)
+                record.labels = site.settings.labels
+                record.timeZone = site.settings.timeZone
+                record.certificateNames = site.settings.certificateNames
+            }
             // Sorted, so that every head office node computes the same profile.
             let parents =
                 site.settings.parent.map { [$0] }
@@ -138,7 +165,6 @@ package final class EnrollmentService: Sendable {
                 site: record, secret: site.secret, parents: parents,
                 signers: Set(office.signers().map(\.description)).sorted())
             (profile.registryHosts, profile.hostedContent) = (office.registryHosts, office.hostedContent)
-            let authority = index.authority(ofSite: id)
             profile.ca = authority?.kind
             profile.certificateVersion = SiteIssuer(authority, profile: profile)?.version
             return (profile, index)

@@ -19,6 +19,7 @@ package final class InventoryStore: SiteLogins, InventorySource {
     /// Why the journal could not be read. If set, no site can log in and nothing can be changed.
     package let failure: String?
     let refusals: RefusalStore
+    let recovery: RecoveryStore
     private let file: StateFile
     private let logger: Logger
     private let state: Mutex<State>
@@ -40,6 +41,7 @@ package final class InventoryStore: SiteLogins, InventorySource {
         self.failure = failure
         self.logger = logger
         refusals = await RefusalStore(directory: directory, logger: logger)
+        recovery = await RecoveryStore(directory: directory, logger: logger)
         state = Mutex(State(index: InventoryIndex(inventory)))
     }
 
@@ -69,9 +71,14 @@ package final class InventoryStore: SiteLogins, InventorySource {
     /// Merges the records that another node or a backup has exported, and raises an alarm for each conflict.
     package func merge(_ bytes: [UInt8]) async throws {
         let other = try Inventory(parsing: bytes)
+        try await merge { _ in other }
+    }
+
+    /// Merges the records that `body` returns in the same way.
+    func merge(_ body: (InventoryIndex) throws -> Inventory) async throws {
         var alarms: [String] = []
         try await save { index in
-            let merge = InventoryMerge(other, into: index)
+            let merge = InventoryMerge(try body(index), into: index)
             alarms = merge.alarms
             return merge.change
         }
@@ -82,7 +89,9 @@ package final class InventoryStore: SiteLogins, InventorySource {
     package func site(forToken token: String) -> (site: String, node: String)? {
         let hash = SiteToken.hash(of: token)
         return read { index in
-            guard let member = index.members(.credential(hash)).first else { return nil }
+            guard let member = index.members(.credential(hash)).first,
+                !index.isSuspended(node: member.node.key)
+            else { return nil }
             return index.site(id: member.site).map { ($0.name, member.node.key) }
         }
     }

@@ -1,5 +1,6 @@
 import Access
 import FleetModel
+import Gossip
 import HTTPFront
 import NIOCore
 import PullThrough
@@ -11,8 +12,8 @@ struct ReceiptEndpoint {
     let access: AccessRules
     let audit: any AuditLog
 
-    /// Merges the receipt if it is valid. The caller's login then decides whether it gets a profile.
-    /// - Returns: the response if the request exceeds a limit.
+    /// Merges the receipt if it is valid and recovery is open. The caller's login then decides whether it gets a profile.
+    /// - Returns: the response if the request exceeds a limit or is refused.
     func take(_ request: Request) async throws -> Response? {
         try service.store.checkReadable()
         guard request.siteToken != nil else { return nil }
@@ -31,15 +32,50 @@ struct ReceiptEndpoint {
             }
         }
         guard let returned = try? ReceiptRequest(parsing: bytes) else { return nil }
-        if let receipt = service.open(returned) {
-            let changes = try await service.merge(receipt)
+        let key = "\(returned.node)"
+        if let receipt = service.open(returned),
+            let refusal = try await take(receipt, sealed: returned.receipt, from: key, request)
+        {
+            return refusal
+        }
+        if access.site(of: request) == nil { refusals.nodes.update { $0.reject(key) } }
+        if service.store.directory.suspendedKeys.contains(key) {
+            throw AccessDenial.unauthorized(reason: SiteDirectory.suspensionReason)
+        }
+        return nil
+    }
+
+    /// - Returns: the response if the receipt is refused.
+    private func take(_ receipt: SiteReceipt, sealed: [UInt8], from key: String, _ request: Request)
+        async throws
+        -> Response?
+    {
+        let recovery = service.store.recovery
+        let review = service.store.read {
+            ReceiptReview(receipt, from: key, in: $0, now: EnrollmentService.now)
+        }
+        if recovery.isOpen {
+            let changes = try await service.merge(review)
             let site = receipt.records.sites[receipt.site]?.value.name ?? receipt.site
-            let details = (["receipt of \(returned.node)"] + changes).joined(separator: "; ")
+            let details = (["receipt of \(key)"] + changes).joined(separator: "; ")
             if !changes.isEmpty {
                 audit.record(AuditEvent(.site, site, client: request.client, reason: details))
             }
+        } else if review.hasNews {
+            if !service.store.refusals.nodes.value.isDismissed(key) {
+                recovery.noteRefusal(of: .receipt(receipt), from: review.source, key: key)
+            }
+            guard access.site(of: request) != nil else {
+                throw AccessDenial.unauthorized(reason: RecoveryStore.closedReason)
+            }
+            // A profile would replace the node's settings, and the only copy of the lost records.
+            return .text(Status(503), RecoveryStore.closedReason)
         }
-        if access.site(of: request) == nil { refusals.nodes.update { $0.reject("\(returned.node)") } }
+        if access.site(of: request)?.node == key {
+            let ids = review.changes.map(\.id).sorted()
+            recovery.keep(
+                ids.isEmpty ? nil : .init(text: Base64URL.encode(sealed), changes: ids), ofNode: key)
+        }
         return nil
     }
 }

@@ -49,7 +49,7 @@ extension EnrollmentService {
                 "a request has at most \(SiteCertificate.Request.networkLimit) networks, a key of 1 KiB and a CA of 64 KiB"
             )
         }
-        let current = try await profile(ofNode: key)
+        let (current, _) = try await baseProfile(ofNode: key, isApproved: true)
         guard let issuer = SiteIssuer(store.read { $0.authority(ofSite: current.site.id) }, profile: current)
         else { throw JoinRefusal.site("the nodes of this site issue their own certificates") }
         try await store.update { $0.recording(request.networks, ofNode: key, now: Self.now) }

@@ -10,7 +10,7 @@ extension RolloutPublisher {
 
     func promoteCanaries(_ status: @Sendable () -> FleetStatus) async {
         for (name, record) in records {
-            guard let rollout = own(name), !rollout.promoted else { continue }
+            guard let rollout = own(name), !rollout.promoted, !hasReturnedList(name) else { continue }
             let status = status()
             guard trials.update({ $0.observe(rollout, in: status, for: record.draft.canarySeconds, at: now) })
             else { continue }
@@ -47,7 +47,7 @@ extension RolloutPublisher {
         guard let draft = records[name]?.draft, isRefreshDue(name) else { return }
         defer { refreshed[name] = now }
         // The tags of a restored node may be older than those of its sites.
-        guard plan(for: name).lostList == nil else {
+        guard plan(for: name).lostList == nil, !hasReturnedList(name) else {
             refreshFailures[name] =
                 "sites have a newer revision than this node; check its tags, and create the rollout again"
             return

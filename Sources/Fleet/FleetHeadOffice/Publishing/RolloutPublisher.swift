@@ -49,6 +49,20 @@ actor RolloutPublisher {
         lists[name].flatMap { $0.signer == key.id && !$0.rollout.removed ? $0.rollout : nil }
     }
 
+    /// Whether a newer list that a site has returned waits for a decision.
+    nonisolated func hasReturnedList(_ name: String) -> Bool {
+        environment.inventory.returnedSerials[name] ?? 0 > lists[name]?.rollout.serial ?? 0
+    }
+
+    /// The revision that a rollback or a promotion selects depends on that decision.
+    private nonisolated func requireDecision(on name: String) throws(CommandFailure) {
+        guard hasReturnedList(name) else { return }
+        throw CommandFailure(
+            .incomplete,
+            "nothing was changed: a site has returned a newer list of \(name); see edgenode fleet, and first run "
+                + "edgenode fleet approve or edgenode fleet reject")
+    }
+
     nonisolated func history(of name: String) -> RolloutHistory? {
         lists[name].flatMap { $0.rollout.removed ? nil : RolloutHistory(of: $0.rollout, records[name]) }
     }
@@ -137,6 +151,7 @@ actor RolloutPublisher {
 
     func rollBack(_ name: String, to revision: Int?, _ context: ChangeContext) async throws -> RolloutChange {
         try await lock.locked { @Sendable [self] in
+            try requireDecision(on: name)
             let plan = plan(for: name)
             _ = try plan.existing()
             try plan.require(revision: context.expectedRevision)
@@ -153,6 +168,7 @@ actor RolloutPublisher {
     /// - Parameter id: the revision to promote, if it must be a certain one.
     func promote(_ name: String, id: UInt64? = nil, _ context: ChangeContext) async throws -> RolloutChange {
         try await lock.locked { @Sendable [self] in
+            try requireDecision(on: name)
             let plan = plan(for: name)
             let current = try plan.existing()
             try plan.require(revision: context.expectedRevision)

@@ -11,10 +11,14 @@ package struct InventoryBackup {
 
     package init(dataDirectory: String) { self.dataDirectory = dataDirectory }
 
-    /// Makes the node await the sites that joined after the backup, and returns notes for the operator.
-    package func markRestored() throws -> [String] {
+    /// Opens recovery, makes the node await the sites that joined after the backup, and returns notes for the operator.
+    /// - Parameter snapshotTime: seconds since 1970.
+    package func markRestored(snapshotTime: Int64) throws -> [String] {
         try RefusalStore.markRestored(directory: "\(dataDirectory)/fleet")
+        try RecoveryStore.open(directory: "\(dataDirectory)/fleet", snapshotTime: snapshotTime)
         return [
+            "recovery is open for \(RecoveryWindow.days) days from the next start; the settings, rollouts and removals "
+                + "that sites return wait for edgenode fleet approve, and edgenode fleet lists them",
             "nodes that joined after the snapshot return by themselves, and edgenode site list marks them; edgenode "
                 + "fleet lists those that cannot, such as nodes of release 0.4.0",
             "a site, node or token that was removed after the snapshot has access again until another head office "
@@ -33,7 +37,8 @@ package struct InventoryBackup {
         }
     }
 
-    /// Merges the inventory in `files` into that of the data directory, and returns notes for the operator.
+    /// Merges the inventory in `files` into that of the data directory, and returns notes for the operator. There are
+    /// none if the data directory lacks nothing.
     /// - Parameter obstacle: why nothing may be written, such as a running node.
     package func restore(from files: [String: [UInt8]], obstacle: String?) throws -> [String] {
         guard let saved = try files[Self.path].map({ try Inventory(parsing: $0) }) else { return [] }

@@ -30,6 +30,9 @@ package struct FleetResponder: Responder {
             Router.Route(
                 .exact(SyncResponder.path), about: "reports of sites",
                 SyncResponder(fleet, isForMembers: false)),
+            Router.Route(
+                .exact(RecoveryRequest.path), about: "POST opens recovery, or decides on returned changes",
+                RecoveryResponder(fleet: fleet, audit: audit)),
             Router.Route(.exact(PollRequest.path), about: "long polls of sites", PollResponder(fleet: fleet)),
         ]
     }

@@ -60,6 +60,7 @@ package final class FleetService: Sendable {
     private func connect() {
         RolloutGrants.connect(library, publisher.savedRecords, to: site.environment)
         office.value.enrollment.connect(replicator)
+        office.value.inventory.recovery.isUnrestricted.update { $0 = environment.settings.trustsReturns }
     }
 
     /// Runs until the task is cancelled.
@@ -83,6 +84,7 @@ package final class FleetService: Sendable {
             }
             group.addTask { await self.dropRevokedNodes() }
             group.addTask { await self.watchRefusals() }
+            group.addTask { await self.watchRecovery() }
             group.addTask { await self.replicator.run() }
             group.addTask { await self.keepTableSaved() }
             group.addTask { await self.sessions.run() }
@@ -138,6 +140,7 @@ package final class FleetService: Sendable {
             of: rollouts, expecting: members, inventory: inventory, refused: refusedNodes,
             now: clock.milliseconds)
         status.restoreSecondsLeft = restoreSecondsLeft
+        status.recovery = recovery
         if inventory.exists {
             let now = clock.milliseconds
             status.candidates = currentCandidates.map { $0.status(now: now) }.sorted {
@@ -190,7 +193,8 @@ package final class FleetService: Sendable {
         get async {
             let refreshes = await publisher.refreshFailures.map { "failed to refresh rollout \($0): \($1)" }
             let refused = RefusalStore.problem(with: refusedNodes).map { [$0] } ?? []
-            return (await site.problems + replicator.problems + refreshes + refused).sorted()
+            let returns = refused + (recovery?.problems ?? [])
+            return (await site.problems + replicator.problems + refreshes + returns).sorted()
         }
     }
 }

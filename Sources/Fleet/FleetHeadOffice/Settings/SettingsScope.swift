@@ -7,7 +7,7 @@ enum SettingsScope: Equatable, Sendable {
     case site(id: String)
 
     /// The start of the names of the inventory's fields that are settings.
-    static let fieldPrefix = "config."
+    static let fieldPrefix = ReceiptReview.settingPrefix
 
     /// Returns the scopes of a site in the order of rising precedence.
     /// - Parameter id: nil for a site that does not exist yet.

@@ -147,6 +147,8 @@ package struct Inventory: Codable, Sendable, Equatable {
     var baselines: Table<[String: String]>?
     /// By the key of a head office node.
     package var receiptKeys: Table<ReceiptKey>?
+    /// By the ID of the change. A decided one is removed.
+    var returned: Table<ReturnedChange>?
 
     private static var tables: [any InventoryTable] {
         [
@@ -154,7 +156,7 @@ package struct Inventory: Codable, Sendable, Equatable {
             StoredTable(\.scopes.orEmpty),
             StoredTable(\.authorities.orEmpty), StoredTable(\.networks.orEmpty),
             StoredTable(\.fields.orEmpty), StoredTable(\.baselines.orEmpty),
-            StoredTable(\.receiptKeys.orEmpty),
+            StoredTable(\.receiptKeys.orEmpty), StoredTable(\.returned.orEmpty),
         ]
     }
 

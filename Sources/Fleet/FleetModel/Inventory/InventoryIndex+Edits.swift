@@ -16,14 +16,22 @@ extension InventoryIndex {
         for name in Set(names).subtracting(saved.filter { $0.owner == owner }.map(\.name)) {
             let seen = writes[owner]?[name] ?? [:]
             guard seen.values.allSatisfy({ $0.version < restored }) else { continue }
-            var field = Inventory.Field(owner: owner, name: name, text: seen.winner?.value.text)
-            for type in Inventory.fieldRecords { read(&field, from: type) }
+            var field = Inventory.Field(owner: owner, name: name, text: nil)
+            field.text = value(of: field)
             change.write(field, replacing: seen, now: now)
         }
         if !change.isEmpty, inventory.baselines?[owner] == nil {
             change.baselines.orEmpty[owner] = inventory.sites[owner]?.baseline
         }
         return change
+    }
+
+    /// Returns the value that is in effect for the field of a write.
+    func value(of write: Inventory.Field) -> String? {
+        var current = Inventory.Field(
+            owner: write.owner, name: write.name, text: field(write.name, of: write.owner))
+        for type in Inventory.fieldRecords { read(&current, from: type) }
+        return current.text
     }
 
     private func read<Record: FieldRecord>(_ field: inout Inventory.Field, from _: Record.Type) {

@@ -39,8 +39,8 @@ extension InventoryIndex {
         removals.removals(forSite: id, owners: Set(allSites(named: site.name).keys))
     }
 
-    /// Returns the records with which a receipt changes this inventory.
-    package func change(merging receipt: SiteReceipt, now: Int64) -> Inventory {
+    /// Returns the records with which the part of a receipt that `ReceiptReview` accepts changes this inventory.
+    func change(merging receipt: SiteReceipt, now: Int64) -> Inventory {
         var change = isNameTaken(for: receipt) ? Inventory() : receipt.records
         replaceOlderWrites(in: &change)
         for (id, member) in unknownMembers(in: change) where wasRemoved(after: member.value) {
@@ -54,7 +54,6 @@ extension InventoryIndex {
         if !change.sites.isEmpty, inventory.sites[receipt.site] == nil, let other = rival(of: receipt) {
             displace(other, by: receipt, in: &change, now: now)
         }
-        for removal in receipt.removals { add(removal, to: &change) }
         for id in unknownMembers(in: change).keys {
             change.merge(setting(fields: [Self.returnedField: "receipt"], of: id, now: now))
         }
@@ -125,13 +124,13 @@ extension InventoryIndex {
     }
 
     /// An unknown site must not displace one that nodes have joined, because it may have been removed.
-    private func isNameTaken(for receipt: SiteReceipt) -> Bool {
+    func isNameTaken(for receipt: SiteReceipt) -> Bool {
         guard inventory.sites[receipt.site] == nil, let other = rival(of: receipt) else { return false }
         return members(.site(other)).contains { !$0.isReadmitted }
     }
 
     /// A receipt lacks the tombstones of replaced writes, so an older value would count as a concurrent one.
-    private func replaceOlderWrites(in change: inout Inventory) {
+    func replaceOlderWrites(in change: inout Inventory) {
         for (id, write) in change.fields.orEmpty where inventory.fields?[id] == nil {
             var rivals = writes[write.value.owner]?[write.value.name] ?? [:]
             rivals[id] = write
@@ -140,30 +139,6 @@ extension InventoryIndex {
                 older.value.text = nil
                 change.fields.orEmpty[id] = older.tombstone
             }
-        }
-    }
-
-    /// An unknown record gets a placeholder, so that it stays removed if another receipt brings it later.
-    private func add(_ removal: Removal, to change: inout Inventory) {
-        func tombstone<Value>(in table: Inventory.Table<Value>, or placeholder: Value)
-            -> Inventory.Entry<Value>
-        {
-            (table[removal.id] ?? Inventory.Entry(placeholder, now: 0)).tombstone
-        }
-        switch removal.kind {
-        case .site:
-            let site = Inventory.Site(
-                name: removal.subject, created: 0, origin: .added, secret: "", settings: Inventory.Settings())
-            var entry = tombstone(in: inventory.sites, or: site)
-            entry.value.secret = ""
-            change.sites[removal.id] = entry
-        case .member:
-            let node = SiteRecord.Node(key: removal.subject, name: "removed", enrolled: 0)
-            change.members[removal.id] = tombstone(
-                in: inventory.members, or: Inventory.Member(site: removal.owner, node: node))
-        case .token:
-            let token = Inventory.Token(scope: .site(id: removal.owner), expires: 0, singleUse: false)
-            change.tokens[removal.id] = tombstone(in: inventory.tokens, or: token)
         }
     }
 }

@@ -17,6 +17,10 @@ package struct InventoryIndex: Sendable {
     /// The writes that have not been replaced, by owner and field name.
     private(set) var writes: [String: [String: Inventory.Table<Inventory.Field>]] = [:]
     private(set) var removals = RemovalIndex()
+    /// The returned changes on which no operator has decided, by ID.
+    private(set) var undecided: [String: ReturnedChange] = [:]
+    /// The IDs of the records that undecided removals name.
+    private(set) var suspended: [Removal.Kind: Set<String>] = [:]
     /// How often the records with an ID, or the fields with that owner, have changed in this index.
     private(set) var changeCounts: [String: Int] = [:]
 
@@ -45,11 +49,30 @@ package struct InventoryIndex: Sendable {
         for owner in change.owners { changeCounts[owner, default: 0] += 1 }
         removals.record(change, replacing: inventory)
         inventory.merge(change)
-        let changedSites =
+        var changedSites =
             Array(change.sites.keys) + Array(change.scopes.orEmpty.keys) + formerMembers.map(\.site)
+        for removal in mergeReturned(change.returned.orEmpty) {
+            changedSites.append(inventory.members[removal.id]?.value.site ?? removal.id)
+        }
         updateDirectory(
             names: Set(formerNames + changedSites.compactMap { inventory.sites[$0]?.value.name }),
             keys: Set((formerMembers + change.members.values.map(\.value)).map(\.node.key)))
+    }
+
+    /// Returns the removals that have begun or ceased to suspend a record.
+    private mutating func mergeReturned(_ entries: Inventory.Table<ReturnedChange>) -> [Removal] {
+        guard !entries.isEmpty else { return [] }
+        var changed: [Removal] = []
+        for (id, entry) in entries {
+            if let removal = entry.value.removal ?? undecided[id]?.removal { changed.append(removal) }
+            undecided[id] = entry.removed ? nil : entry.value
+        }
+        suspended = Dictionary(grouping: undecided.values.compactMap(\.removal), by: \.kind).mapValues {
+            Set($0.map(\.id))
+        }
+        directory.returnedSerials = Dictionary(
+            undecided.values.compactMap(\.list).map { ($0.name, $0.serial) }, uniquingKeysWith: max)
+        return changed
     }
 
     /// Recomputes the directory's entries that depend on these site names and node keys.
@@ -64,7 +87,7 @@ package struct InventoryIndex: Sendable {
                 directory.remove(node: key)
             } else {
                 let name = member(key: key).flatMap { site(id: $0.value.value.site)?.name }
-                directory.set(site: name, forNode: key)
+                directory.set(site: name, isSuspended: isSuspended(node: key), forNode: key)
             }
         }
         for name in names {
@@ -90,10 +113,11 @@ package struct InventoryIndex: Sendable {
     package func site(named name: String) -> Sites.Element? { rankedSites(named: name).first }
 
     /// If a name was added twice, an operator's site takes precedence over an imaged one, and then the older one.
-    /// `InventoryMerge` sees to it that a site with members comes before one without.
+    /// `InventoryMerge` sees to it that a site with members comes before one without. A suspended site is last.
     func rankedSites(named name: String) -> [Sites.Element] {
         func rank(_ site: Sites.Element) -> (Int, Int64, String) {
-            (site.value.value.origin == .imaged ? 1 : 0, site.value.value.created, site.key)
+            let group = isSuspended(.site, site.key) ? 2 : site.value.value.origin == .imaged ? 1 : 0
+            return (group, site.value.value.created, site.key)
         }
         return allSites(named: name).filter { !$1.removed }.sorted { rank($0) < rank($1) }
     }
@@ -134,6 +158,9 @@ package struct InventoryIndex: Sendable {
                 : "is for a site that was removed"
         }
         if token.removed { return "was revoked" }
+        let suspension = "is suspended until edgenode fleet reject lifts a removal that a site has returned"
+        if isSuspended(.token, hash) { return suspension }
+        if case .site(let id) = token.value.scope, isSuspended(.site, id) { return suspension }
         if token.value.expires <= now { return "has expired" }
         return token.value.singleUse && !allMembers(.token(hash)).isEmpty ? "has already been used" : nil
     }

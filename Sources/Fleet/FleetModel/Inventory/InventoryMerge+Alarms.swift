@@ -45,6 +45,7 @@ extension InventoryMerge {
     private var duplicateSites: [String] {
         changedNames.sorted().flatMap { name in
             index.rankedSites(named: name).dropFirst().compactMap { id, _ -> String? in
+                guard !index.isSuspended(.site, id) else { return nil }
                 let members = index.allMembers(.site(id))
                     .filter { !$1.removed && index.member(key: $1.value.node.key) == nil }
                 let isNew = before.inventory.sites[id] == nil || before.site(id: id) != nil

@@ -1,8 +1,8 @@
 import Support
 
 /// A tombstone in compact form.
-package struct Removal: Hashable, Sendable {
-    package enum Kind: UInt8, Sendable, CaseIterable { case site, member, token }
+package struct Removal: Codable, Hashable, Sendable {
+    package enum Kind: UInt8, Codable, Sendable, CaseIterable { case site, member, token }
 
     let kind: Kind
     let id: String

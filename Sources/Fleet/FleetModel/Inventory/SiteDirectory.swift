@@ -6,6 +6,10 @@ package struct SiteDirectory: Sendable {
     package private(set) var scopes: [String: SiteScope] = [:]
     /// The keys of replaced nodes and of the nodes of removed sites.
     package private(set) var revokedKeys: Set<String>
+    /// The keys of the nodes whose removal a site has returned. They stay in their sites until it is confirmed.
+    package private(set) var suspendedKeys: Set<String> = []
+    /// The highest serial of each rollout among the returned lists that wait for a decision.
+    package internal(set) var returnedSerials: [String: UInt64] = [:]
     /// Why the inventory could not be read. If set, the sites are unknown rather than absent.
     package var failure: String?
     /// Whether there is an inventory: one with any record, even of a removed site, or one that cannot be read.
@@ -30,7 +34,8 @@ package struct SiteDirectory: Sendable {
     }
 
     /// - Parameter site: nil if the key is revoked.
-    mutating func set(site: String?, forNode key: String) {
+    mutating func set(site: String?, isSuspended: Bool, forNode key: String) {
+        if isSuspended { suspendedKeys.insert(key) } else { suspendedKeys.remove(key) }
         siteNames[key] = site
         if site == nil { revokedKeys.insert(key) } else { revokedKeys.remove(key) }
     }
@@ -38,5 +43,6 @@ package struct SiteDirectory: Sendable {
     mutating func remove(node key: String) {
         siteNames[key] = nil
         revokedKeys.remove(key)
+        suspendedKeys.remove(key)
     }
 }

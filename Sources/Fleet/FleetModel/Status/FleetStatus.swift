@@ -126,6 +126,8 @@ package struct FleetStatus: Codable, Sendable, Equatable {
     package var refused: [RefusedNode]?
     /// After a restore: how long running sites may still need to report. Until then, no rollout counts as complete.
     package var restoreSecondsLeft: Int?
+    /// Nil in normal operation.
+    package var recovery: Recovery?
 
     package init() {}
 
@@ -133,6 +135,7 @@ package struct FleetStatus: Codable, Sendable, Equatable {
     package func hidingMessages(behind placeholder: String) -> FleetStatus {
         var view = self
         view.rollouts = rollouts.map(\.hidingContent)
+        view.recovery?.hide(behind: placeholder) { _ in true }
         for index in (candidates ?? []).indices { view.candidates?[index].address = nil }
         for index in (refused ?? []).indices { view.refused?[index].address = nil }
         for (index, site) in sites.enumerated() {

@@ -141,6 +141,8 @@ package struct RefusedNodes: Sendable {
         saved.entries.orEmpty = saved.entries.orEmpty.filter { awaited.contains($0.key) }
     }
 
+    package func isDismissed(_ key: String) -> Bool { saved.dismissed.contains(key) }
+
     /// Dismisses the nodes of a site, or one by its name or key, and returns how many there were.
     /// The name `*` dismisses all, and awaits no further ones.
     package mutating func dismiss(_ name: String) -> Int {

@@ -3,9 +3,14 @@ extension SiteRecord {
 }
 
 extension SiteDirectory {
+    package static let suspensionReason =
+        "this node is suspended, because a site has returned its removal to the restored head office; "
+        + "see edgenode fleet there"
+
     /// Returns why a key may not report under a site's name, or nil. An enrolled key may claim any name, because its
     /// reports count for the site of its record.
     package func refusal(of key: String, claiming name: String) -> String? {
+        if suspendedKeys.contains(key) { return Self.suspensionReason }
         if site(ofNode: key) != nil { return nil }
         if revokedKeys.contains(key) {
             return "this node was replaced or its site was removed; run edgenode join with a new token"

@@ -29,8 +29,15 @@ struct SiteReports {
     /// Has no effect on a node that was added before.
     mutating func expect(key: String, name: String) {
         guard sources[key] == nil else { return }
-        silent.append(
-            FleetStatus.Node(key: key, name: name, state: .unknown, address: enrolledAddress(of: key)))
+        var node = FleetStatus.Node(key: key, name: name, state: .unknown, address: enrolledAddress(of: key))
+        if inventory.suspendedKeys.contains(key) {
+            node.state = .problem
+            node.warnings = [
+                "node \(name) is suspended, because a site has returned its removal; "
+                    + "confirm that with edgenode fleet approve, or lift it with edgenode fleet reject"
+            ]
+        }
+        silent.append(node)
     }
 
     private func enrolledAddress(of key: String) -> String? { record?.nodes.first { $0.key == key }?.address }
@@ -143,18 +150,30 @@ struct SiteReports {
             worst?.run = run
             site.rollouts[rollout.name] = worst
         }
+        // The site runs these rollouts, although the head office has no approved list of them.
+        for name in inventory.returnedSerials.keys where !rollouts.contains(where: { $0.name == name }) {
+            let revisions = counted.compactMap { $0.report.rollouts[name]?.progress.activeRevision }
+            guard let active = revisions.min() else { continue }
+            var progress = RolloutProgress(.pending, "a returned list waits for edgenode fleet approve")
+            progress.activeRevision = active
+            site.rollouts[name] = progress
+        }
         site.state =
             if online.isEmpty { sources.isEmpty ? .unknown : .offline } else if !site.problems.isEmpty {
                 .problem
             } else { silent.isEmpty && inventory.failure == nil ? .ok : .unknown }
+        if site.state == .unknown, suspendedNode != nil { site.state = .problem }
         return site
     }
+
+    private var suspendedNode: FleetStatus.Node? { silent.first { inventory.suspendedKeys.contains($0.key) } }
 
     /// Why reports that the site needs to be complete are missing.
     private var absence: String? {
         if inventory.failure != nil {
             return "the head office cannot read its site list; see edgenode site list"
         }
+        if let node = suspendedNode { return "\(node.name) is suspended; see edgenode fleet" }
         if let node = silent.first {
             return "\(node.name) has never reported; start or upgrade it"
                 + (record == nil ? "" : ", or run edgenode site replace \(name) --node \(node.key)")
@@ -198,7 +217,11 @@ struct SiteReports {
             progress.detail = "node \(source.node.name) is cloned; see edgenode fleet"
         } else if let entry, entry.serial > rollout.serial {
             progress = RolloutProgress(
-                .failed, "the node has a newer list of this name; create the rollout again")
+                .failed,
+                "the node has a newer list of this name; "
+                    + (inventory.returnedSerials[rollout.name] == nil
+                        ? "" : "run edgenode fleet approve, or ")
+                    + "create the rollout again")
         } else if let entry, entry.serial >= rollout.id, entry.progress.state != .untargeted, !missesCanary {
             return entry.progress
         } else if missesCanary || !rollout.targets(claimed) {

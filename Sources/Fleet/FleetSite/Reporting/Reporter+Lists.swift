@@ -75,7 +75,14 @@ extension Reporter {
                     "\(CompressedList.queryField)=1&rollout=\(name)", limit: SignedRollout.byteLimit,
                     environment.value)
                 let list = try await CompressedList.decompress(bytes, limit: SignedRollout.byteLimit)
-                try await accept(try SignedRollout(parsing: list))
+                let signed = try SignedRollout(parsing: list)
+                // A copy of a head office can sign lists too, and they would reach all sites without approval.
+                guard signed.signer != key.id || !environment.value.inventory.exists else {
+                    throw RolloutLibrary.Refusal(
+                        description:
+                            "a head office takes its own lists only from its sites; see edgenode fleet")
+                }
+                try await accept(signed)
                 rejections[name] = nil
             } catch let error
                 where !(error is UpstreamFailure || error is PeerFailure || error is CancellationError)

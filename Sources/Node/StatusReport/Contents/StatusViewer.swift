@@ -95,6 +95,7 @@ extension StatusViewer {
             for index in view.sites.indices { view.sites[index].rollouts = fleet.sites[index].rollouts }
         } else {
             view.rollouts = view.rollouts.map(\.hidingContent)
+            view.recovery?.hide(behind: NodeStatus.hiddenMessage) { $0 == .rollout }
         }
         return view
     }

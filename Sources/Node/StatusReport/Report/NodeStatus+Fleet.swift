@@ -9,6 +9,8 @@ extension NodeStatus {
         package var problems: [String]
         /// The pulls that have failed recently. They are no problem of the node: a client can ask for any name.
         package var failedPulls: [FailedPull]?
+        /// At a head office: describes an open recovery, which is no problem either.
+        package var recovery: String?
 
         package init(name: String, rollouts: [String: RolloutProgress], problems: [String]) {
             self.name = name
