@@ -114,7 +114,8 @@ final class ListEndpoint: Sendable {
     // MARK: referrers
 
     /// Returns the referrers of a manifest. The list is empty only if the registry says so, because a client
-    /// that looks for a signature must not mistake an outage for a missing signature.
+    /// that looks for a signature must not mistake an outage for a missing signature. The exception is a stored
+    /// BuildKit attestation, whose list docker 29 waits for during a pull.
     /// - Parameter types: the requested artifact types, or empty for all.
     func referrers(
         of digest: Digest, types: [String], _ admitted: AdmittedRequest
@@ -149,7 +150,10 @@ final class ListEndpoint: Sendable {
                     for cached in await manifestStore.referrers(
                         of: digest, in: repository, for: admitted.admission)
                     where !all.contains(where: { $0.digest == cached.digest }) { all.append(cached) }
-                    return last == nil && all.isEmpty ? nil : ReferrersIndex(all).bytes
+                    if last == nil, all.isEmpty, await !manifestStore.isAttestation(digest, in: repository) {
+                        return nil
+                    }
+                    return ReferrersIndex(all).bytes
                 })
             let shown = Self.descriptors(try await Self.bytes(of: found.content))
                 .filter { types.isEmpty || $0.artifactType.map(types.contains) ?? false }

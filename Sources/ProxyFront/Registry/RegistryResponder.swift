@@ -26,6 +26,7 @@ public final class RegistryResponder: Responder {
     private let manifests: ManifestEndpoint
     private let blobs: BlobEndpoint
     let lookup: ImageLookup
+    private let attestations: AttestationReferrers
     private let readAhead: LayerReadAhead?
     private let catalog: CatalogEndpoint
     private let deltas: DeltaEndpoint?
@@ -99,6 +100,7 @@ public final class RegistryResponder: Responder {
                 localAddresses: settings.localAddresses.compactMap { NetworkAddress($0) }),
             access: access, manifests: manifests, blobs: blobs, lists: lists,
             hosted: hosted, audit: audit, failures: failures)
+        attestations = AttestationReferrers(lookup: lookup, manifestStore: manifestStore)
         readAhead = settings.readsAhead ? LayerReadAhead(lookup: lookup, coordinator: coordinator) : nil
         deltas = hosting.deltas.map { [lookup] in
             DeltaEndpoint(sender: $0.sender, store: coordinator.store, lookup: lookup)
@@ -384,6 +386,7 @@ public final class RegistryResponder: Responder {
     private func response(to admitted: AdmittedRequest) async throws(RegistryError) -> Response {
         switch admitted.asked.endpoint {
         case .manifest(let reference):
+            if let response = try await attestations.response(to: admitted) { return response }
             let (content, stale) = try await lookup.manifest(reference, admitted)
             if stale == nil { readAhead?.noteManifest(content.object, admitted) }
             var response = await manifests.serve(content, admitted, stale: stale)
