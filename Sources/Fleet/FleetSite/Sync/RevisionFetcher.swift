@@ -52,8 +52,31 @@ struct RevisionFetcher: Sendable {
         }
     }
 
-    /// Fetches the attachments of all images except those for which the parent knows of no new ones.
+    /// Fetches the attachments of the images.
+    /// - Throws: if an attestation cannot be fetched now. The other attachments are optional.
     mutating func fetchAttachments() async throws {
+        try await fetchNewAttachments()
+        try await prefetcher.fetchAttestations(of: content.imageReferences)
+    }
+
+    /// Fetches the attestations that an active revision lacks, for example those of a platform that was added later.
+    func repairAttestations() async {
+        let prefetcher = prefetcher
+        let key = "\(rollout)/\(revision.id)/\(prefetcher.platforms)"
+        let now = environment.clock.now
+        guard records.fetchedAttachments.value.value(for: key, now: now) == nil else { return }
+        do {
+            try await prefetcher.fetchAttestations(of: content.imageReferences)
+            records.fetchedAttachments.update { $0.set(true, for: key, until: now + .seconds(600)) }
+        } catch {
+            guard !Task.isCancelled else { return }
+            records.logger.warning(
+                "failed to fetch an attestation of rollout \(rollout), which docker 29 needs: \(error)")
+        }
+    }
+
+    /// Fetches the attachments of all images except those for which the parent knows of no new ones.
+    private mutating func fetchNewAttachments() async throws {
         let key = "\(rollout)/\(revision.id)"
         let now = environment.clock.now
         // An attempt that waits for its window is repeated at every interval.

@@ -145,6 +145,10 @@ struct RolloutInstaller {
                 Self.view(environment).neighbors
             }
         let found = try await current.survey(mayDownload: plan.mayDownload(revision))
+        if revision.content == records.records.value[rollout.name]?.active.content, plan.mayDownload(revision)
+        {
+            await current.repairAttestations()
+        }
         fetcher = current
         parts = found
         var survey = SitePlan.Survey(found)

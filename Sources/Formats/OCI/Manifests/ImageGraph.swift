@@ -132,6 +132,8 @@ package struct ImageGraph: Sendable {
     /// Counts an attachment's size, and returns whether it is within the limits.
     private mutating func admit(_ manifest: Manifest, for node: Node, size: Int64) -> Bool {
         guard let attachment = node.attachment else { return true }
+        // docker 29 pulls the attestations in the image's own index, whatever their size.
+        if attachment == node.digest, node.entry?.attestedDigest != nil { return true }
         let bytes = manifest.blobs.reduce(0) { $0 + min($1.size, Limits.attachmentBytes + 1) }
         attachmentBytes[attachment, default: 0] += bytes
         let fits = attachmentBytes[attachment, default: 0] <= Limits.attachmentBytes
