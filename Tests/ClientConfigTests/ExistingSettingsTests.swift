@@ -48,6 +48,7 @@ struct ExistingSettingsTests {
 
     private static let certs = "etc/containerd/certs.d/"
     private static let corp = "images.corp.test:5000"
+    private static let capabilities = "'capabilities': ['pull', 'resolve', 'push']"
 
     // MARK: containerd
 
@@ -64,7 +65,7 @@ struct ExistingSettingsTests {
             .containerd, on: Dictionary(uniqueKeysWithValues: names.map { ("\(source)/\($0)", "pem") }))
         #expect(machine.result.status == 0, "\(machine.result.errors)")
         let expected =
-            "{'server': 'https://\(Self.corp)', 'ca': ['@ca.crt', '@root ca.crt'], "
+            "{'server': 'https://\(Self.corp)', \(Self.capabilities), 'ca': ['@ca.crt', '@root ca.crt'], "
             + "'client': [['@both.cert', '@both.cert'], ['@client.cert', '@client.key']], 'host': {'http://edge:4890/"
         let parsed = try await machine.parsed(target + "/hosts.toml")
         #expect(parsed.hasPrefix(expected.replacing("@", with: prefix)), "\(parsed)")
@@ -92,7 +93,9 @@ struct ExistingSettingsTests {
         #expect(machine.result.status == 0, "\(machine.result.errors)")
         let hub = try await machine.parsed("etc/docker/certs.d/docker.io/hosts.toml")
         #expect(
-            hub.hasPrefix("{'server': 'https://registry-1.docker.io', 'host': {'http://edge:4890/"), "\(hub)")
+            hub.hasPrefix(
+                "{'server': 'https://registry-1.docker.io', \(Self.capabilities), 'host': {'http://edge:4890/"
+            ), "\(hub)")
         #expect(
             hub.hasSuffix(
                 "'2s'}, 'https://hub.corp.test': {'capabilities': ['pull', 'resolve'], 'skip_verify': true}}}"
@@ -100,7 +103,9 @@ struct ExistingSettingsTests {
             "\(hub)")
         let corp = try await machine.parsed("etc/docker/certs.d/\(Self.corp)/hosts.toml")
         #expect(
-            corp.hasPrefix("{'server': 'http://\(Self.corp)', 'skip_verify': true, 'ca': ['ca.crt'], "),
+            corp.hasPrefix(
+                "{'server': 'http://\(Self.corp)', 'skip_verify': true, \(Self.capabilities), 'ca': ['ca.crt'], "
+            ),
             "\(corp)")
         #expect(corp.contains("'https://\(Self.corp)': {"))
     }

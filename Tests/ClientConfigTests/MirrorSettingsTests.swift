@@ -58,6 +58,7 @@ struct MirrorSettingsTests {
                     text: """
                         # /etc/containerd/certs.d/docker.io/hosts.toml
                         server = "https://registry-1.docker.io"
+                        capabilities = ["pull", "resolve", "push"]
 
                         [host."http://edge:4890/v2/docker.io"]
                           capabilities = ["pull", "resolve"]
@@ -70,6 +71,7 @@ struct MirrorSettingsTests {
                     text: """
                         # /etc/containerd/certs.d/corp.lan:5000/hosts.toml
                         server = "http://corp.lan:5000"
+                        capabilities = ["pull", "resolve", "push"]
 
                         [host."http://edge:4890/v2/corp.lan:5000"]
                           capabilities = ["pull", "resolve"]

@@ -35,7 +35,7 @@ class BuiltInImage(Scenario):
         self.assertEqual(get("/client-config/check?tag=one"), b"not served\n")
         for base, query in (f"/v2/a.test/{IMAGE}", ""), (f"/v2/{IMAGE}", "?ns=a.test"):
             entries = json.loads(get(f"{base}/manifests/one{query}"))["manifests"]
-            self.assertLessEqual({"amd64", "arm64", "arm", "riscv64"}, {entry["platform"]["architecture"] for entry in entries})
+            self.assertLessEqual({"amd64", "arm64", "arm", "riscv64", "unknown"}, {entry["platform"]["architecture"] for entry in entries})
             for entry in entries:
                 manifest = json.loads(get(f"{base}/manifests/{entry['digest']}{query}"))
                 for blob in manifest["config"], *manifest["layers"]:

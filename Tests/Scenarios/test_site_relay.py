@@ -5,6 +5,7 @@ import random
 import re
 import subprocess
 import sys
+import tomllib
 import unittest
 import uuid
 
@@ -89,6 +90,15 @@ class Validation(unittest.TestCase):
     def test_unknown_keys_and_broad_patterns_are_ignored(self):
         patterns = ["*", "*.com", "a.example,*", "a.example/'", "*.corp.example", "git.example/team/*"]
         self.assertEqual(self.validate(refresh_data("later key", *(f"go {pattern}" for pattern in patterns))), ["go *.corp.example", "go git.example/team/*"])
+
+    def test_the_format_with_capabilities_is_accepted(self):
+        text = (ROOT / "Tests/Data/releases/client-script-2/refresh").read_text()
+        self.assertEqual(self.validate(text), text.splitlines()[1:-1])
+
+    def test_only_harmless_capabilities_are_accepted(self):
+        accepted = ["server-capabilities pull,resolve,push", "node-capabilities pull,resolve,referrers"]
+        ignored = ["node-capabilities pull,resolve,push", "server-capabilities pull", 'server-capabilities pull,resolve,push"]']
+        self.assertEqual(self.validate(refresh_data(*ignored, *accepted)), accepted)
 
     def test_mutations_never_yield_a_special_character(self):
         generator = random.Random(67)
@@ -345,6 +355,25 @@ class Trust(ShopScenario):
         self.reissue()
         wait_until(lambda: self.refresh(check=False) and "shared CA has changed" in self.hq.command("fleet").stdout, "the head office shows it", 60)
         self.assertEqual(self.installed_authority(), earlier)
+
+    def test_the_capabilities_in_hosts_toml_follow_the_nodes(self):
+        self.open_shop("containerd")
+        self.configure_till(self.first)
+
+        def capabilities():
+            file = tomllib.loads(self.till.run("cat /etc/containerd/certs.d/quay.io/hosts.toml"))
+            return [",".join(table["capabilities"]) for table in (file, *file["host"].values())]
+
+        self.assertEqual(capabilities(), ["pull,resolve,push", "pull,resolve"])
+        self.assertEqual(self.refresh(), "ok")
+        self.assertNotIn("set up again", self.first.command("status", check=False).stdout)
+        answers = self.steal(self.first)
+        later = ["pull,resolve,push,referrers", "pull,resolve,referrers"]
+        (answers / "refresh").write_text(refresh_data("registry https quay.io", f"server-capabilities {later[0]}", f"node-capabilities {later[1]}"))
+        self.assertEqual((self.refresh(), capabilities()), ("ok", later))
+        # A node of release 0.5.0 sends none.
+        (answers / "refresh").write_text(FIXTURE.read_text().partition("site-ca")[0].replace("node 192.168.1.13\n", "") + "end\n")
+        self.assertEqual((self.refresh(), capabilities()), ("ok", ["pull,resolve,push", "pull,resolve"]))
 
     def test_a_stolen_node_can_send_only_valid_data(self):
         self.open_shop("podman", "containerd", "go")

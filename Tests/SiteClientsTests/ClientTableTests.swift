@@ -29,7 +29,8 @@ struct ClientTableTests {
         _ query: String, from client: String = "10.0.0.7", hosts: [String] = ["10.0.0.2"]
     ) {
         table.noteSettings(
-            ClientContact(query: query), from: client, hosts: hosts, registries: ["hq.example"], at: now)
+            ClientContact(query: query + "&script=2"), from: client, hosts: hosts, registries: ["hq.example"],
+            at: now)
     }
 
     private mutating func pull(_ digest: String, by client: String = "10.0.0.7", host: String = "hq.example")
@@ -148,6 +149,17 @@ struct ClientTableTests {
         #expect(problems(after: 900).isEmpty, "the client is switched off")
         setUp("refresh=yes&applied=ok")
         #expect(problems().isEmpty)
+    }
+
+    @Test mutating func aClientWithAnEarlierScriptIsAProblemUntilItIsSetUpAgainOrRetired() {
+        for end in ["setup", "retirement"] {
+            table.noteSettings(
+                ClientContact(query: "name=till&refresh=yes"), from: "10.0.0.7", hosts: ["10.0.0.2"],
+                registries: [], at: now)
+            #expect(problems().first?.hasPrefix("1 client (till at 10.0.0.7) must be set up again") == true)
+            if end == "setup" { setUp("name=till&refresh=yes") } else { now += 14 * Self.day }
+            #expect(problems().isEmpty)
+        }
     }
 
     @Test mutating func recordsAreBoundedAndExpire() {

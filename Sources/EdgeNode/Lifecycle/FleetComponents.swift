@@ -166,7 +166,10 @@ struct FleetComponents: Sendable {
     }
 
     /// Returns what the head office learns about this node.
-    static func health(_ report: NodeStatusReport, storeLimit: Int64?) -> NodeReport.Health {
+    /// - Parameter scriptProblem: lasts until every client has been visited, so it must not hide another problem.
+    static func health(_ report: NodeStatusReport, storeLimit: Int64?, scriptProblem: String?)
+        -> NodeReport.Health
+    {
         var (node, health) = (report.node, NodeReport.Health())
         // Failed rollouts are reported on their own.
         node.site?.rollouts = [:]
@@ -180,7 +183,8 @@ struct FleetComponents: Sendable {
         health.uptimeSeconds = node.uptimeSeconds
         health.deltaSavedBytes = report.traffic.layers.map { Int64($0.layerBytes - $0.deltaBytes) }
         health.failedPulls = node.site?.failedPulls
-        health.problem = node.notReadyBecause ?? node.problems.first ?? node.alarms.last
+        let urgent = node.problems.first { $0 != scriptProblem }
+        health.problem = node.notReadyBecause ?? urgent ?? node.alarms.last ?? node.problems.first
         return health
     }
 }

@@ -2,7 +2,7 @@ import OCI
 import Support
 
 /// The empty image that the client script pulls as a check (Sources/Node/clients.md#the-final-check). Every tag
-/// refers to the same index.
+/// refers to the same index. Like a real image, it has a BuildKit attestation for each platform.
 package struct BuiltInImage: Sendable {
     package struct Content: Sendable {
         package let type: String
@@ -31,6 +31,8 @@ package struct BuiltInImage: Sendable {
     ]
 
     package let index: Content
+    /// The list of referrers of any of the manifests.
+    let referrers = BuiltInImage.manifest(MediaType.index, #""manifests":[]"#)
     private let contents: [Content]
 
     private init() {
@@ -38,6 +40,7 @@ package struct BuiltInImage: Sendable {
         let layer = Content("application/vnd.oci.image.layer.v1.tar", repeatElement(0, count: 1024))
         var contents = [layer]
         var entries: [String] = []
+        var attestations: [String] = []
         for architecture in Self.architectures {
             let parts = architecture.split(separator: "/")
             let variant = parts.dropFirst().map { #","variant":"\#($0)""# }.joined()
@@ -50,9 +53,37 @@ package struct BuiltInImage: Sendable {
                 MediaType.manifest, #""config":{\#(config.members)},"layers":[{\#(layer.members)}]"#)
             contents += [config, manifest]
             entries.append(#"{\#(manifest.members),"platform":{\#(platform)}}"#)
+            let (entry, provenance) = Self.attestation(of: manifest)
+            contents += provenance
+            attestations.append(entry)
         }
+        entries += attestations
         index = Self.manifest(MediaType.index, #""manifests":[\#(entries.joined(separator: ","))]"#)
         self.contents = contents + [index]
+    }
+
+    /// Returns a provenance attestation in the form that `docker buildx build --push` adds to an image.
+    private static func attestation(of image: Content) -> (entry: String, contents: [Content]) {
+        let predicateType = "https://slsa.dev/provenance/v0.2"
+        let platform = #""os":"unknown","architecture":"unknown""#
+        let statement = Content(
+            "application/vnd.in-toto+json",
+            #"""
+            {"_type":"https://in-toto.io/Statement/v0.1","predicateType":"\#(predicateType)",\#
+            "subject":[{"name":"\#(repository)","digest":{"sha256":"\#(image.digest.hex)"}}],"predicate":{}}
+            """#.utf8)
+        let config = Content(
+            "application/vnd.oci.image.config.v1+json",
+            #"{\#(platform),"config":{},"rootfs":{"type":"layers","diff_ids":["\#(statement.digest)"]}}"#.utf8
+        )
+        let layer =
+            #"{\#(statement.members),"annotations":{"in-toto.io/predicate-type":"\#(predicateType)"}}"#
+        let attestation = manifest(MediaType.manifest, #""config":{\#(config.members)},"layers":[\#(layer)]"#)
+        let entry = #"""
+            {\#(attestation.members),"platform":{\#(platform)},"annotations":{\#
+            "vnd.docker.reference.digest":"\#(image.digest)","vnd.docker.reference.type":"attestation-manifest"}}
+            """#
+        return (entry, [statement, config, attestation])
     }
 
     private static func manifest(_ type: String, _ members: String) -> Content {

@@ -3,6 +3,12 @@ import Support
 // Generates the files of each client. docs/clients.md links to the description of each format.
 
 extension MirrorSettings {
+    /// Without a list, the registry itself would also have the capability `referrers`, and docker 29 would ask only the
+    /// registry for the referrers of an attestation. If no host has it, docker asks the nodes by tag.
+    static let serverCapabilities = ["pull", "resolve", "push"]
+    /// docker 28.5 and containerd before 2.2 reject a file with the capability `referrers`.
+    static let nodeCapabilities = ["pull", "resolve"]
+
     /// Docker's daemon.json. Docker uses these mirrors only for Docker Hub's images, and only at the root of
     /// a host. Non-loopback nodes on plain HTTP are also listed as insecure, so that other registries' images
     /// can be pulled with the node's address as a prefix. The relay is never listed, because Docker does not verify
@@ -26,6 +32,7 @@ extension MirrorSettings {
         var lines = [
             "# \(TerminalText.line(path))",
             "server = \(Self.quoted(fallsBack ? "\(registry.server)" : "\(nodes[0])/v2/\(registry.name)"))",
+            Self.capabilitiesLine(Self.serverCapabilities),
         ]
         if !fallsBack { lines.append("override_path = true") }
         lines += nodes.flatMap { hostTable("\($0)/v2/\(registry.name)", overridesPath: true) }
@@ -39,7 +46,7 @@ extension MirrorSettings {
     }
 
     private func hostTable(_ url: String, overridesPath: Bool) -> [String] {
-        var lines = ["", "[host.\(Self.quoted(url))]", "  capabilities = [\"pull\", \"resolve\"]"]
+        var lines = ["", "[host.\(Self.quoted(url))]", "  " + Self.capabilitiesLine(Self.nodeCapabilities)]
         if overridesPath { lines.append("  override_path = true") }
         lines.append("  dial_timeout = \"2s\"")
         if let caFile { lines.append("  ca = \(Self.quoted(caFile))") }
@@ -129,6 +136,10 @@ extension MirrorSettings {
             }
         }
         return Self.file(path, lines)
+    }
+
+    private static func capabilitiesLine(_ names: [String]) -> String {
+        "capabilities = [\(names.map(quoted).joined(separator: ", "))]"
     }
 
     private static func file(_ path: String, _ lines: [String]) -> ClientFile {

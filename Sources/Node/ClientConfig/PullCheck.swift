@@ -104,6 +104,7 @@ package final class PullCheck: Sendable {
             case .manifest(.digest(let digest)), .blob(let digest):
                 guard let content = image.content(digest) else { break }
                 return content
+            case .referrers: return image.referrers
             default: break
             }
             throw RegistryError(.notFound, .manifestUnknown, "the built-in image has no such content")

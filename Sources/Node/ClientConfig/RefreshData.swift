@@ -19,6 +19,10 @@ package struct RefreshData: Sendable {
         for registry in metadata.registries where !registry.name.hasPrefix("[") {
             lines.append("registry \(registry.server.hasPrefix("http:") ? "http" : "https") \(registry.name)")
         }
+        lines += [
+            "server-capabilities " + MirrorSettings.serverCapabilities.joined(separator: ","),
+            "node-capabilities " + MirrorSettings.nodeCapabilities.joined(separator: ","),
+        ]
         for pattern in metadata.privateModules where !pattern.hasPrefix("re:") {
             if pattern.utf8.allSatisfy({ (0x21...0x7e).contains($0) }) { lines.append("go \(pattern)") }
         }

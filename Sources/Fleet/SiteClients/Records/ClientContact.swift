@@ -9,6 +9,8 @@ struct ClientContact: Sendable {
     let name: String?
     let platform: String?
     let refreshes: Bool?
+    /// Nil for the script of release 0.5.0, and for a request that no script has sent.
+    let scriptVersion: Int?
     /// `ok`, or the reason why the client could not apply its settings.
     let applied: String?
     /// Whether the client has asked for particular registries.
@@ -27,6 +29,7 @@ struct ClientContact: Sendable {
         id = text("client", limit: 64).map { "\($0) \(name ?? "")" }
         platform = text("platform", limit: 32).flatMap { Platform(parsing: $0) }.flatMap(ClientPlatforms.name)
         refreshes = text("refresh", limit: 3).map { $0 == "yes" }
+        scriptVersion = text("script", limit: 4).flatMap { Int($0) }
         applied = text("applied", limit: 160)
         choosesRegistries = !fields.values("registry").isEmpty
     }

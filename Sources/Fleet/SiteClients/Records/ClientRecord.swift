@@ -7,6 +7,8 @@ struct ClientRecord: Codable, Sendable, Equatable {
 
     /// How long a client that refreshes its settings counts as switched on after a request, in seconds.
     static let presence: Int64 = 900
+    /// `script_version` in `ask-node.sh`. Raise both for a fix that needs the setup command on every client.
+    static let currentScriptVersion = 2
 
     var lastSeen: Int64
     /// Identifies the machine when its address changes.
@@ -17,6 +19,8 @@ struct ClientRecord: Codable, Sendable, Equatable {
     var refreshes = false
     /// When it last received its settings. Nil if it is known only by its pulls.
     var settingsTime: Int64?
+    /// The version of the script that has set it up. Nil for that of release 0.5.0, and if `settingsTime` is nil.
+    var scriptVersion: Int?
     /// The addresses at which it looks for nodes. Nil if it uses a name or an address that does not depend on a node's.
     var nodes: [String]?
     /// The registries that it pulls through the nodes. Nil if they are unknown, or if its administrator chose them.

@@ -10,7 +10,19 @@ extension ClientTable {
     private static let setupCommand = "the setup command that `edgenode tls show` prints on the node"
 
     func problems(at now: Int64) -> [String] {
-        [cutOffProblem(at: now), registryProblem(at: now), setupProblem(at: now)].compactMap(\.self)
+        [cutOffProblem(at: now), registryProblem(at: now), setupProblem(at: now), scriptProblem(at: now)]
+            .compactMap(\.self)
+    }
+
+    /// The refresh never runs code from a node, so only the setup command can replace a client's script.
+    func scriptProblem(at now: Int64) -> String? {
+        let affected = clients { record in
+            record.settingsTime != nil && record.scriptVersion ?? 0 < ClientRecord.currentScriptVersion
+                && now - record.lastSeen < Self.problemLifetime
+        }
+        guard !affected.isEmpty else { return nil }
+        return "\(Self.subject(affected)) must be set up again, because docker 29 bypasses the node with the "
+            + "settings of an earlier release; run there \(Self.setupCommand)"
     }
 
     private func cutOffProblem(at now: Int64) -> String? {

@@ -76,6 +76,9 @@ struct ClientTable: Sendable {
         record.id = contact.id ?? record.id
         record.name = contact.name ?? record.name
         record.refreshes = contact.refreshes ?? record.refreshes
+        // A script always sends `refresh`. Any other request is a download of this node's script.
+        record.scriptVersion =
+            contact.refreshes == nil ? ClientRecord.currentScriptVersion : contact.scriptVersion
         if contact.isFromScript { record.isConfirmed = true }
         if let platform = contact.platform { record.platforms.declare(platform, at: now) }
         if contact.applied == "ok" {

@@ -110,6 +110,9 @@ package final class ClientMonitor: Sendable {
         isActive.load(ordering: .relaxed) ? table.withLock { $0.problems(at: now) } : []
     }
 
+    /// The one of `problems` that names the clients with the script of an earlier release.
+    package var scriptProblem: String? { table.withLock { $0.scriptProblem(at: now) } }
+
     // MARK: platforms
 
     /// The platforms of this node's own clients. They may include the node's, which a neighbor may not share.

@@ -2,6 +2,9 @@
 # Requests the refresh data from a node of the site, and tells the node about this machine.
 . ./prologue.sh
 
+# The node reports clients whose version is below ClientRecord.currentScriptVersion.
+script_version=2
+
 # Prints the machine's platform as images name it.
 client_platform() {
     case $(uname -m) in
@@ -34,7 +37,7 @@ curl_node() {
 ask_node() {
     # Without --capath, curl would also trust the system's CAs.
     answer=$(curl_node "$1" "/client-config/refresh?$(client_query)&$3" --cacert "$2" --capath /proc/self/fdinfo \
-        ${4:+-G --data-urlencode "applied=$4"})
+        -G ${4:+--data-urlencode "applied=$4"} -d "script=$script_version")
     case $(printf '%s\n' "$answer" | tail -n 1) in
     0) answer=$(printf '%s\n' "$answer" | sed '$d') ;;
     22) answer= ;;

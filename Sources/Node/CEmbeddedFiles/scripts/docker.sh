@@ -54,12 +54,13 @@ put_docker_hosts() {
             add_docker_host "$mirror" "${host%%/*}" || return
         done
     fi
-    if is_insecure "$registry"; then
+    # With override_path, the server is a node.
+    if is_insecure "$registry" && [ "$content" = "${content#*"${nl}override_path = "}" ]; then
         # Insecure means https without verification, then plain http.
-        head=${content%%"$nl$nl"*}
-        host=${head##*://} && host=${host%\"}
+        rest=${content#*"${nl}server = "}
+        host=${rest%%"$nl"*} && host=${host#*://} && host=${host%\"}
         add_docker_host "https://$host" "$registry" || return
-        content="${head%"$nl"*}${nl}server = \"http://$host\"${nl}skip_verify = true${content#"$head"}"
+        content="${content%%"$nl"*}${nl}server = \"http://$host\"${nl}skip_verify = true$nl${rest#*"$nl"}"
     fi
     put_hosts "$1" "$content$more"
 }

@@ -54,7 +54,7 @@ put_hosts() {
         tls_keys "$place" "$prefix" || return
         if [ -s "$other" ] && ! names_node "$other"; then
             [ "$place" != "$own" ] || break
-            refuse "no hosts.toml was written in $root$folder for registries that use $other, because it would disable that file. Add this before its first [host] table and run this again:$nl  [host.\"${nodes%% *}\"]$nl    capabilities = [\"pull\", \"resolve\"]"
+            refuse "no hosts.toml was written in $root$folder for registries that use $other, because it would disable that file. Add this before its first [host] table and run this again:$nl  capabilities = [\"pull\", \"resolve\", \"push\"]  # unless the file sets it for its server$nl  [host.\"${nodes%% *}\"]$nl    capabilities = [\"pull\", \"resolve\"]"
             return
         elif [ -s "$other" ] && [ "$place" = "$folder/_default" ]; then
             say "$other already lists the node"

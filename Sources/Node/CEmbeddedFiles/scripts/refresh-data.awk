@@ -36,6 +36,9 @@ $0 == "end" { isComplete = 1 }
 $1 == "host" { keep(NF == 2 && isHostName($2), 1) }
 $1 == "node" { keep(NF == 2 && isNodeAddress($2), 16) }
 $1 == "registry" { keep(NF == 3 && $2 ~ /^https?$/ && isRegistry($3), 256) }
+# Other lists are ignored. A node with "push" would receive the machine's pushes.
+$1 == "server-capabilities" && $2 ~ /^pull,resolve,push(,referrers)?$/ { keep(NF == 2, 1) }
+$1 == "node-capabilities" && $2 ~ /^pull,resolve(,referrers)?$/ { keep(NF == 2, 1) }
 $1 == "go" && isModulePattern($2) { keep(NF == 2, 256) }
 $1 == "site-ca" || $1 == "registry-ca" { keep(NF == 2 && $2 ~ "^[A-Za-z0-9+/=]+$" && length($2) <= 76, 256) }
 END {

@@ -9,13 +9,17 @@
 
 # fill REGISTRIES SECURE [PLAIN]: prints a template once for each line "SCHEME NAME". PLAIN is the template for http.
 fill() {
-    printf '%s\n' "$1" | SECURE=$2 PLAIN=${3-$2} awk 'NF {
+    printf '%s\n' "$1" | SECURE=$2 PLAIN=${3-$2} awk -v server="${server_capabilities-}" -v node="${node_capabilities-}" '
+    BEGIN { gsub(/,/, "\", \"", server); gsub(/,/, "\", \"", node) }
+    NF {
         text = ENVIRON[$1 == "http" ? "PLAIN" : "SECURE"]
         segment = $2
         sub(/:/, "_", segment)
         gsub(/@SEGMENT@/, segment, text)
         gsub(/@SERVER@/, $2 == "docker.io" ? "registry-1.docker.io" : $2, text)
         gsub(/@REGISTRY@/, $2, text)
+        if (server) gsub(/\ncapabilities = [^\n]*/, "\ncapabilities = [\"" server "\"]", text)
+        if (node) gsub(/\n  capabilities = [^\n]*/, "\n  capabilities = [\"" node "\"]", text)
         printf "%s", text
     }'
 }
@@ -75,6 +79,7 @@ apply_data() {
     registries=$(field registry "$data")
     registry_names=$(field 'registry [a-z]*' "$data")
     registry_ca=$(certificate registry-ca)
+    server_capabilities=$(field server-capabilities "$data") node_capabilities=$(field node-capabilities "$data")
     current=" $(printf '%s\n' "$registry_names" "$site_nodes" | tr '\n' ' ')" gone=' '
     for entry in $(field 'registry [a-z]*' "$applied") $(field uses "$applied"); do
         case $current in *" $entry "*) ;; *) gone="$gone$entry " ;; esac
