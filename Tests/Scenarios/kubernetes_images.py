@@ -4,15 +4,14 @@ import functools
 import gzip
 import io
 import json
-import platform
 import random
 import re
 import tarfile
-from urllib.parse import urlsplit
 
+from attested_images import ARCHITECTURE, AttestedImage
 from harness import ROOT, basic, wait_until
 from kubernetes_hosts import TOOLS, Host
-from upstreams import MANIFEST, descriptor, digest_of
+from upstreams import digest_of
 
 PRIVATE_REGISTRY, USER, PASSWORD = "private.corp.example", "shop", "secret"
 PASSWORD_HASH = "$2b$04$PH1YElcsVHg0HWR0tWpLIOUQc7L8PXC3IiEYsrXKHJN.e8.g3H.JC"
@@ -46,7 +45,7 @@ class RunnableImage:
 @functools.cache
 def busybox():
     config = {
-        "architecture": {"x86_64": "amd64", "aarch64": "arm64"}[platform.machine()],
+        "architecture": ARCHITECTURE,
         "os": "linux",
         "config": {"Cmd": ["/busybox", "sh", "-c", "/busybox cat /version; trap exit TERM; /busybox sleep 86400 & wait"]},
         "rootfs": {"diff_ids": []},
@@ -90,26 +89,13 @@ class Internet(Host):
     def push(self, reference, image, port=443, login=None):
         registry, repository, tag = re.fullmatch(r"([^/:]+)[^/]*/(.+):(.+)", reference).groups()
 
-        def send(method, path, body=None, media_type="application/octet-stream"):
+        def send(method, path, body, media_type):
             headers = {"Authorization": login or basic(USER, PASSWORD), "Content-Type": media_type}
-            reply = self.request(port, method, path, body, headers, ADDRESSES[registry])
-            assert reply.status < 300 or method == "HEAD", reply
-            return reply
+            return self.request(port, method, path, body, headers, ADDRESSES[registry])
 
-        config = json.dumps(image.config).encode()
-        for blob in config, *image.layers:
-            digest = digest_of(blob)
-            if send("HEAD", f"/v2/{repository}/blobs/{digest}").status != 200:
-                location = urlsplit(send("POST", f"/v2/{repository}/blobs/uploads/").headers["Location"])
-                send("PUT", f"{location.path}?digest={digest}&{location.query}", blob)
-        manifest = {
-            "schemaVersion": 2,
-            "mediaType": MANIFEST,
-            "config": descriptor(config, "application/vnd.oci.image.config.v1+json"),
-            "layers": [descriptor(layer, "application/vnd.oci.image.layer.v1.tar+gzip") for layer in image.layers],
-        }
-        send("PUT", f"/v2/{repository}/manifests/{tag}", json.dumps(manifest), MANIFEST)
-        self.digests[reference] = digest_of(json.dumps(manifest).encode())
+        index = AttestedImage(image.config, image.layers)
+        index.push(send, repository, tag)
+        self.digests[reference] = index.digest
         return image
 
     def copies_sent(self, image):

@@ -2,17 +2,22 @@
 
 import json
 import re
+import ssl
 import unittest
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from http.client import HTTPSConnection
 from pathlib import Path
 
+from attested_images import ARCHITECTURE, AttestedImage
 from checksum_database import ChecksumDatabase
-from harness import ROOT, wait_until
+from harness import ROOT, Reply, basic, wait_until
+from kubernetes_images import RunnableImage, layer_of
 from machines import Machine, build_package, recipe
 from networks import Network, ShopNetwork
 from registry_machine import PASSWORD, start_registry
 from requirements import needs_root, needs_tools
-from upstreams import ModuleProxy, module_zip
+from upstreams import ModuleProxy, digest_of, module_zip
 from wan import inside
 
 GO, NEW_DOCKER = (ROOT / ".cache/go/1.27.3").resolve(), (ROOT / ".cache/builders/sid").resolve()
@@ -91,17 +96,33 @@ class Table(unittest.TestCase):
         office.run(recipe("docs/sites.md", "Give the head office a login").replace("REGISTRY_PASSWORD", PASSWORD))
         return output
 
+    def push(self, ci, reference, login):
+        """Pushes an image with attestations from CI's machine, and returns the image's ID."""
+        registry, repository, tag = re.fullmatch(r"([^/]+)/(.+):(.+)", reference).groups()
+        name, _, port = registry.replace("docker.io", "registry-1.docker.io").partition(":")
+        address = ci.run(f"getent ahostsv4 {name}").split()[0]
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+
+        def send(method, path, body, media_type):
+            with inside(f"/proc/{ci.pid}/ns/net"), closing(HTTPSConnection(address, int(port or 443), timeout=120, context=context)) as connection:
+                connection.request(method, path, body, {"Authorization": login, "Content-Type": media_type})
+                response = connection.getresponse()
+                return Reply(response.status, response.headers, response.read())
+
+        content = RunnableImage({"config": {}, "rootfs": {"diff_ids": []}}, []).with_layer(layer_of({"release": reference.encode()}))
+        image = AttestedImage(content.config, content.layers)
+        image.push(send, repository, tag)
+        return digest_of(image.images[ARCHITECTURE].config).removeprefix("sha256:")
+
     def publish(self, ci, setup_output):
         """Returns the IDs of the images."""
         token = re.search(r"token +(edgenode_\S+)", setup_output)[1]
-        ci.run("systemctl start docker && docker login -u edge --password-stdin registry.corp.example", PASSWORD)
         ci.run(client_command(setup_output))
-        ci.run("docker login -u ci --password-stdin hq.corp.example:4890", token)
         ci.run("edgenode login https://hq.corp.example:4890 --token-stdin", token)
         ids = {}
         for source, image in IMAGES.items():
-            pushed = image.replace("docker.io", "registry-1.docker.io")
-            ids[source] = ci.run(f"echo {image} >release && tar -c release | docker import - {pushed} && docker push -q {pushed}")[7:71]
+            ids[source] = self.push(ci, image, basic("ci", token) if source == "hosted" else basic("edge", PASSWORD))
         module = MODULES["hosted"]
         ci.run(f"mkdir prices && echo 'module {module}' >prices/go.mod && edgenode publish prices {module}@v1.0.0")
         ci.put("compose.yaml", json.dumps({"services": {f"s{n}": {"image": image} for n, image in enumerate(IMAGES.values())}}).encode())

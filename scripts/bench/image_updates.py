@@ -26,7 +26,7 @@ def contents(layout):
     """{digest: size} of everything that a client of amd64 pulls, and the manifest's layers."""
     with open(f"{layout}/index.json") as file:
         [index] = json.load(file)["manifests"]
-    [manifest] = manifest_of(layout, index["digest"])["manifests"]
+    manifest = manifest_of(layout, index["digest"])["manifests"][0]
     parts = manifest_of(layout, manifest["digest"])
     blobs = [index, manifest, parts["config"], *parts["layers"]]
     return {blob["digest"]: blob["size"] for blob in blobs}, [layer["digest"] for layer in parts["layers"]]
@@ -38,7 +38,7 @@ def pull(node, layout):
     prefix = f"/v2/registry.test/{NAME}"
     status, _, body = get(node.port, f"{prefix}/manifests/{TAG}", headers={"Accept": KINDS})
     index = json.loads(body) if status == 200 else {"manifests": []}
-    wanted = [("manifests", manifest["digest"]) for manifest in index["manifests"]]
+    wanted = [("manifests", manifest["digest"]) for manifest in index["manifests"][:1]]
     wanted += [("blobs", digest) for digest in sizes if digest not in {d for _, d in wanted} and digest != digest_of(body)]
     if status != 200 or digest_of(body) not in sizes or not set(layers) <= {digest for _, digest in wanted}:
         raise Failed(f"{NAME}:{TAG}: status {status}, or another image")

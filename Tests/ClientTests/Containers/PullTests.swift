@@ -10,12 +10,15 @@ extension ContainerTests {
             var architecture: String
         }
 
-        /// By tag and by digest, for both platforms, in every compression and by every digest that the client takes.
+        /// By tag and by digest, for both platforms, with both kinds of media types, in every compression and
+        /// by every digest that the client takes.
         static func requests(for kind: ContainerClientKind) throws -> [Request] {
             let gzip = try TestImage.named("library/small:gzip")
             var list = ["amd64", "arm64"].map { Request(image: gzip, name: gzip.name, architecture: $0) }
             let digest = "\(gzip.repository)@\(gzip.digest)"
             list.append(.init(image: gzip, name: digest, architecture: "arm64"))
+            let docker = try TestImage.named("library/small:docker")
+            list.append(.init(image: docker, name: docker.name, architecture: "amd64"))
             if kind.takesZstd {
                 let zstd = try TestImage.named("library/small:zstd")
                 // A name of one segment is what people write.

@@ -19,7 +19,7 @@ type config struct {
 	OS           string         `json:"os"`
 	Config       map[string]any `json:"config"`
 	RootFS       rootFS         `json:"rootfs"`
-	History      []history      `json:"history"`
+	History      []history      `json:"history,omitempty"`
 }
 
 type rootFS struct {
@@ -31,7 +31,7 @@ type history struct {
 	CreatedBy string `json:"created_by"`
 }
 
-// makeImage writes the manifests of each platform and the index over them.
+// makeImage writes the manifests of each platform, their attestations, and the index over them.
 func (m *maker) makeImage(image Image) (Descriptor, error) {
 	index := Manifest{SchemaVersion: 2, MediaType: pick(image.Docker, dockerIndex, ociIndex)}
 	for _, architecture := range []string{"amd64", "arm64"} {
@@ -42,6 +42,16 @@ func (m *maker) makeImage(image Image) (Descriptor, error) {
 		if manifest != nil {
 			manifest.Platform = &Platform{Architecture: architecture, OS: "linux"}
 			index.Manifests = append(index.Manifests, *manifest)
+		}
+	}
+	// BuildKit writes attestations only with OCI's media types.
+	if !image.Docker {
+		for _, platform := range index.Manifests {
+			attestation, err := m.makeAttestation(image.Name, platform)
+			if err != nil {
+				return Descriptor{}, err
+			}
+			index.Manifests = append(index.Manifests, *attestation)
 		}
 	}
 	described, err := m.putJSON(index.MediaType, index)

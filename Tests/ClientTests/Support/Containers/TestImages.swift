@@ -6,6 +6,7 @@ struct TestImage: Sendable {
     let name: String
     /// The digest of its index.
     let digest: String
+    /// The entries of its index. Those of attestations have the architecture `unknown`.
     let platforms: [Platform]
 
     struct Platform: Sendable {
