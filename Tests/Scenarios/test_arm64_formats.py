@@ -24,11 +24,13 @@ STORES = ("48882de", "f94722c8", "0.3.0", "0.4.0", "0.5.0")
 SCENARIOS = {
     "0.4.0-fleet": ["test_released_fleet.From040"],
     "0.5.0-fleet": ["test_released_fleet.From050"],
+    "508b56a8": ["test_released_machines.Kubernetes", "test_released_machines.Node"],
     "862ec42a": ["test_released_state.Cluster", "test_released_state.OneNode", "test_released_state.Bucket"],
     "base-offer": ["test_delta_bases.Pulls.test_the_offer_of_a_release_is_understood"],
     "bucket": ["test_bucket.OneNode.test_the_first_layout_opens"],
     "bucket-owners": ["test_bucket_owners.Owners.test_the_first_layout_with_owners_opens"],
     "client-names": ["test_site_names.Names.test_released_names_and_certificates_apply"],
+    "client-script-2": ["test_attested_images.Site.test_the_stored_version_of_a_script_is_read"],
     "containerd-hosts": ["test_containerd_hosts.Files.test_released_blocks_are_removed"],
     "credential-hashes": ["test_pull_secrets.SavedCredentials.test_old_hashes_of_a_release_last_only_for_kept_images"],
     "fleet-replicas": [
