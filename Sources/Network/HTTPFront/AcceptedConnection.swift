@@ -54,12 +54,13 @@ package struct AcceptedConnection: Sendable {
 }
 
 extension SocketAddress {
-    /// Returns nil if `storage` is not an IP address.
+    /// Returns 127.0.0.1 for the client of a Unix socket, and nil for any other address that is not an IP address.
     init?(_ storage: sockaddr_storage) {
         let address: SocketAddress? = withUnsafeBytes(of: storage) { bytes in
             switch CInt(storage.ss_family) {
             case AF_INET: SocketAddress(bytes.loadUnaligned(as: sockaddr_in.self), host: "")
             case AF_INET6: SocketAddress(bytes.loadUnaligned(as: sockaddr_in6.self), host: "")
+            case AF_UNIX: try? SocketAddress(ipAddress: "127.0.0.1", port: 0)
             default: nil
             }
         }

@@ -12,6 +12,8 @@ final class Acceptor {
     struct Listener: Sendable {
         let descriptor: CInt
         let port: Int?
+        /// Keeps a descriptor open that no channel owns.
+        var file: OpenFile?
     }
 
     /// The number of bytes read for a first request. A longer request moves to an event loop.

@@ -2,12 +2,15 @@ import Glibc
 import NIOCore
 import NIOPosix
 import NIOSSL
+import Support
 
 /// An HTTP/1.1 server that distributes connections among its event loops and supports graceful shutdown.
 public final class HTTPServer: Sendable {
     public struct Configuration: Sendable {
         /// The addresses to listen on. Port 0 selects any free port.
         public var listen: [Listen]
+        /// A nonblocking Unix socket that already listens. Its clients count as clients at 127.0.0.1.
+        public var unixListener: OpenFile?
         /// The TLS settings, or nil for plain HTTP.
         public var tls: TLSSettings?
         /// Whether a server with TLS also serves plain HTTP, on the same ports.
@@ -124,6 +127,9 @@ public final class HTTPServer: Sendable {
             }
             var sockets: [Acceptor.Listener] = []
             for listener in listeners { sockets.append(try await Self.socket(of: listener)) }
+            if let socket = configuration.unixListener {
+                sockets.append(Acceptor.Listener(descriptor: socket.descriptor, port: nil, file: socket))
+            }
             let acceptors = Acceptors(
                 sockets, to: EventLoops(loops, serverContext),
                 timeout: configuration.timeouts.resolution)
