@@ -28,7 +28,7 @@ def data(node: Node) -> Path:
 
 def take_snapshot(node: Node) -> None:
     node.stop()
-    shutil.copytree(data(node), node.folder / "snapshot")
+    shutil.copytree(data(node), node.folder / "snapshot", ignore=shutil.ignore_patterns("*.sock"))
     node.start()
 
 

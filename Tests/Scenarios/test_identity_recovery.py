@@ -270,7 +270,7 @@ class PowerCuts(IdentityScenario):
         old_key, outcomes = key_of(template), set()
         for step in itertools.count(1):
             node, token = self.machine("box"), self.add_site(f"shop-{step}", "--single-use")
-            shutil.copytree(data(template), data(node))
+            shutil.copytree(data(template), data(node), ignore=shutil.ignore_patterns("*.sock"))
             status = self.run_until(step, node, "join", token).wait(120)
             if status == 0:
                 break

@@ -29,8 +29,9 @@ tags:
   - name: Control
     description: >-
       The calls that `edgenode` commands make to the node on their machine. Prefer the commands in scripts. The calls
-      are served only on a separate loopback port. The file `run.json` in the data directory has its URL in `control`
-      and the bearer token in `token`. A JSON request may have 16 MiB.
+      are served only on the Unix socket `control.sock` in the data directory, and on a separate loopback port. The file
+      `run.json` beside the socket has the port's URL in `control` and the bearer token in `token`. Prefer the socket,
+      because another user can take the port after a crash. A JSON request may have 16 MiB.
 
 
       The schema of an `application/jsonl` response applies to each line. A call with progress lines can fail after

@@ -232,7 +232,7 @@ def compare(arguments: argparse.Namespace, work: Path) -> None:
     store = (arguments.store or work / "store").absolute()
     paths = fill_store(store, [CASES[name] for name in arguments.cases], variants[0])
     for index in range(len(variants)):
-        shutil.copytree(store / "data", work / str(index) / "data")
+        shutil.copytree(store / "data", work / str(index) / "data", ignore=shutil.ignore_patterns("*.sock"))
     os.sync()
     for name in arguments.cases:
         case = CASES[name]

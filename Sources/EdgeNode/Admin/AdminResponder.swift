@@ -9,9 +9,9 @@ import PullThrough
 
 /// Serves the admin API of a running node to commands on the same machine.
 ///
-/// A request must meet three conditions: it arrives over loopback, it is a POST, and it carries the token
-/// from the run file, which only the node's own user can read. A browser, a reverse proxy or another user of
-/// the machine meets at most the first two.
+/// A request must meet three conditions: it arrives over the control socket or loopback, it is a POST, and it
+/// carries the token from the run file, which only the node's own user can read. A browser, a reverse proxy or
+/// another user of the machine meets at most the first two.
 package struct AdminResponder: Responder {
     private let administration: any StoreAdministration
     private let token: [UInt8]

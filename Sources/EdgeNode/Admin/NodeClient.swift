@@ -20,15 +20,17 @@ package struct NodeClient: Sendable {
     /// Whether the user named the node by its URL.
     private(set) var isRemote = false
     private var verifiesCertificate = true
+    /// The check of the local node's listener.
+    private let check: ListenerCheck?
+    /// The socket that `base` refers to.
+    private let socket: ControlSocket?
 
     /// - Parameter base: a URL without a trailing slash.
-    package init(base: String, token: String? = nil) {
+    init(base: String, token: String? = nil, check: ListenerCheck?, socket: ControlSocket? = nil) {
         self.base = base
         self.token = token
-    }
-
-    package init(_ file: RunFile) {
-        self.init(base: file.control, token: file.token)
+        self.check = check
+        self.socket = socket
     }
 
     /// Creates a client for a URL that the user supplied.
@@ -38,7 +40,7 @@ package struct NodeClient: Sendable {
         do throws(UpstreamURLError) { parsed = try UpstreamURL(parsing: url) } catch {
             throw CommandFailure(.usage, "--url: \(error)")
         }
-        self.init(base: url.hasSuffix("/") ? String(url.dropLast()) : url)
+        self.init(base: url.hasSuffix("/") ? String(url.dropLast()) : url, check: nil)
         (login, isRemote) = (Self.login(for: parsed), true)
     }
 
@@ -47,13 +49,25 @@ package struct NodeClient: Sendable {
     /// Whether this client has the token from the node's run file and may therefore administer the store.
     var isTrusted: Bool { token != nil }
 
-    /// The shared HTTP client. It lives as long as the command and is never shut down. The connection limit
-    /// is the maximum of `edgenode warm --parallel`.
-    private static let http = HTTPClient(
-        eventLoopGroupProvider: .singleton,
-        configuration: .base(
-            tls: SystemCertificateAuthorities.tls, connectionsPerHost: 64,
-            timeout: .init(connect: .seconds(5))))
+    private var usesTLS: Bool { base.lowercased().hasPrefix("https:") }
+
+    /// Whether requests carry a login without TLS, which they do only to a loopback address.
+    var sendsPlainLogin: Bool { login != nil && !usesTLS }
+
+    /// The connection limit is the maximum of `edgenode warm --parallel`.
+    private static let configuration = HTTPClient.Configuration.base(
+        tls: SystemCertificateAuthorities.tls, connectionsPerHost: 64, timeout: .init(connect: .seconds(5)))
+
+    /// The shared HTTP client. It lives as long as the command and is never shut down.
+    private static let uncheckedHTTP = HTTPClient(
+        eventLoopGroupProvider: .singleton, configuration: configuration)
+
+    private var http: HTTPClient {
+        if usesTLS { return verifiesCertificate ? Self.uncheckedHTTP : Self.unverifiedHTTP }
+        guard !ListenerCheck.isDisabled, let check = sendsPlainLogin ? ListenerCheck.ofDefaultNode : check
+        else { return Self.uncheckedHTTP }
+        return check.client(Self.configuration)
+    }
 
     private static let unverifiedHTTP: HTTPClient = {
         var tls = TLSConfiguration.makeClientConfiguration()
@@ -182,21 +196,25 @@ package struct NodeClient: Sendable {
         request.headers.add(name: "User-Agent", value: "edgenode/\(Version.text)")
         if let token { request.headers.add(name: "Authorization", value: "Bearer \(token)") }
         if let login { request.headers.add(name: "Authorization", value: login) }
+        if socket != nil { request.headers.add(name: "Host", value: "localhost") }
+        defer { withExtendedLifetime(socket) {} }
         do {
-            let http = verifiesCertificate ? Self.http : Self.unverifiedHTTP
             return try await http.execute(request, timeout: timeout)
+        } catch let error as ListenerCheck.Refusal {
+            throw Unreachable(base: socket?.path ?? base, reason: error.reason, remedy: error.remedy)
         } catch let error as NIOConnectionError {
             let reason = error.connectionErrors.first.map { "\($0.error)" } ?? "\(error)"
             throw unreachable(reason)
         } catch let error as IOError
-            where [ECONNREFUSED, EHOSTUNREACH, ENETUNREACH, ETIMEDOUT].contains(error.errnoCode)
+            where [ECONNREFUSED, EHOSTUNREACH, ENETUNREACH, ETIMEDOUT, ENOENT, EACCES].contains(
+                error.errnoCode)
         {
             throw unreachable(String(cString: strerror(error.errnoCode)))
         } catch let error as HTTPClientError where error == .connectTimeout {
             throw unreachable("the connection timed out")
         } catch {
             // The remaining errors of an HTTPS request are TLS errors.
-            guard base.lowercased().hasPrefix("https:"), !(error is HTTPClientError), !(error is IOError)
+            guard usesTLS, !(error is HTTPClientError), !(error is IOError)
             else { throw Interrupted(error) }
             let reason = TLSFailure.words(error) ?? "\(error)"
             throw Unreachable(
@@ -210,7 +228,7 @@ package struct NodeClient: Sendable {
     }
 
     private func unreachable(_ reason: String) -> Unreachable {
-        var error = Unreachable(base: base, reason: reason)
+        var error = Unreachable(base: socket?.path ?? base, reason: reason)
         if isRemote {
             error.remedy =
                 "check the URL and the firewall, and that the node is running and its node.listen includes this address"

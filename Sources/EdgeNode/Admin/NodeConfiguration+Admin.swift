@@ -2,8 +2,8 @@ import HTTPFront
 import NodeConfig
 
 extension NodeConfiguration {
-    /// The configuration of the control server for the node's own commands: plain HTTP on an ephemeral
-    /// loopback port.
+    /// The configuration of the control server, with its ephemeral loopback port for scripts. The node adds the
+    /// `ControlSocket` for its own commands.
     package var controlConfiguration: HTTPServer.Configuration {
         var control = HTTPServer.Configuration(listen: [HTTPServer.Listen(host: "127.0.0.1", port: 0)])
         control.eventLoops = 1

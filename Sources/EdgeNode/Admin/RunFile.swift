@@ -10,7 +10,7 @@ import Support
 package struct RunFile: Codable, Sendable, Equatable {
     package var version: String
     package var process: Int32
-    /// The base URL of the node's control address, on loopback.
+    /// The base URL of the node's control port, on loopback. Commands prefer the `ControlSocket`.
     package var control: String
     /// The URLs at which clients on this machine reach the HTTP server.
     package var front: [String]

@@ -94,7 +94,14 @@ struct ClientNodeOptions: ParsableArguments {
         var unavailable: CommandFailure?
         for text in url {
             let node = try MirrorSettings.url(text).origin
-            do { return (try await ClientSetupInfo.fetch(from: node, caFile: caFile), url) } catch {
+            do { return (try await Self.fetch(from: node, caFile: caFile), url) } catch let error
+                as NodeClient.Unreachable
+            {
+                reasons.append(CommandFailure(error).message)
+            } catch {
+                if let failure = error as? CommandFailure, failure.status == .unavailable {
+                    unavailable = failure
+                }
                 if case UpstreamFailure.refused(let response) = error, response.status == 503 {
                     unavailable = CommandFailure(.unavailable, "\(node): \(response.words)")
                 }
@@ -106,6 +113,22 @@ struct ClientNodeOptions: ParsableArguments {
             "note: private registries and modules are omitted because no node could be queried: "
                 + reasons.joined(separator: "; "))
         return (configuration.clientFacts, url)
+    }
+
+    private static func fetch(from node: UpstreamOrigin, caFile: String?) async throws -> ClientSetupInfo {
+        // Only this client checks who listens on a loopback port before it sends a login there.
+        let client = try NodeClient(url: "\(node)")
+        guard client.sendsPlainLogin else {
+            return try await ClientSetupInfo.fetch(from: node, caFile: caFile)
+        }
+        let answer = try await client.get(ClientSetupInfo.path, headers: [("Accept", "application/json")])
+        guard answer.status == 200 else {
+            throw CommandFailure(
+                answer.status == 503 ? .unavailable : .incomplete,
+                "\(node) responded with status \(answer.status): \(answer.text.prefix(300).trimmed(of: \.isWhitespace))"
+            )
+        }
+        return try JSONDecoder().decode(ClientSetupInfo.self, from: Data(answer.body))
     }
 }
 

@@ -45,7 +45,7 @@ struct DoctorCommand: AsyncParsableCommand {
         if let running = try? runFile.get() {
             var reply: AdminProtocol.DoctorReply?
             do {
-                reply = try await ask(NodeClient(running))
+                reply = try await ask(NodeClient(running, in: folder))
             } catch is NodeClient.Unreachable {
                 // A crash leaves the run file behind.
             } catch {

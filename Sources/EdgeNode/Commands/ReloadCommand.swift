@@ -1,6 +1,5 @@
 import ArgumentParser
 import NodeConfig
-import NodeEnvironment
 import Support
 
 struct ReloadCommand: AsyncParsableCommand {
@@ -25,21 +24,5 @@ struct ReloadCommand: AsyncParsableCommand {
         for line in try await options.loadForRunningNode().runningNode().reload().lines {
             Terminal.show(line)
         }
-    }
-}
-
-extension NodeConfiguration {
-    /// Returns nil if the data directory has no run file.
-    func nodeIfRunning() throws(CommandFailure) -> NodeClient? {
-        try RunFile.read(from: DataDirectory(node.dataDirectory).runFile).map { NodeClient($0) }
-    }
-
-    /// - Throws: `CommandFailure.unavailable` if no node is running with the data directory.
-    func runningNode() throws -> NodeClient {
-        guard let running = try nodeIfRunning() else {
-            throw CommandFailure(
-                .unavailable, "no node is running with this data directory; start one with: edgenode run")
-        }
-        return running
     }
 }

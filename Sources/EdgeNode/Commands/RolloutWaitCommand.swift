@@ -79,7 +79,7 @@ struct RolloutWaitCommand: AsyncParsableCommand {
             try await Task.sleep(for: min(.seconds(1), .milliseconds(100) + (.now - start) / 20))
             let next: RolloutView?
             do { next = try await RolloutView(name, at: client) } catch {
-                // The node may restart during the night, and then has another admin address.
+                // The node may restart during the night, and then has another admin token.
                 client = (try? options.location.client()) ?? client
                 continue
             }

@@ -64,7 +64,7 @@ struct SiteJoin {
         }
         after.warnIfAuthorityDiffers(from: previousAuthority)
 
-        if outcome.change == .connection, let running { _ = try await NodeClient(running).reload() }
+        if outcome.change == .connection, let running { _ = try await NodeClient(running, in: data).reload() }
         // A node that was started without systemd holds the store, so the service could not start beside it.
         let isService = SystemService.manages(file) && (isNew || running == nil || SystemService.isActive)
         let startsService = isService && (isNew || running == nil || !SystemService.isEnabled)
@@ -169,7 +169,7 @@ struct SiteJoin {
         var state = "the node has not restarted; restart it"
         let isServing = try await PeriodicTask.poll(every: .milliseconds(200), within: timeout) {
             guard let running = try RunFile.read(from: data.runFile), running != previous,
-                let answer = try? await NodeClient(running).get(NameTable.path)
+                let answer = try? await NodeClient(running, in: data).get(NameTable.path)
             else { return false }
             state = "the node has not reached its parent; run: sudo edgenode doctor"
             return (try? NameTable(parsing: answer.body))?.isComplete == true

@@ -72,7 +72,7 @@ enum StoreAccess {
         let folder = DataDirectory(configuration.node.dataDirectory)
         if let file = try RunFile.read(from: folder.runFile) {
             do {
-                return try await running(NodeClient(file))
+                return try await running(NodeClient(file, in: folder))
             } catch is NodeClient.Unreachable {
                 // The node exited without removing its run file. If the store is still in use, its lock
                 // reports that.

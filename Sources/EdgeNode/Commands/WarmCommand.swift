@@ -143,16 +143,3 @@ struct WarmCommand: AsyncParsableCommand {
         return platform
     }
 }
-
-extension NodeClient {
-    /// Returns a client for the configured node, using its run file or else its listen address.
-    static func forNode(of configuration: NodeConfiguration) throws -> NodeClient {
-        do {
-            if let running = try configuration.nodeIfRunning() { return running }
-        } catch {
-            // Users who cannot read the node's files can still use its client address.
-            guard error.status == .noPermission else { throw error }
-        }
-        return NodeClient(base: configuration.frontURL(hostName: "127.0.0.1"))
-    }
-}

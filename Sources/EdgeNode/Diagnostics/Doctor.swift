@@ -63,7 +63,7 @@ struct Doctor: Sendable {
         let machine = MachineChecks(configuration: configuration)
         do {
             guard let running = try running.get() else { return await absent(machine, cluster) }
-            return try await present(NodeClient(running), running, cluster)
+            return try await present(NodeClient(running, in: machine.folder), running, cluster)
         } catch is NodeClient.Unreachable {
             return await absent(machine, cluster)
         } catch {

@@ -9,7 +9,7 @@ struct ReadinessWait {
     let query: ReadinessQuery
     /// What the command waits for, as the log names it.
     let subject: String
-    /// Called for each poll, because a local node has another admin address after a restart.
+    /// Called for each poll, because a local node has another admin token after a restart.
     let makeClient: () throws -> NodeClient
 
     /// - Throws: `CommandFailure` with the statuses of docs/rollouts.md.

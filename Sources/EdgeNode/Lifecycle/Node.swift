@@ -72,7 +72,10 @@ package final class Node: Sendable {
         let folder = DataDirectory(configuration.node.dataDirectory)
         try folder.enter(permanently: true)
         // If another process keeps the directory locked, a later step reports it.
-        _ = await folder.isReleased(within: .seconds(5))
+        if await folder.isReleased(within: .seconds(5)) {
+            // After a crash, the run file names a port that may now belong to another program.
+            unlink(folder.runFile)
+        }
         output.recent.persist(to: folder.recentLog)
         if folder.isReadOnly {
             logger.error(
@@ -176,9 +179,17 @@ package final class Node: Sendable {
     ) async throws -> Node {
         let (output, key) = (parts.persistent.output, parts.persistent.nodeKey)
         let logger = output.logger("node")
+        var controlSettings = configuration.controlConfiguration
+        do {
+            controlSettings.unixListener = try ControlSocket(in: folder).listen(
+                backlog: controlSettings.backlog)
+        } catch {
+            logger.warning(
+                "failed to create the socket for edgenode commands; they use a loopback port until the node restarts",
+                metadata: ["reason": "\(error)"])
+        }
         let control = try await listen(
-            configuration.controlConfiguration, try reloader.controlResponder(), metrics: HTTPServerMetrics(),
-            accessLog: nil)
+            controlSettings, try reloader.controlResponder(), metrics: HTTPServerMetrics(), accessLog: nil)
         // A response takes about as much CPU time as 10 kB of a body.
         parts.persistent.store.yieldToClients { [front = parts.metrics.front] in
             front.bytes.total + 10_000 * front.hits.total
@@ -194,6 +205,7 @@ package final class Node: Sendable {
             reloader.replaceResponders(of: server)
         } catch {
             await control.shutdown(grace: .zero)
+            ControlSocket(in: folder).remove()
             throw error
         }
         let runFile = RunFile(
@@ -314,6 +326,8 @@ package final class Node: Sendable {
         await maintenance.value
         // The maintenance task may have written the run file in the meantime.
         runFile.remove(from: folder.runFile)
+        // The next node creates its socket only after it has the store's lock, which this one still holds.
+        ControlSocket(in: folder).remove()
         await parts.close()
     }
 }

@@ -152,7 +152,7 @@ extension ClientSetupInfo {
     /// The path at which a node serves this information.
     package static let path = "/client-config"
 
-    /// Fetches the information from a node, with the credentials in `~/.netrc`, which go also uses.
+    /// Fetches the information from a node. Over TLS, it sends the credentials in `~/.netrc`, which go also uses.
     /// - Parameter caFile: a PEM file with CAs to trust in addition to the system's.
     /// - Throws: the error of the request or of decoding the response.
     package static func fetch(from node: UpstreamOrigin, caFile: String?) async throws -> ClientSetupInfo {
@@ -161,7 +161,9 @@ extension ClientSetupInfo {
         configuration.certificateAuthorities = [caFile].compactMap(\.self)
         let environment = ProcessInfo.processInfo.environment
         let netrc = environment["NETRC"] ?? environment["HOME"].map { $0 + "/.netrc" }
-        if let text = try? netrc.map({ try TextFile($0).text }), let logins = try? Netrc(parsing: text) {
+        if node.scheme == .https, let text = try? netrc.map({ try TextFile($0).text }),
+            let logins = try? Netrc(parsing: text)
+        {
             configuration.credentials.netrc = logins
         }
         let client = try HTTPUpstreamClient(

@@ -21,7 +21,7 @@ final class ConfigurationReader {
     private(set) var variables: [String] = []
 
     /// Variables that have the prefix but are not settings.
-    static let reserved = ["EDGENODE_CONFIG"]
+    static let reserved = ["EDGENODE_CONFIG", "EDGENODE_TRUST_LOOPBACK"]
     static let prefix = "EDGENODE_"
 
     init(_ document: ConfigurationDocument, environment: [String: String]) {

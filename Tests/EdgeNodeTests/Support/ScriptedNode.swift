@@ -1,12 +1,13 @@
 import Foundation
 import HTTPFront
 import NIOCore
+import NodeEnvironment
 import Synchronization
 
 @testable import EdgeNode
 @testable import NodeTestSupport
 
-/// Something that answers the commands as a running node does, with what a test makes up. Its run file stands in the data
+/// Something that answers the commands as a running node does, with what a test makes up. Its run file and socket are in the data
 /// folder of a `NodeProcess`, whose commands find it there.
 struct ScriptedNode {
     let node: NodeProcess
@@ -16,12 +17,13 @@ struct ScriptedNode {
     /// - Parameter answer: for each request; its target is `/api/v1/admin/...` for most commands.
     init(_ answer: @escaping @Sendable (Request) -> Answer) async throws {
         node = try NodeProcess()
-        server = try await HTTPServer.start(
-            .init(listen: [.init(host: "127.0.0.1", port: 0)]), responder: ScriptedResponder(answer: answer),
-            metrics: HTTPServerMetrics())
-        url = "http://127.0.0.1:\(server.addresses.first?.port ?? 0)"
         try FileManager.default.createDirectory(
             atPath: node.data, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
+        var settings = HTTPServer.Configuration(listen: [.init(host: "127.0.0.1", port: 0)])
+        settings.unixListener = try ControlSocket(in: DataDirectory(node.data)).listen(backlog: 16)
+        server = try await HTTPServer.start(
+            settings, responder: ScriptedResponder(answer: answer), metrics: HTTPServerMetrics())
+        url = "http://127.0.0.1:\(server.addresses.first?.port ?? 0)"
         try RunFile(
             version: "test", process: getpid(), control: url, front: [url], token: RunFile.newToken()
         ).write(to: node.data + "/run.json")
