@@ -4,6 +4,7 @@
 #
 #   upgrade install   installs the package in ROLLOUT_IMAGES; the last line of the output is the result
 #   upgrade resume    finishes an upgrade that was interrupted
+#   upgrade remember  saves the minimum version of the installed package
 #
 # The directory $trial exists from before dpkg starts until the result is known. $next is scratch space.
 set -u
@@ -14,6 +15,8 @@ keys=/etc/edgenode/upgrade.pub
 state=/var/lib/edgenode-upgrade
 trial=$state/trial
 next=$state/next
+# The highest minimum version of all packages that have stayed installed.
+minimum_file=$state/minimum-version
 # When this node was first ready to install an image.
 ready=/run/edgenode-upgrade.ready
 report_timeout=${REPORT_TIMEOUT:-300}
@@ -30,7 +33,8 @@ installed() { dpkg-query --show --showformat "\${$1}" edgenode 2>/dev/null; }
 field() { dpkg-deb --field "$1" "$2"; }
 property() { systemctl show --property "$1" --value edgenode.service; }
 is_serving() { systemctl --quiet is-active edgenode.service; }
-is_locked() { case $1 in *'locked by another process'*) true ;; *) false ;; esac }
+# dpkg has no exit status for a held lock. The words after these differ between its versions.
+is_locked() { case $1 in *' locked by '*) true ;; *) false ;; esac }
 
 # package SECONDS ARGUMENT...
 package() {
@@ -44,6 +48,7 @@ report() { package 40 report 2>/dev/null | sed -n 's/^reported \([0-9]\{1,6\}\)$
 
 # Sets $output to the version of $image after verifying its signature.
 fetch() {
+    [ "${ALLOW_WEAK_KEY:-}" != 1 ] || set -- "$@" --allow-weak-key
     output=$(package 1800 fetch "$image" --keys "$keys" --architecture "$architecture" "$@" 2>&1) || {
         if [ $? = $unavailable ] || ! is_serving; then postpone "$(last_line "$output")"; fi
         fail "$(last_line "$output" 300 | sed 's/^edgenode: //')"
@@ -85,8 +90,26 @@ wait_for_turn() {
     [ "$(now)" -ge $(($(sed -n 2p "$ready") + position % 4 * 2 * report_timeout)) ] ||
         postpone "another node of the site goes first"
     # This takes the lock and changes nothing.
-    ! is_locked "$(dpkg --set-selections 2>&1 </dev/null)" || postpone "another program holds the lock of dpkg"
+    output=$(dpkg --set-selections 2>&1 </dev/null) && return
+    ! is_locked "$output" || postpone "another program holds the lock of dpkg"
+    postpone "dpkg cannot run: $(echo "$output" | head -n 1 | cut -c 1-200)"
 }
+
+# raise_minimum VERSION: saves a package's minimum version, unless a higher one is saved. Sets $minimum to the result.
+raise_minimum() {
+    minimum=
+    if [ -e "$minimum_file" ]; then
+        { minimum=$(cat "$minimum_file") && dpkg --validate-version -- "$minimum"; } ||
+            fail "$minimum_file is damaged; write the oldest acceptable version into it"
+    fi
+    if [ -z "$1" ] || dpkg --compare-versions "$1" le "$minimum"; then return; fi
+    minimum=$1
+    { install -d -m 700 "$state" && echo "$minimum" >"$minimum_file.new" && sync "$minimum_file.new" &&
+        mv -T "$minimum_file.new" "$minimum_file" && sync "$state"; } || fail "cannot write $minimum_file"
+}
+
+# A package counts only once it has stayed installed, so the return from a failed upgrade is never refused.
+remember() { raise_minimum "$(installed Edgenode-Minimum-Version)"; }
 
 # Rebuilds the installed package from its files, since the original may be gone.
 save_installed() (
@@ -105,15 +128,22 @@ save_installed() (
     rm -r "$tree"
 )
 
-# Creates $trial with both packages.
-prepare() {
-    need_space "$state" 5
+# download COPIES: writes the verified package to $next/new.deb, if that many copies fit.
+download() {
+    install -d -m 700 "$state" || fail "cannot create $state"
+    need_space "$state" "$1"
+    trap 'rm -rf "$next"' EXIT
     mkdir "$next" || fail "cannot create $next"
     fetch --output "$next/layer"
     tar -xzOf "$next/layer" edgenode.deb >"$next/new.deb" || fail "cannot unpack the package in $next"
     rm "$next/layer"
     [ "$(dpkg-deb --show --showformat "\${Package} \${Version} \${Architecture}" "$next/new.deb")" = \
         "edgenode $version $architecture" ] || fail "the package is not edgenode $version for $architecture"
+}
+
+# Creates $trial with both packages.
+prepare() {
+    download 5
     # In a condition, the function's set -e would have no effect.
     save_installed
     saved=$?
@@ -241,24 +271,30 @@ install_release() {
     architecture=$(installed Architecture) || fail "edgenode was not installed as a Debian package"
     fetch
     version=$output
+    remember
     if [ "$(installed Version) $(installed db:Status-Status)" = "$version installed" ]; then
         case $(readlink "/proc/$(property MainPID)/exe") in
             *' (deleted)') fail "$version is installed, but the node runs another program; run: systemctl restart edgenode" ;;
         esac
-        echo "$version is already installed"
+        # The same version may have been signed again, with a higher minimum.
+        download 2
+        raise_minimum "$(field "$next/new.deb" Edgenode-Minimum-Version)"
+        echo "$version is already installed${minimum:+; the minimum version is $minimum}"
         return
     fi
+    [ -z "$minimum" ] || dpkg --compare-versions "$version" ge "$minimum" ||
+        fail "$version is older than the minimum version $minimum that a signed package has set; roll out $minimum or later"
     [ "$(installed db:Status-Want)" != hold ] || fail "the package is on hold; run: apt-mark unhold edgenode"
     wait_for_turn
     check_configuration
-    install -d -m 700 "$state" || fail "cannot create $state"
-    trap 'rm -rf "$next"' EXIT
     prepare
     read_trial
     compare_formats
     echo "installing $new in place of $previous"
     if try_new; then
         end_trial
+        # dpkg has the minimum too, so the next run repeats this if it fails.
+        (remember)
         echo "$new is installed and has reported"
         return
     fi
@@ -281,6 +317,7 @@ resume() {
         sync "$trial"
         if try_new; then
             end_trial
+            (remember)
             return
         fi
         reject
@@ -294,5 +331,6 @@ resume() {
 case ${1:-} in
     install) install_release ;;
     resume) resume ;;
-    *) fail "usage: $0 install | resume" ;;
+    remember) [ -e "$trial" ] || remember ;;
+    *) fail "usage: $0 install | resume | remember" ;;
 esac

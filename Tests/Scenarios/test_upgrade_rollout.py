@@ -31,10 +31,15 @@ from upstreams import Image
 RELEASED = ROOT / "Tests/Data/releases/signed-package"
 RELEASED_STATE = ROOT / "Tests/Data/releases/package-upgrade/state.tar.gz"
 RUNNER = "edgenode-run@edgenode"
+# From version 1.22.7 on, dpkg names the program that holds its lock.
+DPKG_OF_DEBIAN_13 = """#!/bin/bash
+set -o pipefail
+{ /usr/bin/dpkg "$@" 2>&1 >&3 | sed 's#locked by another process#locked by /usr/bin/apt-get process#' >&2; } 3>&1
+"""
 HANG_ONCE = "#!/bin/sh\n[ -e /var/lib/edgenode/{0} ] || {{ touch /var/lib/edgenode/{0}; sleep 600; }}\n"
 
 
-class Signatures(Scenario):
+class SigningScenario(Scenario):
     def setUp(self):
         self.office = self.node('[[registry.hosted]]\nname = "site"\npush = ["anyone"]\n')
         self.keys = self.office.folder / "upgrade.pub"
@@ -61,6 +66,8 @@ class Signatures(Scenario):
     def publish(self, *packages):
         return self.office.command("package", "publish", "--key", self.office.folder / "upgrade.key", "--as", "site/edgenode:9", *packages, check=False)
 
+
+class Signatures(SigningScenario):
     def test_each_architecture_gets_its_own_package(self):
         self.assertIn("is not a package of edgenode", self.publish(self.package("amd64", "other")).stderr)
         self.assertIn("cannot convert", self.publish(self.keys).stderr)
@@ -143,7 +150,7 @@ class Fleet(unittest.TestCase):
         output = wait_for_upgrade(self.office)
         self.assertRegex(output, rf"(?s){failure}.*exit 1$" if failure else "exit 0$", self.log())
         self.assertEqual(installed_version(self.node), version)
-        self.node.run("edgenode status && ! ls /var/lib/edgenode-upgrade/* 2>/dev/null")
+        self.node.run("edgenode status && ! ls -d /var/lib/edgenode-upgrade/* 2>/dev/null | grep -v minimum-version")
 
 
 class Upgrade(Fleet):
@@ -203,6 +210,7 @@ class Faults(Fleet):
 
     def test_a_held_lock_and_a_dead_link_postpone_the_upgrade(self):
         self.node.run("systemd-run --unit apt sh -c 'sleep 600 | dpkg --set-selections'")
+        self.node.run("install /dev/stdin /usr/sbin/dpkg", DPKG_OF_DEBIAN_13)
         self.roll_out("2")
         wait_until(lambda: "holds the lock of dpkg" in self.office.run("edgenode rollout status edgenode"), "the status has the reason")
         self.node.run(f"systemctl stop {RUNNER} apt")

@@ -11,23 +11,40 @@ import Support
 /// calls them, so their arguments and output must not change.
 struct PackageCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "package", abstract: "Publish edgenode's Debian package, to upgrade sites by a rollout.",
-        subcommands: [Publish.self, Fetch.self, Report.self, StoreFormat.self])
+        commandName: "package",
+        abstract: "Sign and publish edgenode's Debian package, to upgrade sites by a rollout.",
+        subcommands: [Sign.self, Publish.self, Fetch.self, Report.self, StoreFormat.self])
 
     /// The rollout whose runner upgrades the node.
     static let rollout = "edgenode"
 
-    struct Publish: AsyncParsableCommand {
+    struct SigningOptions: ParsableArguments {
+        @Option(
+            help: ArgumentHelp(
+                "The oldest version that a node accepts by a rollout once it has installed this package.",
+                valueName: "version"))
+        var minimumVersion: String?
+        @Flag(help: "Accept an RSA key of less than 2048 bits, or an ECDSA key of less than 256 bits.")
+        var allowWeakKey = false
+
+        func sign(_ packages: [String], keyFile: String) throws -> PackageImage {
+            let key: PrivateKey
+            do { key = try PrivateKey(pem: try TextFile(keyFile).text) } catch {
+                throw CommandFailure(.noInput, "--key: \(error)")
+            }
+            return try PackageImage(
+                signing: packages, minimumVersion: minimumVersion, key: key, allowsWeakKey: allowWeakKey)
+        }
+    }
+
+    struct Sign: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "publish",
-            abstract: "Sign packages, and push them as an image of a hosted registry.",
+            commandName: "sign", abstract: "Sign packages, and write them to a directory for publishing.",
             discussion: """
-                Needs dpkg-deb. A node installs the package if it has the public key in /etc/edgenode/upgrade.pub \
-                and runs the unit edgenode-run@edgenode.
+                Needs dpkg-deb, but no network, login or configuration. The directory contains no secret.
 
                 EXAMPLE
-                  edgenode package publish --key upgrade.key --as site/edgenode:0.5.0 edgenode_*.deb
-                  edgenode rollout create edgenode --from site/edgenode:0.5.0 --to '*' --canary shop-oslo
+                  edgenode package sign --key upgrade.key --minimum-version 0.6.0 --output signed edgenode_*.deb
                 """)
 
         @Argument(
@@ -35,53 +52,100 @@ struct PackageCommand: AsyncParsableCommand {
             completion: .file(extensions: ["deb"]))
         var packages: [String]
         @Option(
-            help: ArgumentHelp("The private ECDSA or RSA key, as PEM.", valueName: "file"),
+            help: ArgumentHelp(
+                "The private ECDSA or RSA key, as PEM, or - for standard input.", valueName: "file"),
             completion: .file())
         var key: String
+        @Option(
+            help: ArgumentHelp("The directory to create.", valueName: "directory"), completion: .directory)
+        var output: String
+        @OptionGroup var signing: SigningOptions
+
+        func run() throws {
+            let image = try signing.sign(packages, keyFile: key)
+            try image.write(to: output)
+            PackageCommand.describe(image, verb: "signed", place: "in \(output)")
+        }
+    }
+
+    struct Publish: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "publish",
+            abstract: "Push signed packages as an image of a hosted registry.",
+            discussion: """
+                With --key, it first signs the packages as `edgenode package sign` does. A node installs the \
+                package if it has the public key in /etc/edgenode/upgrade.pub and runs the unit edgenode-run@edgenode.
+
+                EXAMPLE
+                  edgenode package publish --as site/edgenode:0.6.0 signed
+                  edgenode rollout create edgenode --from site/edgenode:0.6.0 --to '*' --canary shop-oslo
+                """)
+
+        @Argument(
+            help: ArgumentHelp(
+                "The directory from edgenode package sign, or with --key, one package for each architecture.",
+                valueName: "package"),
+            completion: .file())
+        var packages: [String]
+        @Option(
+            help: ArgumentHelp("The private ECDSA or RSA key, as PEM.", valueName: "file"),
+            completion: .file())
+        var key: String?
         @Option(name: .customLong("as"), help: ArgumentHelp("The image's name and tag.", valueName: "image"))
         var image: String
+        @OptionGroup var signing: SigningOptions
         @OptionGroup var location: NodeAddressOptions
 
         mutating func validate() throws { location.url = try location.url ?? location.options.loginURL() }
 
         func run() async throws {
-            let signer: PrivateKey
-            do { signer = try PrivateKey(pem: try TextFile(key).text) } catch {
-                throw CommandFailure(.noInput, "--key: \(error)")
-            }
             let repository = try RepositoryClient(image, at: try location.client())
             guard let tag = repository.reference.tag, repository.reference.digest == nil else {
                 throw CommandFailure(.usage, "--as needs a tag instead of a digest")
             }
-            let layers = try packages.map { try PackageLayer(converting: $0) }
-            guard Set(layers.map(\.architecture)).count == layers.count else {
-                throw CommandFailure(.usage, "give only one package for each architecture")
-            }
-            var entries: [(SignedPackage, manifest: [UInt8])] = []
-            for layer in layers {
-                let signed = try SignedPackage(
-                    version: layer.version, architecture: layer.architecture, layer: layer.bytes, key: signer)
-                let configuration = signed.configuration(archive: layer.archive)
-                let manifest = signed.manifest(configuration: configuration)
-                try await repository.push(blob: layer.bytes)
-                try await repository.push(blob: configuration)
+            let content = try key.map { try signing.sign(packages, keyFile: $0) } ?? readSigned()
+            for entry in content.entries {
+                try await repository.push(blob: entry.layer)
+                try await repository.push(blob: entry.configuration)
                 try await repository.push(
-                    manifest: manifest, type: MediaType.manifest, as: "\(Digest(of: manifest))")
-                entries.append((signed, manifest))
+                    manifest: entry.manifest, type: MediaType.manifest, as: "\(Digest(of: entry.manifest))")
             }
-            try await repository.push(
-                manifest: SignedPackage.index(of: entries), type: MediaType.index, as: tag.text)
-            for layer in layers { describe(layer) }
+            try await repository.push(manifest: content.index, type: MediaType.index, as: tag.text)
+            PackageCommand.describe(content, verb: "published", place: "as \(image)")
         }
 
-        private func describe(_ layer: PackageLayer) {
+        private func readSigned() throws -> PackageImage {
+            guard packages.count == 1, let directory = packages.first, !directory.hasSuffix(".deb") else {
+                throw CommandFailure(
+                    .usage,
+                    "give one directory from edgenode package sign, or sign the packages now with --key")
+            }
+            guard signing.minimumVersion == nil else {
+                throw CommandFailure(
+                    .usage,
+                    "the minimum version is signed, so pass --minimum-version to edgenode package sign")
+            }
+            return try PackageImage(directory: directory, allowsWeakKey: signing.allowWeakKey)
+        }
+    }
+
+    private static func describe(_ image: PackageImage, verb: String, place: String) {
+        for entry in image.entries {
+            let (version, details) = (entry.signed.version, entry.details)
+            let minimum = details.minimumVersion.map { " and minimum version \($0)" } ?? ""
             Terminal.show(
-                "published edgenode \(layer.version) for \(layer.architecture) as \(image), "
-                    + "with store format \(layer.storeFormat)")
-            guard layer.storeFormat > Schema.current else { return }
-            Terminal.printError(
-                "warning: version \(Version.text) reads store formats up to \(Schema.current), so a node cannot "
-                    + "return to it once \(layer.version) has migrated its store")
+                "\(verb) edgenode \(version) for \(entry.signed.architecture) \(place), "
+                    + "with store format \(details.storeFormat)\(minimum)")
+            if details.storeFormat > Schema.current {
+                Terminal.printError(
+                    "warning: version \(Version.text) reads store formats up to \(Schema.current), so a node cannot "
+                        + "return to it once \(version) has migrated its store")
+            }
+            if details.admitsRelease050 {
+                Terminal.printError(
+                    "warning: this minimum version lets a node return to release 0.5.0, which installs any signed "
+                        + "package; name a later one")
+            }
         }
     }
 
@@ -94,6 +158,7 @@ struct PackageCommand: AsyncParsableCommand {
         @Option(help: "The file with the trusted public keys, as PEM.") var keys: String
         @Option(help: "The Debian architecture.") var architecture: String
         @Option(help: "Write the verified layer to this new file.") var output: String?
+        @Flag(help: "Accept a signature by a weak key.") var allowWeakKey = false
         @OptionGroup var options: ConfigurationOptions
 
         func run() async throws {
@@ -111,7 +176,8 @@ struct PackageCommand: AsyncParsableCommand {
                 }
                 manifest = try await repository.manifest(entry.digest)
             }
-            let signed = try SignedPackage(verifying: manifest, architecture: architecture, keys: trusted)
+            let signed = try SignedPackage(
+                verifying: manifest, architecture: architecture, keys: trusted, allowsWeakKey: allowWeakKey)
             if let output {
                 let layer = try await repository.blob(signed.layer, size: signed.layerSize)
                 try Data(layer).write(to: URL(filePath: output), options: .withoutOverwriting)

@@ -4,7 +4,24 @@ import Support
 
 /// The signed description of a layer that contains edgenode's Debian package (Sources/Fleet/package-format.md).
 package struct SignedPackage: Sendable {
-    private static let prefix = "edgenode.package."
+    /// The annotations for the machine that publishes the package. They are not signed, and nodes ignore them.
+    package struct Details: Sendable {
+        let architecture: String
+        /// The public half of the signing key.
+        let key: PublicKey
+        /// The newest version of the store that the package's program reads and writes.
+        package let storeFormat: Int
+        package let minimumVersion: String?
+
+        /// Whether the minimum version admits release 0.5.0, which enforces none.
+        package var admitsRelease050: Bool {
+            guard let minimumVersion else { return false }
+            let numbers = minimumVersion.prefix { $0.isNumber || $0 == "." }.split(separator: ".")
+            return numbers.compactMap { Int($0) }.lexicographicallyPrecedes([0, 5, 1])
+        }
+    }
+
+    fileprivate static let prefix = "edgenode.package."
     private static let layerType = "application/vnd.oci.image.layer.v1.tar+gzip"
     /// The Debian architectures that have another name in images.
     private static let platforms = [
@@ -22,7 +39,7 @@ package struct SignedPackage: Sendable {
     private var signature: [UInt8] = []
 
     /// - Throws: `CommandFailure` if a field is invalid, or the key cannot sign.
-    package init(version: String, architecture: String, layer: [UInt8], key: PrivateKey)
+    init(version: String, architecture: String, layer: [UInt8], key: PrivateKey)
         throws(CommandFailure)
     {
         guard Self.isField(version), Self.isField(architecture) else {
@@ -38,8 +55,9 @@ package struct SignedPackage: Sendable {
     }
 
     /// Reads the manifest of one platform.
-    /// - Throws: `CommandFailure` unless one of the keys has signed it for this architecture.
-    package init(verifying manifest: Manifest, architecture: String, keys: [PublicKey]) throws(CommandFailure)
+    /// - Throws: `CommandFailure` unless one of the keys has signed it for this architecture, and is strong enough.
+    package init(verifying manifest: Manifest, architecture: String, keys: [PublicKey], allowsWeakKey: Bool)
+        throws(CommandFailure)
     {
         guard let layer = manifest.layers.first,
             let version = manifest.annotations[Self.prefix + "version"], Self.isField(version),
@@ -54,10 +72,16 @@ package struct SignedPackage: Sendable {
         layerSize = layer.size
         self.signature = signature
         let statement = self.statement
-        guard keys.contains(where: { $0.verifies(signature, of: statement) }) else {
+        guard let signer = keys.first(where: { $0.verifies(signature, of: statement) }) else {
             throw CommandFailure(
                 .badData,
                 "the package is not signed by a key that this node trusts; publish it with that key")
+        }
+        if let weakness = signer.weakness, !allowsWeakKey {
+            throw CommandFailure(
+                .badData,
+                "the package's signing key is too weak: it is \(weakness); add an ECDSA P-256 key to the node's "
+                    + "upgrade.pub, and sign with that one (\"Replace the signing key\" in docs/upgrade.md)")
         }
     }
 
@@ -67,22 +91,29 @@ package struct SignedPackage: Sendable {
 
     /// Returns the image's configuration.
     /// - Parameter archive: the digest of the layer before compression.
-    package func configuration(archive: Digest) -> [UInt8] {
+    func configuration(archive: Digest) -> [UInt8] {
         Array(
             #"{\#(platformMembers),"config":{},"rootfs":{"type":"layers","diff_ids":["\#(archive)"]}}"#.utf8)
     }
 
-    package func manifest(configuration: [UInt8]) -> [UInt8] {
+    func manifest(configuration: [UInt8], details: Details) -> [UInt8] {
+        let values: [(String, String?)] = [
+            ("version", version), ("signature", Base64.encode(signature)),
+            ("architecture", details.architecture), ("key", Base64.encode(details.key.der)),
+            ("store-format", "\(details.storeFormat)"), ("minimum-version", details.minimumVersion),
+        ]
+        let annotations = values.compactMap { name, value in
+            value.map { #""\#(Self.prefix)\#(name)":"\#($0)""# }
+        }
         let members = [
             #""config":{\#(Self.descriptor("application/vnd.oci.image.config.v1+json", of: configuration))}"#,
             #""layers":[{"mediaType":"\#(Self.layerType)","digest":"\#(layer)","size":\#(layerSize)}]"#,
-            #""annotations":{"\#(Self.prefix)version":"\#(version)","#
-                + #""\#(Self.prefix)signature":"\#(Base64.encode(signature))"}"#,
+            #""annotations":{\#(annotations.joined(separator: ","))}"#,
         ]
         return Self.document(MediaType.manifest, members.joined(separator: ","))
     }
 
-    package static func index(of entries: [(SignedPackage, manifest: [UInt8])]) -> [UInt8] {
+    static func index(of entries: [(SignedPackage, manifest: [UInt8])]) -> [UInt8] {
         let descriptors = entries.map { signed, manifest in
             #"{\#(descriptor(MediaType.manifest, of: manifest)),"platform":{\#(signed.platformMembers)}}"#
         }
@@ -108,8 +139,23 @@ package struct SignedPackage: Sendable {
     }
 
     /// Whether the text has only the characters of a Debian version, which need no escaping.
-    private static func isField(_ text: String) -> Bool {
+    static func isField(_ text: String) -> Bool {
         !text.isEmpty
             && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || ".+-~:".contains($0)) }
+    }
+}
+
+extension SignedPackage.Details {
+    /// Returns nil if an annotation is missing or invalid.
+    init?(_ manifest: Manifest) {
+        func value(_ name: String) -> String? { manifest.annotations[SignedPackage.prefix + name] }
+        let minimumVersion = value("minimum-version")
+        guard let architecture = value("architecture"), SignedPackage.isField(architecture),
+            let der = value("key").flatMap({ Base64.decode($0) }), let key = try? PublicKey(der: der),
+            let storeFormat = value("store-format").flatMap({ Int($0) }),
+            minimumVersion.map(SignedPackage.isField) ?? true
+        else { return nil }
+        self.init(
+            architecture: architecture, key: key, storeFormat: storeFormat, minimumVersion: minimumVersion)
     }
 }
