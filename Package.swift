@@ -283,7 +283,8 @@ let fleet: [Target] = [
         [
             "Support", "HTTPFront", "Gossip", "PullThrough", "AutoTLS", "Certificates", "FleetModel",
             "NodeConfig",
-            "NodeEnvironment", "NodeCluster", "NIOCore",
+            "NodeEnvironment", "NodeCluster", "NIOCore", "FleetHeadOffice", "FleetSite", "PeerExchange",
+            "Logging",
         ], compact),
 ]
 

@@ -6,8 +6,7 @@ import Testing
     /// Returns an invitation that expires at the time 100.
     private func invited(usedBy node: String?) throws -> (NodeInvitations, secret: String) {
         var saved = NodeInvitations()
-        let secret = saved.invite("hq2", settingsFile: "", revoked: [], now: 0, lifetime: 100).invitation
-            .secret
+        let secret = saved.invite("hq2", settingsFile: "", revoked: [], now: 0, lifetime: 100).secret
         if let node { _ = try saved.redeem(secret, by: node, revoked: [], now: 1) }
         return (saved, secret)
     }
@@ -25,13 +24,20 @@ import Testing
     }
 
     @Test(
-        arguments: [(nil, [], 99, false), (nil, [], 100, true), ("a", [], 100, false), ("a", ["a"], 2, true)]
-            as [(String?, [String], Int, Bool)])
-    func replacesOnlyAnExpiredOrRevokedOne(user: String?, revoked: [String], now: Int, isNew: Bool) throws {
-        let (initial, secret) = try invited(usedBy: user)
+        arguments: [(nil, [], 1, nil), ("a", [], 2, "a"), ("a", [], 100, "a"), ("a", ["a"], 2, nil)]
+            as [(String?, [String], Int, String?)])
+    func aNewTokenAdmitsOnlyTheNodeThatHasJoined(user: String?, revoked: [String], now: Int, owner: String?)
+        throws
+    {
+        let (initial, earlier) = try invited(usedBy: user)
         var saved = initial
-        let result = saved.invite("hq2", settingsFile: "", revoked: revoked, now: now, lifetime: 100)
-        #expect(result.isNew == isNew)
-        #expect((result.invitation.secret != secret) == isNew)
+        let (invitation, secret) = saved.invite(
+            "hq2", settingsFile: "", revoked: revoked, now: now, lifetime: 100)
+        #expect(invitation.node == owner)
+        #expect(saved.pending(now: now).count == (owner == nil ? 1 : 0))
+        let withEarlier = try? saved.redeem(earlier, by: "b", revoked: revoked, now: now)
+        #expect(withEarlier == nil)
+        let withNew = try? saved.redeem(secret, by: "b", revoked: revoked, now: now)
+        #expect((withNew != nil) == (owner == nil))
     }
 }

@@ -26,7 +26,7 @@ OTHER_PATHS = {
     API + path
     for path in (
         "cluster/rotation", "fetch/", "fleet/claim", "fleet/pack", "fleet/platforms", "fleet/poll",
-        "fleet/replica", "fleet/sync", "head-office/join", "names", "oidc/keys",
+        "fleet/replica", "fleet/sync", "head-office/join", "head-office/tokens", "names", "oidc/keys",
         "fleet/diagnostics", "fleet/diagnostics/peer",
         "oidc/revocations", "sites/join", "sites/self", "tls/certificate",
     )

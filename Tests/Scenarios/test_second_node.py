@@ -17,7 +17,7 @@ def run(node, *words, stdin=None):
     return json.loads(node.command(*words, "--json", stdin=stdin).stdout)
 
 
-class SecondNode(OfficeScenario):
+class NodesScenario(OfficeScenario):
     def node(self, configuration=None):
         node = super().node(configuration)
         node.environment["EDGENODE_CLUSTER_LISTEN"] = f"127.0.0.1:{free_port()}"
@@ -35,16 +35,20 @@ class SecondNode(OfficeScenario):
         self.assertNotEqual(result.returncode, 0)
         return result.stderr
 
+
+class SecondNode(NodesScenario):
     def test_it_replaces_the_first(self):
         one, two = self.head_office(FAST), self.new_machine("hq-2")
         shop = self.enrolled_shop("shop-a")
         self.release(one, 1)
         two.start()
         added = run(one, "setup", "--add-node", "127.0.0.1")
-        self.assertEqual(run(one, "setup", "--add-node", "127.0.0.1"), {**added, "changed": False})
         self.assertEqual([run(two, "join", "-", stdin=added["token"])["changed"] for _ in range(2)], [True, False])
-        self.assertTrue(run(one, "setup", "--add-node", "127.0.0.1")["joined"])
-        self.assertIn("another machine has used the token", self.refusal(self.new_machine("other"), added["token"]))
+        # A repeated playbook changes nothing, and its token admits no other machine.
+        again = run(one, "setup", "--add-node", "127.0.0.1")
+        self.assertEqual((again["joined"], again["changed"], run(two, "join", again["token"])["changed"]), (True, False, False))
+        for token in added["token"], again["token"]:
+            self.assertIn("another machine has used the token", self.refusal(self.new_machine("other"), token))
         self.assertIn("is a head office already", self.refusal(one, added["token"]))
 
         wait_until(lambda: f"127.0.0.1:{two.port}" in (data(shop) / "site/enrollment.json").read_text(), "the site learns the node", 30)

@@ -1721,11 +1721,12 @@ components:
           type: array
           items: {$ref: "#/components/schemas/SiteNode"}
           description: "After a token is revoked: the nodes that joined with it and remain enrolled."
+        joined_head_office_node: {type: string, description: "After a token of `setup --add-node` is revoked: the key of the node that has joined with it."}
         not_replicated_to:
           type: array
           items: {type: string}
           description: "After a change: the names of the head office nodes that have not stored it."
-        notes: {type: array, items: {type: string}, description: "After a change: the same as sentences for the operator."}
+        notes: {type: array, items: {type: string}, description: "After a change: the same as sentences for the operator. In the list: the head office nodes whose tokens of `setup --add-node` are missing."}
 
     Site:
       type: object
@@ -1841,7 +1842,8 @@ components:
       required: [id, site, imaging, expires, single_use, uses]
       properties:
         id: {type: string, description: The ID by which the token is revoked.}
-        site: {type: string, description: "A name, or the pattern of an imaging token."}
+        site: {type: string, description: "A name, or the pattern of an imaging token. Empty for the token of a head office node."}
+        head_office_node: {type: string, description: "For a token of `setup --add-node`: the new node's DNS name or address."}
         imaging: {type: boolean, description: Whether the token creates the sites that match its pattern.}
         expires: {type: integer, description: "The expiry, in seconds since 1970."}
         single_use: {type: boolean, description: Whether the token enrolls only one node.}

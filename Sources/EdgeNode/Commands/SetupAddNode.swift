@@ -1,5 +1,6 @@
 import AutoTLS
 import Certificates
+import FleetHeadOffice
 import FleetModel
 import Glibc
 import Gossip
@@ -17,6 +18,7 @@ struct SetupAddNode {
         let node: String
         let joined: Bool
         let token: String
+        let id: String
         let expires: String
         let command: String
     }
@@ -40,7 +42,7 @@ struct SetupAddNode {
         var changed = try setup.update(to: document)
         if try extendAuthority(before) { changed = true }
         let revoked = try cluster.folder.revokedKeys()
-        let (invitation, isNew) = try NodeInvitations.change(in: data) {
+        let (invitation, secret) = try NodeInvitations.change(in: data) {
             $0.invite(
                 "\(host)", settingsFile: setup.absolutePath, revoked: revoked, now: time(nil),
                 lifetime: Int(lifetime.components.seconds))
@@ -57,32 +59,43 @@ struct SetupAddNode {
             throw CommandFailure(.noInput, "this node has no TLS certificate; run: sudo edgenode tls init")
         }
         let fingerprint = after.tls == nil ? after.tlsDirectory.authority?.fingerprint : nil
-        let token = NodeToken(
-            SiteToken(url: "\(origin)", fingerprint: fingerprint, secret: invitation.secret))
+        let token = NodeToken(SiteToken(url: "\(origin)", fingerprint: fingerprint, secret: secret))
+        let hasJoined = invitation.node != nil
+        // A token for the node that has joined grants nothing new, so a repeated playbook converges.
         let output = Output(
-            changed: changed || isNew || activation.changed, node: "\(host)", joined: invitation.node != nil,
-            token: token.text, expires: isoTime(invitation.expires),
-            command: "echo \(token.text) | sudo edgenode join -")
+            changed: changed || !hasJoined || activation.changed, node: "\(host)", joined: hasJoined,
+            token: token.text, id: SiteListing.Token.id(hash: SiteToken.hash(of: secret)),
+            expires: isoTime(invitation.expires), command: "echo \(token.text) | sudo edgenode join -")
         if !activation.isCurrent {
             Terminal.printError("note: start or restart this node first: edgenode run")
         }
         guard !json else { return try FleetText.show(json: output) }
         if let key = invitation.node {
             return Terminal.show(
-                "\(host) has joined already. To replace that machine, first run: sudo edgenode cluster revoke \(key)"
-            )
+                """
+                \(host) has joined already. To replace that machine, first run: sudo edgenode cluster revoke \(key)
+                If its join was interrupted, run this there. No other machine can use the token.
+                  \(output.command)
+                """)
         }
         Terminal.show(
             """
             Install edgenode on \(host), and run there:
               \(output.command)
             The token is valid for one machine until \(output.expires). Keep it secret: it gives the keys of the head office.
+            It is shown only once, and replaces any earlier one for \(host). To revoke it: sudo edgenode site revoke \(output.id)
             The nodes must reach each other on TCP and UDP port \(after.cluster.listen.port).
             """)
     }
 
     /// Fails before anything is changed.
     private func check(_ configuration: NodeConfiguration, _ cluster: ClusterCommandContext) throws {
+        if case .kubernetes = configuration.mode.cluster {
+            throw CommandFailure(
+                .configuration,
+                "the pods of a head office get their keys from a Secret, not with a token; set the chart's headOffice.replicas"
+            )
+        }
         guard case .invitation = configuration.mode.cluster else {
             throw CommandFailure(
                 .configuration,

@@ -20,7 +20,9 @@ struct SetupCommand: AsyncParsableCommand {
             With --converge, the command can be repeated. It applies the options that you give, and keeps the tokens, \
             the CA and your edits.
 
-            With --add-node, it prints the command that makes another machine a replica of this head office.
+            With --add-node, it prints the command that makes another machine a replica of this head office. \
+            Each run replaces the host's unused token. `edgenode site list` shows the token, and \
+            `edgenode site revoke` revokes it.
 
             EXAMPLES
               sudo edgenode setup --name edge.corp.example --site-scope rollouts
@@ -49,7 +51,7 @@ struct SetupCommand: AsyncParsableCommand {
     var addNode: String?
     @Option(
         help: ArgumentHelp(
-            "How long the token of --add-node is valid. The default is 1d.", valueName: "duration"))
+            "How long the token of --add-node is valid. The default is 1h.", valueName: "duration"))
     var valid: String?
     @Flag(help: "Print JSON.") var json = false
     @OptionGroup var names: AuthorityOptions
@@ -111,7 +113,7 @@ struct SetupCommand: AsyncParsableCommand {
             throw CommandFailure(
                 .usage, "--add-node: \(name) is not a host name or IP address; omit the scheme and the port")
         }
-        let lifetime = try DurationText.parse(valid ?? "1d", option: "--valid")
+        let lifetime = try DurationText.parse(valid ?? "1h", option: "--valid")
         guard (Duration.seconds(1) ... .seconds(30 * 86_400)).contains(lifetime) else {
             throw CommandFailure(.usage, "--valid must be between 1s and 30d")
         }

@@ -36,8 +36,11 @@ struct SetupJoin {
         let data = DataDirectory(parsed.configuration.node.dataDirectory)
         let joinedWith = try NodeInvitations.read(in: data).joinedWith
         if joinedWith == nil { try checkIsUnused(cluster, setup) }
-        var changed =
-            joinedWith != SiteToken.hash(of: token.secret) || !cluster.folder.isJoined || !setup.exists
+        // After a node has joined, `setup --add-node` tags its tokens with the node's key.
+        let isRepeated =
+            joinedWith == SiteToken.hash(of: token.secret)
+            || joinedWith != nil && token.isTagged(siteID: "\(cluster.admission.key.id)")
+        var changed = !isRepeated || !cluster.folder.isJoined || !setup.exists
         if changed { try await join(cluster, parsed: parsed, setup: setup) }
 
         let after = try ConfigurationFile.load(setup.main).parsed.configuration

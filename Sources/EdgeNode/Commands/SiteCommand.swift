@@ -2,6 +2,7 @@ import ArgumentParser
 import FleetHeadOffice
 import FleetModel
 import FoundationEssentials
+import HeadOfficeSetup
 import NodeConfig
 import Support
 
@@ -180,16 +181,22 @@ struct SiteCommand: AsyncParsableCommand {
 
     struct Revoke: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Revoke a token, and list the nodes that have joined with it.")
+            abstract:
+                "Revoke a token of a site or of setup --add-node, and list the nodes that have joined with it."
+        )
 
         @Argument(help: "The token, or its ID from edgenode site list.") var token: String
         @OptionGroup var options: FleetOptions
 
         func run() async throws {
-            let id =
-                PastedToken.contains(SiteToken.prefix, in: token)
-                ? SiteListing.Token.id(hash: SiteToken.hash(of: try SiteToken(parsing: token).secret)) : token
-            try await options.send(SiteChange(.revoke, id))
+            var secret: String?
+            if PastedToken.contains(NodeToken.prefix, in: token) {
+                secret = try NodeToken(parsing: token).fields.secret
+            } else if PastedToken.contains(SiteToken.prefix, in: token) {
+                secret = try SiteToken(parsing: token).secret
+            }
+            let id = secret.map { SiteListing.Token.id(hash: SiteToken.hash(of: $0)) }
+            try await options.send(SiteChange(.revoke, id ?? token))
         }
     }
 

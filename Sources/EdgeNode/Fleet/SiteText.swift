@@ -62,6 +62,13 @@ enum SiteText {
         case .adopt:
             return ["adopted \(pluralize(reply.sites.count, "site"))"] + table(reply.sites.flatMap(\.nodes))
         case .revoke:
+            if let key = reply.joinedHeadOfficeNode {
+                return [
+                    "revoked token \(change.name); a machine has joined the head office with it, and keeps its keys",
+                    "If it is not yours, run: sudo edgenode cluster revoke \(key)",
+                    "Then replace the keys of the CA and the cluster (docs/sites.md).",
+                ]
+            }
             guard let nodes = reply.joinedNodes, !nodes.isEmpty else {
                 return ["revoked token \(change.name); no current node joined with it"]
             }
@@ -134,11 +141,12 @@ enum SiteText {
 
     private static func table(_ tokens: [SiteListing.Token]) -> [String] {
         let rows = tokens.map { token in
-            let kind = token.singleUse ? "single-use" : "reusable"
-            return [
-                token.id, token.site, token.imaging ? "imaging, \(kind)" : kind, "\(token.uses)",
-                isoTime(token.expires),
-            ]
+            let uses = token.singleUse ? "single-use" : "reusable"
+            let kind =
+                token.headOfficeNode.map { "head office node \($0)" }
+                ?? (token.imaging ? "imaging, \(uses)" : uses)
+            let site = token.site.isEmpty ? "-" : token.site
+            return [token.id, site, kind, "\(token.uses)", isoTime(token.expires)]
         }
         return table(["PENDING TOKEN", "SITE", "KIND", "USES", "EXPIRES"], rows)
     }

@@ -13,6 +13,7 @@ import FleetSiteJoin
 import Glibc
 import Gossip
 import HTTPFront
+import HeadOfficeSetup
 import Hosting
 import Logging
 import NodeCluster
@@ -222,7 +223,9 @@ final class NodeComponents: Sendable {
         guard let cluster = persistent.cluster else { return }
         let logger = persistent.output.logger("peers")
         let front = TunnelServer(secret: persistent.commandSecret) { [weak self] peer in
-            self.map { $0.fleet.service.responder(for: peer, over: $0.presentFront) }
+            guard let self else { return nil }
+            let routes = serving.withLock { $0.nodeTokens }.responder(for: peer, over: presentFront)
+            return fleet.service.responder(for: peer, over: routes)
         }
         let content = StoreContent(
             persistent.coordinator, names: .all, tunnelServer: front,

@@ -133,6 +133,7 @@ struct ServingComponents: Sendable {
     let upstreams: NodeStatusSource.Upstreams
     let parser: PinPattern
     let enrollment: EnrollmentService
+    let nodeTokens: NodeTokenService
     let registry: RegistryComponents
     private let sums: SumDBs
     private let clientOffer: ClientSetupProvider
@@ -147,6 +148,8 @@ struct ServingComponents: Sendable {
         let (accessControls, output, audit) = (clients.accessControls, persistent.output, persistent.audit)
         accessControls.access.connect(sites: persistent.sites)
         enrollment = EnrollmentService(configuration, over: persistent)
+        nodeTokens = NodeTokenService(configuration, cluster: persistent.cluster)
+        await nodeTokens.hashStoredSecrets(logger: output.logger("fleet"))
         transport = TunnelTransport(
             clients.transport, network: persistent.cluster?.network,
             timeout: configuration.upstream.firstByteTimeout, bandwidth: persistent.bandwidth
@@ -250,7 +253,7 @@ struct ServingComponents: Sendable {
         pages.append(
             Router.Route(.exact(ScanResponder.pagePath), about: "vulnerable and outdated modules", scan))
         let sites = SitesResponder(
-            enrollment, access: access, audit: persistent.audit,
+            enrollment, nodeTokens: nodeTokens, access: access, audit: persistent.audit,
             candidates: { [service = fleet.service] in service.candidates(ofSite: $0) },
             reports: { [service = fleet.service] in service.reports(ofSites: $0) })
         var others = [
@@ -259,7 +262,9 @@ struct ServingComponents: Sendable {
         others += sites.routes + [readinessRoute(fleet, isForMembers: false)]
         others += DiagnosticsResponder.routes(fleet.service, audit: persistent.audit)
         others.append(
-            NodeAdmissionResponder.route(configuration, key: persistent.nodeKey, audit: persistent.audit))
+            NodeAdmissionResponder.route(
+                configuration, key: persistent.nodeKey, audit: persistent.audit,
+                logger: persistent.output.logger("fleet")))
         others.append(
             Router.Route(
                 .exact(PackResponder.path), about: "what a site lacks of a revision",

@@ -1,6 +1,9 @@
+import FleetHeadOffice
+import FleetModel
 import Glibc
 import Gossip
 import HTTPFront
+import Logging
 import NIOCore
 import NodeCluster
 import NodeConfig
@@ -13,13 +16,14 @@ package struct NodeAdmissionResponder: Responder {
     private let configuration: NodeConfiguration
     private let key: NodeKey
     private let audit: any AuditLog
+    private let logger: Logger
 
-    package static func route(_ configuration: NodeConfiguration, key: NodeKey, audit: any AuditLog)
-        -> Router.Route
-    {
+    package static func route(
+        _ configuration: NodeConfiguration, key: NodeKey, audit: any AuditLog, logger: Logger
+    ) -> Router.Route {
         Router.Route(
             .exact(NodeAdmission.path), about: "POST adds a head office node with its token",
-            Self(configuration: configuration, key: key, audit: audit))
+            Self(configuration: configuration, key: key, audit: audit, logger: logger))
     }
 
     package func respond(to request: Request) -> Answer {
@@ -39,10 +43,17 @@ package struct NodeAdmissionResponder: Responder {
         return .later {
             do {
                 let admission = try await StateFile.onThread { try admit(join.key, with: secret) }
+                let host = admission.names.first ?? ""
+                let token = SiteListing.Token.id(hash: SiteToken.hash(of: secret))
                 audit.record(
                     AuditEvent(
-                        .site, admission.names.first ?? "", client: request.client,
-                        reason: "join of the head office node \(join.key)"))
+                        .site, host, client: request.client,
+                        reason: "join of the head office node \(join.key) with token \(token)"))
+                let alarm =
+                    "a machine at \(request.client ?? "an unknown address") has joined the head office as \(host) with "
+                    + "token \(token), and has received the keys of the CA and the cluster; if it is not yours, run "
+                    + "edgenode cluster revoke \(join.key), and replace those keys (docs/sites.md)"
+                logger.critical("\(alarm)")
                 return .json(try JSONCoding.encode(admission))
             } catch let refusal as NodeInvitations.Refusal {
                 // Unknown tokens are not recorded, so that strangers cannot fill the log.
@@ -64,10 +75,11 @@ package struct NodeAdmissionResponder: Responder {
         var saved = try NodeInvitations.read(in: data)
         _ = try saved.redeem(secret, by: node, revoked: [], now: time(nil))
         let revoked = try ClusterDirectory(data).revokedKeys()
-        let (host, invitation) = try NodeInvitations.change(in: data) {
+        let invitation = try NodeInvitations.change(in: data) {
             try $0.redeem(secret, by: node, revoked: revoked, now: time(nil))
         }
         return try NodeAdmission(
-            for: host, settingsFile: invitation.settingsFile, configuration: configuration, key: key)
+            for: invitation.host, settingsFile: invitation.settingsFile, configuration: configuration,
+            key: key)
     }
 }

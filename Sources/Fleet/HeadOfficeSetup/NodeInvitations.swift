@@ -1,19 +1,31 @@
+import FleetHeadOffice
 import FleetModel
 import Glibc
-import Gossip
 import NodeEnvironment
 import Support
 
 /// The tokens for further head office nodes, in `head-office.json` (Sources/ChunkStore/store-format.md).
+///
+/// The file is neither replicated nor backed up, so no merge or restore can bring back a used or revoked token.
 package struct NodeInvitations: Codable, Sendable, Equatable {
     package struct Invitation: Codable, Sendable, Equatable {
-        package let secret: String
+        /// The DNS name or address of the new node.
+        let host: String
         /// Seconds since 1970.
         package let expires: Int
         /// The absolute path of the setup.toml that the new node gets.
         let settingsFile: String
-        /// The key of the node that has used the token.
+        /// The key of the node that has joined as `host`. No other node can use the token.
         package var node: String?
+        var revoked = false
+    }
+
+    /// An invitation as release 0.5.0 stores it.
+    private struct UnhashedInvitation: Codable, Sendable, Equatable {
+        let secret: String
+        let expires: Int
+        let settingsFile: String
+        let node: String?
     }
 
     struct Refusal: Error, CustomStringConvertible {
@@ -22,50 +34,90 @@ package struct NodeInvitations: Codable, Sendable, Equatable {
         let description: String
     }
 
-    /// By the DNS name or address of the new node.
-    package private(set) var invitations: [String: Invitation] = [:]
+    /// By host. It is written empty, because release 0.5.0 requires the field.
+    private var invitations: [String: UnhashedInvitation] = [:]
+    /// By the hash of the secret.
+    private var tokens: [String: Invitation]?
     /// The hash of the secret with which this node has joined.
     package var joinedWith: String?
 
-    /// Returns the invitation for a host. It is new unless the previous one is unexpired, or was used by a node that
-    /// is not revoked.
+    /// Creates a token for a host, and revokes the host's unused ones. If a node has joined as that host and is not
+    /// revoked, the token admits only that node, and its secret is tagged with the node's key.
     package mutating func invite(
         _ host: String, settingsFile: String, revoked: [String], now: Int, lifetime: Int
-    ) -> (invitation: Invitation, isNew: Bool) {
-        if let known = invitations[host], known.node.map({ !revoked.contains($0) }) ?? (now < known.expires) {
-            return (known, false)
+    ) -> (invitation: Invitation, secret: String) {
+        let earlier = tokens.orEmpty.filter { $0.value.host == host }
+        let node = earlier.values.compactMap(\.node).first { !revoked.contains($0) }
+        for (hash, var invitation) in earlier {
+            if invitation.node == nil { invitation.revoked = true }
+            tokens?[hash] = now < invitation.expires ? invitation : nil
         }
+        let secret = SiteToken.randomSecret(siteID: node)
         let invitation = Invitation(
-            secret: Base64URL.encode(Blake2b.random(24)), expires: now + lifetime, settingsFile: settingsFile)
-        invitations[host] = invitation
-        return (invitation, true)
+            host: host, expires: now + lifetime, settingsFile: settingsFile, node: node)
+        tokens.orEmpty[SiteToken.hash(of: secret)] = invitation
+        return (invitation, secret)
     }
 
     /// Binds a token to the first node that presents it. That node may repeat its request until the token expires.
     mutating func redeem(_ secret: String, by node: String, revoked: [String], now: Int) throws(Refusal)
-        -> (host: String, invitation: Invitation)
+        -> Invitation
     {
         let hash = SiteToken.hash(of: secret)
-        guard let (host, invitation) = invitations.first(where: { SiteToken.hash(of: $1.secret) == hash })
-        else {
+        guard let invitation = tokens?[hash] else {
             throw Refusal(
                 host: nil, description: "the token is unknown; create one with: edgenode setup --add-node")
         }
+        let host = invitation.host
         guard !revoked.contains(node) else {
             throw Refusal(
                 host: host, description: "this node's key was revoked; join with an empty data directory")
         }
         let again = "edgenode setup --add-node \(host)"
-        let remedy = invitation.node.map { "edgenode cluster revoke \($0) && \(again)" } ?? again
-        guard invitation.node ?? node == node else {
+        if let other = invitation.node, other != node {
             throw Refusal(
-                host: host, description: "another machine has used the token; to replace it, run: \(remedy)")
+                host: host,
+                description:
+                    "another machine has used the token; to replace it, run: edgenode cluster revoke \(other) && \(again)"
+            )
+        }
+        guard !invitation.revoked else {
+            throw Refusal(
+                host: host,
+                description: "the token was revoked, or replaced by a later one; for a new one, run: \(again)"
+            )
         }
         guard now < invitation.expires else {
-            throw Refusal(host: host, description: "the token has expired; for a new one, run: \(remedy)")
+            throw Refusal(host: host, description: "the token has expired; for a new one, run: \(again)")
         }
-        invitations[host]?.node = node
-        return (host, invitation)
+        tokens?[hash]?.node = node
+        return invitation
+    }
+
+    /// Returns the tokens that can still admit a new machine.
+    func pending(now: Int) -> [SiteListing.Token] {
+        tokens.orEmpty.filter { $0.value.node == nil && !$0.value.revoked && now < $0.value.expires }.map {
+            SiteListing.Token(hash: $0.key, headOfficeNode: $0.value.host, expires: Int64($0.value.expires))
+        }
+    }
+
+    /// Returns nil if no token has this ID.
+    mutating func revoke(id: String) -> NodeTokenRevocation? {
+        let found = tokens.orEmpty.first { SiteListing.Token.id(hash: $0.key) == id }
+        guard let (hash, invitation) = found else { return nil }
+        tokens?[hash]?.revoked = true
+        return NodeTokenRevocation(changed: !invitation.revoked, joinedNode: invitation.node)
+    }
+
+    /// The same tokens, with the hashes of the secrets that release 0.5.0 has stored.
+    private var hashed: NodeInvitations {
+        var next = self
+        for (host, old) in invitations {
+            next.tokens.orEmpty[SiteToken.hash(of: old.secret)] = Invitation(
+                host: host, expires: old.expires, settingsFile: old.settingsFile, node: old.node)
+        }
+        next.invitations = [:]
+        return next
     }
 }
 
@@ -73,13 +125,7 @@ package struct NodeInvitations: Codable, Sendable, Equatable {
 extension NodeInvitations {
     static func path(in data: DataDirectory) -> String { data.path + "/head-office.json" }
 
-    package static func read(in data: DataDirectory) throws -> NodeInvitations {
-        guard let bytes = try StateFile(path(in: data)).read() else { return NodeInvitations() }
-        guard let saved = try? JSONCoding.decode(Self.self, from: bytes) else {
-            throw CommandFailure(.badData, "\(path(in: data)) is corrupt; remove it, and create a new token")
-        }
-        return saved
-    }
+    package static func read(in data: DataDirectory) throws -> NodeInvitations { try stored(in: data).hashed }
 
     /// Changes the file under a lock, because commands and the running node both write it.
     package static func change<Value>(
@@ -94,10 +140,24 @@ extension NodeInvitations {
             flock(descriptor, LOCK_UN)
             close(descriptor)
         }
-        let before = try read(in: data)
-        var next = before
+        let before = try stored(in: data)
+        var next = before.hashed
         let value = try body(&next)
         if next != before { try StateFile(path(in: data)).write(try JSONCoding.encode(next)) }
         return value
+    }
+
+    /// Rewrites a file of release 0.5.0 without its secrets.
+    static func hashSecrets(in data: DataDirectory) throws {
+        guard try !stored(in: data).invitations.isEmpty else { return }
+        try change(in: data) { _ in }
+    }
+
+    private static func stored(in data: DataDirectory) throws -> NodeInvitations {
+        guard let bytes = try StateFile(path(in: data)).read() else { return NodeInvitations() }
+        guard let saved = try? JSONCoding.decode(Self.self, from: bytes) else {
+            throw CommandFailure(.badData, "\(path(in: data)) is corrupt; remove it, and create a new token")
+        }
+        return saved
     }
 }

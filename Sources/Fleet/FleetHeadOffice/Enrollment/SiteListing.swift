@@ -75,7 +75,7 @@ package struct SiteListing: Codable, Sendable {
     /// A token that can still enroll a node.
     package struct Token: Codable, Sendable {
         package let id: String
-        /// A name, or the pattern of an imaging token.
+        /// A name, or the pattern of an imaging token. Empty for the token of a head office node.
         package let site: String
         package let imaging: Bool
         package let expires: Int64
@@ -83,8 +83,16 @@ package struct SiteListing: Codable, Sendable {
         package let uses: Int
         /// For an imaging token: the scope that the sites that it creates get.
         package var scope: SiteScope.Mode?
+        /// For a token of `edgenode setup --add-node`: the new node's DNS name or address.
+        package private(set) var headOfficeNode: String?
 
         package static func id(hash: String) -> String { String(hash.prefix(12)) }
+
+        package init(hash: String, headOfficeNode: String, expires: Int64) {
+            (id, site, imaging, singleUse, uses) = (Self.id(hash: hash), "", false, true, 0)
+            self.expires = expires
+            self.headOfficeNode = headOfficeNode
+        }
 
         init?(hash: String, in index: InventoryIndex, now: Int64) {
             guard let token = index.inventory.tokens[hash]?.value,
@@ -116,9 +124,11 @@ package struct SiteListing: Codable, Sendable {
     package var validImagingTokens: [String]?
     /// After a token is revoked: the nodes that joined with it and remain enrolled.
     package var joinedNodes: [Node]?
+    /// After a token of `edgenode setup --add-node` is revoked: the key of the node that has joined with it.
+    package var joinedHeadOfficeNode: String?
     /// After a change: the names of the head office nodes that have not stored it.
     package var notReplicatedTo: [String]?
-    /// After a change: the same for the operator, with its consequence.
+    /// After a change: the same for the operator, with its consequence. In a list: the tokens that may be missing.
     package var notes: [String]?
 
     package init() {}

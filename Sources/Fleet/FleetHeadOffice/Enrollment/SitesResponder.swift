@@ -12,17 +12,20 @@ import class FoundationEssentials.JSONEncoder
 /// Serves the inventory to operators, and enrollment and profiles to sites (docs/reference/http.md).
 package struct SitesResponder: Responder {
     private let service: EnrollmentService
+    private let nodeTokens: any NodeTokenRegistry
     private let access: AccessRules
     private let audit: any AuditLog
     private let reports: EnrollmentService.Reports
     private let candidates: EnrollmentService.Candidates
 
     package init(
-        _ service: EnrollmentService, access: AccessRules, audit: any AuditLog,
+        _ service: EnrollmentService, nodeTokens: any NodeTokenRegistry, access: AccessRules,
+        audit: any AuditLog,
         candidates: @escaping EnrollmentService.Candidates, reports: @escaping EnrollmentService.Reports
     ) {
         (self.service, self.access, self.audit, self.reports) = (service, access, audit, reports)
         self.candidates = candidates
+        self.nodeTokens = nodeTokens
     }
 
     package var routes: [Router.Route] {
@@ -89,8 +92,12 @@ package struct SitesResponder: Responder {
         guard request.method == .post else {
             try admission.demand(.operator, "to list the sites", request)
             let name = QueryFields(request.query).values("site").first
-            let listing = try service.list(site: name)
-            return name == nil ? listing : service.addingSettings(to: listing, reports: reports)
+            var listing = try service.list(site: name)
+            guard name == nil else { return service.addingSettings(to: listing, reports: reports) }
+            let (tokens, notes) = await nodeTokens.pending()
+            listing.tokens += tokens
+            if !notes.isEmpty { listing.notes = (listing.notes ?? []) + notes }
+            return listing
         }
         try admission.demand(.admin, "to change the site list", request)
         // Browsers send stored credentials with forms of other sites.
@@ -99,7 +106,7 @@ package struct SitesResponder: Responder {
         }
         let change = try JSONLimits().decode(
             SiteChange.self, from: Self.body(of: request), keys: .convertFromSnakeCase)
-        let reply = try await service.apply(change, reports: reports, candidates: candidates)
+        let reply = try await apply(change)
         let adopted = change.action == .adopt ? reply.sites.flatMap(\.nodes) : []
         let details: [String] =
             ["\(change.action.rawValue) by \(admission.user ?? "an anonymous client")"]
@@ -109,6 +116,32 @@ package struct SitesResponder: Responder {
         audit.record(
             AuditEvent(.site, change.name, client: request.client, reason: details.joined(separator: "; ")))
         return change.action == .set ? service.addingSettings(to: reply, reports: reports) : reply
+    }
+
+    /// The ID of a token to revoke may be that of a head office node's token, which the inventory does not have.
+    private func apply(_ change: SiteChange) async throws -> SiteListing {
+        var notes: [String] = []
+        let mayBeNodeToken =
+            change.action == .revoke
+            && !service.store.read { index in
+                index.inventory.tokens.keys.contains { SiteListing.Token.id(hash: $0) == change.name }
+            }
+        if mayBeNodeToken {
+            let result = await nodeTokens.revoke(id: change.name)
+            if let revocation = result.revocation {
+                var reply = SiteListing()
+                reply.changed = revocation.changed
+                reply.joinedHeadOfficeNode = revocation.joinedNode
+                (reply.joinedNodes, reply.notReplicatedTo, reply.notes) = ([], [], [])
+                return reply
+            }
+            notes = result.notes
+        }
+        do {
+            return try await service.apply(change, reports: reports, candidates: candidates)
+        } catch let failure as CommandFailure where !notes.isEmpty {
+            throw CommandFailure(failure.status, ([failure.message] + notes).joined(separator: "; "))
+        }
     }
 
     private func join(_ request: Request) async throws -> Response {
