@@ -13,6 +13,8 @@ import Upstream
 @Suite("Partial pieces from peers") struct PartialPieceTests {
     private static let body = (0..<(5 << 19)).map { UInt8(truncatingIfNeeded: $0 / 251) }
     private static let piece = Int(PeerExchange.pieceLength)
+    /// The bytes after the first piece.
+    private static let rest = piece..<body.count
 
     private struct Peers: PeerClient {
         let begunPieces: PartialPieceStore?
@@ -26,50 +28,56 @@ import Upstream
         func sentBadData(_ peer: PeerName, what: String) async {}
     }
 
-    /// Gives the body from where it is asked for it, and breaks off after so many bytes each time.
+    /// Sends the requested range, and breaks off after so many bytes each time.
     private final class Source: BodySource {
         let name = "source"
         private let breaks: [Int]
-        private let offsets = Mutex<[Int]>([])
+        private let ignoresEnd: Bool
+        private let ranges = Mutex<[Range<Int>]>([])
 
-        init(breakingOffAfter breaks: [Int]) { self.breaks = breaks }
+        init(breakingOffAfter breaks: [Int], ignoresEnd: Bool) {
+            (self.breaks, self.ignoresEnd) = (breaks, ignoresEnd)
+        }
 
-        var asked: [Int] { offsets.withLock { $0 } }
+        var asked: [Range<Int>] { ranges.withLock { $0 } }
 
         func open(
             from offset: Int64, to end: Int64?, validator: String?
         ) async throws(UpstreamFailure) -> UpstreamResponse {
-            let number = offsets.withLock { offsets in
-                offsets.append(Int(offset))
-                return offsets.count - 1
+            let size = PartialPieceTests.body.count
+            let range = Int(offset)..<(ignoresEnd ? size : end.map { Int($0) } ?? size)
+            let number = ranges.withLock { ranges in
+                ranges.append(range)
+                return ranges.count - 1
             }
             let count = number < breaks.count ? breaks[number] : .max
             var metadata = UpstreamMetadata()
             (metadata.offset, metadata.total) = (offset, Int64(PartialPieceTests.body.count))
             return UpstreamResponse(
                 metadata: metadata,
-                body: PartedBytes(
-                    PartialPieceTests.body.dropFirst(Int(offset)).prefix(count),
-                    isCut: count < PartialPieceTests.body.count - Int(offset)))
+                body: PartedBytes(PartialPieceTests.body[range].prefix(count), isCut: count < range.count))
         }
     }
 
     /// What was asked for while the body came, and came right.
     private func asked(
-        having part: Range<Int>, isWrong: Bool = false, breakingOffAfter breaks: [Int] = []
-    ) async throws -> [Int] {
+        having parts: Range<Int>..., isWrong: Bool = false, breakingOffAfter breaks: [Int] = [],
+        ignoresEnd: Bool = false
+    ) async throws -> [Range<Int>] {
         let digest = Digest(of: Self.body)
         let pieces = PartialPieceStore()
-        let start = part.lowerBound / Self.piece * Self.piece
+        let start = parts[0].lowerBound / Self.piece * Self.piece
         let range = start..<min(start + Self.piece, Self.body.count)
         var piece = PartialPiece(
             Int64(range.lowerBound)..<Int64(range.upperBound),
             digest: PieceListStore.digest(Array(Self.body[range])))
-        piece.add(Self.body[part].map { isWrong ? ~$0 : $0 }, at: Int64(part.lowerBound))
+        for part in parts {
+            piece.add(Self.body[part].map { isWrong ? ~$0 : $0 }, at: Int64(part.lowerBound))
+        }
         pieces.keep(piece, of: .digest(digest))
         var policy = TransferPolicy()
         policy.retryPauses = [.milliseconds(1)]
-        let source = Source(breakingOffAfter: breaks)
+        let source = Source(breakingOffAfter: breaks, ignoresEnd: ignoresEnd)
         let name = try ReferenceName("test/body")
         let order = FetchRequest(
             name: name, expected: digest, limit: .max, sources: [Fallback(source)],
@@ -83,21 +91,36 @@ import Upstream
     }
 
     @Test func resumesPieceAtInterruptedOffset() async throws {
-        #expect(try await asked(having: 0..<700_000) == [700_000])
+        let found = try await asked(having: 0..<700_000)
+        #expect(found == [700_000..<Self.piece, Self.rest])
+    }
+
+    @Test func requestsOnlyGapsOfPieceWhosePartsArrivedOutOfOrder() async throws {
+        let found = try await asked(having: 100_000..<300_000, 400_000..<Self.piece)
+        #expect(found == [0..<100_000, 300_000..<400_000, Self.rest])
+    }
+
+    @Test func keepsReadingFromSourceThatSendsMoreThanGap() async throws {
+        let found = try await asked(having: 0..<300_000, 400_000..<Self.piece, ignoresEnd: true)
+        #expect(found == [300_000..<Self.body.count])
     }
 
     @Test func refetchesWholePieceAfterHashMismatch() async throws {
-        #expect(try await asked(having: 0..<700_000, isWrong: true) == [700_000, 0])
+        let found = try await asked(having: 0..<700_000, isWrong: true)
+        #expect(found == [700_000..<Self.piece, 0..<Self.piece, Self.rest])
     }
 
     @Test func extendsPieceAcrossRepeatedSourceDisconnects() async throws {
-        let asked = try await asked(
+        let found = try await asked(
             having: 0..<100_000, breakingOffAfter: [Int](repeating: 150_000, count: 6))
-        #expect(asked == (0...6).map { 100_000 + 150_000 * $0 })
+        let starts: [Int] = (0...6).map { 100_000 + 150_000 * $0 }
+        #expect(found == starts.map { $0..<Self.piece } + [Self.rest])
     }
 
     @Test func reusesPartialPieceInMiddleOfBody() async throws {
         let (start, end) = (Self.piece + 300_000, Self.piece + 900_000)
-        #expect(try await asked(having: start..<end, breakingOffAfter: [start]) == [0, end])
+        let found = try await asked(having: start..<end, breakingOffAfter: [start])
+        let second = 2 * Self.piece
+        #expect(found == [0..<Self.body.count, end..<second, second..<Self.body.count])
     }
 }

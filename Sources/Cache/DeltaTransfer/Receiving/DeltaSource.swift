@@ -31,6 +31,10 @@ struct DeltaSource: BodySource {
         return try await fetch.open(source, from: offset)
     }
 
+    func open(gap: Range<Int64>) async throws(UpstreamFailure) -> UpstreamResponse {
+        try await fetch.open(source, from: gap.lowerBound, plainEnd: gap.upperBound)
+    }
+
     func sentBadData() { plain.sentBadData() }
 }
 

@@ -235,7 +235,10 @@ actor LayerFetch: LayerTransfer {
     }
 
     /// Opens the blob at a source, as `BodySource.open` does.
-    func open(_ source: LayerSource, from offset: Int64) async throws(UpstreamFailure) -> UpstreamResponse {
+    /// - Parameter plainEnd: where the response ends if no delta is used.
+    func open(_ source: LayerSource, from offset: Int64, plainEnd: Int64? = nil) async throws(UpstreamFailure)
+        -> UpstreamResponse
+    {
         let start = clock.now
         let (plain, channels) = (source.plain, source.channels)
         if let last = download, last.delta.channel.name != plain.name, !channels.isEmpty,
@@ -261,7 +264,7 @@ actor LayerFetch: LayerTransfer {
             return UpstreamResponse(
                 metadata: metadata, body: RebuiltBody(self, plain, offset..<size, isPrivate: isPrivate))
         }
-        let response = try await plain.open(from: offset, to: nil, validator: nil)
+        let response = try await plain.open(from: offset, to: plainEnd, validator: nil)
         // If there is a delta, another source answers while its sender does not.
         handle(.abandon(.failed))
         guard measuresLink, !channels.isEmpty else { return response }

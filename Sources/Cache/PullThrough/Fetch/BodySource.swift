@@ -10,6 +10,9 @@ public protocol BodySource: Sendable {
     func open(
         from offset: Int64, to end: Int64?, validator: String?
     ) async throws(UpstreamFailure) -> UpstreamResponse
+    /// Requests a gap between the bytes that a download has. A source may continue beyond its end if that
+    /// costs little, as with a delta.
+    func open(gap: Range<Int64>) async throws(UpstreamFailure) -> UpstreamResponse
     /// Is called if a body that came from this source alone did not have its digest.
     func sentBadData()
 }
@@ -17,13 +20,17 @@ public protocol BodySource: Sendable {
 extension BodySource {
     public func sentBadData() {}
 
+    public func open(gap: Range<Int64>) async throws(UpstreamFailure) -> UpstreamResponse {
+        try await open(from: gap.lowerBound, to: gap.upperBound, validator: nil)
+    }
+
     /// Resumes the body at `offset`. The response starts either at `offset` or at the beginning.
     /// - Throws: `.unusable` also if the source's body ends at or before `offset`, as with a captive portal
     ///   page. With a validator, such a response is valid and means that the resource has changed.
     func rest(
-        from offset: Int64, to end: Int64?, validator: String?
+        from offset: Int64, to end: Int64?, validator: String?, isGap: Bool = false
     ) async throws(UpstreamFailure) -> UpstreamResponse {
-        let answer = try await partOrWhole(from: offset, to: end, validator: validator)
+        let answer = try await partOrWhole(from: offset, to: end, validator: validator, isGap: isGap)
         let metadata = answer.metadata
         var rejectionReason: String?
         if ![0, offset].contains(metadata.offset) {
@@ -40,9 +47,10 @@ extension BodySource {
     /// Some servers and firewalls answer every range request with 416, so a 416 is accepted only if the
     /// length of the whole body confirms it.
     private func partOrWhole(
-        from offset: Int64, to end: Int64?, validator: String?
+        from offset: Int64, to end: Int64?, validator: String?, isGap: Bool
     ) async throws(UpstreamFailure) -> UpstreamResponse {
         do {
+            if isGap, let end { return try await open(gap: offset..<end) }
             return try await open(from: offset, to: end, validator: validator)
         } catch {
             guard case .refused(let refusal) = error, refusal.status == 416, offset > 0 || end != nil

@@ -4,7 +4,8 @@ import PeerExchange
 import Synchronization
 import Upstream
 
-/// A source's body that resumes after a partial piece, which peers sent before the connection to them failed.
+/// A body that completes a piece, of which peers sent some parts before the connection to them failed. It
+/// requests each gap from a source, and ends with the piece unless the source sends more.
 ///
 /// No byte of the piece is passed on until the whole piece matches its digest in the peers' piece list, if
 /// that is known. On a mismatch, the whole piece is requested from the source. If the source fails too, the
@@ -15,10 +16,16 @@ final class PieceRemainder: UpstreamBody {
         var piece: PartialPiece?
         var source: (any BodySource)?
         var body: (any UpstreamBody)?
-        /// Bytes received beyond the end of the piece.
+        /// The offset of the next byte of `body`, and the end that was requested.
+        var position: Int64 = 0
+        var gapEnd: Int64 = 0
+        /// The bytes of `body` from this offset are passed on as they are, through `behind`.
+        var assembledEnd: Int64
         var behind: ByteBuffer?
     }
 
+    /// The end of the piece.
+    let end: Int64
     private let download: Download
     private let transfer: TransferKey
     private let pieces: PartialPieceStore
@@ -27,79 +34,94 @@ final class PieceRemainder: UpstreamBody {
     private let state: Mutex<State>
 
     /// - Parameters:
-    ///   - attempt: the request that is about to be sent to a source.
-    ///   - ingest: the bytes received so far.
-    /// - Returns: nil if there is no usable partial piece at the attempt's offset.
-    init?(_ download: Download, _ attempt: SourcePlan.Attempt, _ ingest: Ingest?) async {
-        guard let expected = download.request.expected, download.asksNodes, attempt.to == nil,
-            attempt.from == ingest?.contiguousEnd ?? 0, download.state.withLock({ $0.relay == nil }),
-            let pieces = download.coordinator.peers?.begunPieces,
-            case let start = attempt.from / PeerExchange.pieceLength * PeerExchange.pieceLength,
-            var piece = pieces.remove(.digest(expected), at: start)
-        else { return nil }
-        if start < attempt.from {
-            guard let head = try? await ingest?.read(start..<attempt.from) else { return nil }
-            piece.add(head, at: start)
-        }
-        piece.dropBehindFront()
-        guard piece.contiguousEnd > attempt.from, piece.contiguousEnd < piece.range.upperBound else {
-            return nil
-        }
-        (self.download, transfer, self.pieces, offset) = (download, .digest(expected), pieces, attempt.from)
-        state = Mutex(State(piece: piece))
+    ///   - piece: has at least one gap, and none before `offset`.
+    ///   - pieces: receives the piece if it stays incomplete.
+    init(
+        _ piece: PartialPiece, from offset: Int64, of download: Download, _ transfer: TransferKey,
+        _ pieces: PartialPieceStore
+    ) {
+        (self.download, self.transfer, self.pieces, self.offset) = (download, transfer, pieces, offset)
+        end = piece.range.upperBound
+        state = Mutex(State(piece: piece, assembledEnd: piece.range.upperBound))
         note(piece, arrived: piece.count)
     }
 
-    /// Requests the bytes after the partial piece from a source.
+    /// Requests the first gap from a source.
     func open(at source: any BodySource) async throws(UpstreamFailure) -> UpstreamResponse {
-        let contiguousEnd = state.withLock { $0.piece?.contiguousEnd } ?? offset
-        let answer = try await source.rest(from: contiguousEnd, to: nil, validator: nil)
+        guard let gap = state.withLock({ $0.piece?.gaps.first }) else { throw .cancelled }
+        let answer = try await source.rest(
+            from: gap.lowerBound, to: gap.upperBound, validator: nil, isGap: true)
         // The source ignores ranges and sends the whole body.
-        guard answer.metadata.offset == contiguousEnd else {
+        guard answer.metadata.offset == gap.lowerBound else {
             cancel()
             return answer
         }
-        state.withLock { ($0.source, $0.body) = (source, answer.body) }
+        state.withLock { state in
+            (state.source, state.body) = (source, answer.body)
+            (state.position, state.gapEnd) = (gap.lowerBound, gap.upperBound)
+        }
         var metadata = answer.metadata
-        (metadata.offset, metadata.length) = (offset, metadata.length.map { $0 + contiguousEnd - offset })
+        (metadata.offset, metadata.length) = (offset, nil)
         return UpstreamResponse(metadata: metadata, body: self)
     }
 
     func next() async throws(UpstreamFailure) -> ByteBuffer? {
         while true {
-            let (missing, body, behind) = state.withLock { state in
-                let missing = state.piece.map { $0.range.upperBound - $0.contiguousEnd }
-                return (missing, state.body, missing == nil ? state.behind.take() : nil)
+            let now = state.withLock { $0 }
+            guard let source = now.source, let body = now.body else { throw .cancelled }
+            let gap = now.piece?.gaps.first
+            if now.piece != nil, gap == nil {
+                if let whole = try await proven(source) { return whole }
+            } else if let behind = state.withLock({ $0.behind.take() }) {
+                return behind
+            } else if let bytes = try await body.next() {
+                receive(bytes)
+            } else if let gap {
+                guard now.position >= now.gapEnd else {
+                    throw .cutShort(upstream: source.name, received: now.position, expected: now.gapEnd)
+                }
+                try await request(gap, from: source)
+            } else {
+                return nil
             }
-            if missing == 0 { return try await proven() }
-            if let behind { return behind }
-            guard let body else { throw .cancelled }
-            guard missing != nil else { return try await body.next() }
-            guard let bytes = try await body.next() else {
-                let end = state.withLock { $0.piece?.contiguousEnd ?? offset }
-                throw .cutShort(upstream: download.request.name.text, received: end - offset, expected: nil)
-            }
-            appendToPiece(bytes)
         }
     }
 
-    private func appendToPiece(_ bytes: ByteBuffer) {
-        var bytes = bytes
-        let (piece, count) = state.withLock { state in
-            guard var piece = state.piece else { return (state.piece, 0) }
-            let count = min(bytes.readableBytes, Int(piece.range.upperBound - piece.contiguousEnd))
-            piece.add(bytes.readBytes(length: count) ?? [], at: piece.contiguousEnd)
-            (state.piece, state.behind) = (piece, bytes.readableBytes > 0 ? bytes : nil)
-            return (piece, count)
+    /// Replaces the current response by one for `gap`.
+    private func request(_ gap: Range<Int64>, from source: any BodySource) async throws(UpstreamFailure) {
+        state.withLock { $0.body.take() }?.cancel()
+        let answer = try await source.rest(
+            from: gap.lowerBound, to: gap.upperBound, validator: nil, isGap: true)
+        guard answer.metadata.offset == gap.lowerBound else {
+            answer.body.cancel()
+            throw .cutShort(upstream: source.name, received: 0, expected: answer.metadata.total)
         }
-        if let piece { note(piece, arrived: Int64(count)) }
+        state.withLock { state in
+            (state.body, state.position, state.gapEnd) = (answer.body, gap.lowerBound, gap.upperBound)
+        }
     }
 
-    /// Returns the completed piece or, if it fails verification, the first bytes of a new response from the
-    /// source.
-    private func proven() async throws(UpstreamFailure) -> ByteBuffer? {
-        let (piece, source) = state.withLock { ($0.piece.take(), $0.source) }
-        guard let piece, let source else { throw .cancelled }
+    private func receive(_ bytes: ByteBuffer) {
+        let added = state.withLock { state -> (piece: PartialPiece, count: Int64)? in
+            let start = state.position
+            state.position += Int64(bytes.readableBytes)
+            if state.position > state.assembledEnd {
+                var behind = bytes
+                behind.moveReaderIndex(forwardBy: Int(max(0, state.assembledEnd - start)))
+                state.behind = behind
+            }
+            guard var piece = state.piece else { return nil }
+            let before = piece.count
+            piece.add(Array(bytes.readableBytesView), at: start)
+            state.piece = piece
+            return (piece, piece.count - before)
+        }
+        if let added { note(added.piece, arrived: added.count) }
+    }
+
+    /// Returns the completed piece. If it fails verification, requests it again and returns nil.
+    private func proven(_ source: any BodySource) async throws(UpstreamFailure) -> ByteBuffer? {
+        guard let piece = state.withLock({ $0.piece.take() }) else { throw .cancelled }
         download.arriving.add(-piece.count)
         download.arriving.release(piece)
         // If the piece's digest is unknown, the digest of the whole body decides.
@@ -111,17 +133,9 @@ final class PieceRemainder: UpstreamBody {
             "\(download.request.name) at byte \(offset): a part assembled from several sources does not match its checksum; fetching that part again"
         )
         download.arriving.markSuspect(piece)
-        state.withLock { state in
-            state.behind = nil
-            return state.body.take()
-        }?.cancel()
-        let answer = try await source.rest(from: offset, to: nil, validator: nil)
-        guard answer.metadata.offset == offset else {
-            answer.body.cancel()
-            throw .cutShort(upstream: source.name, received: 0, expected: answer.metadata.total)
-        }
-        state.withLock { $0.body = answer.body }
-        return try await answer.body.next()
+        state.withLock { ($0.behind, $0.assembledEnd) = (nil, offset) }
+        try await request(offset..<end, from: source)
+        return nil
     }
 
     /// Records progress, so that waiting readers and peers see that the download is advancing.

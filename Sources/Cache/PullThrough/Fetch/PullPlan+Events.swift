@@ -60,6 +60,8 @@ extension PullPlan {
         case answered(offset: Int64 = 0, total: Int64? = nil, validator: String? = nil)
         /// The bytes up to `end` were received, and the bytes up to `present` are available without a gap.
         case received(end: Int64, present: Int64 = 0, lostLease: Bool = false)
+        /// The response was requested for a gap, and has filled it. The bytes up to `present` are available.
+        case filledGap(present: Int64)
         /// The response reached its announced end.
         case ended
         /// The source refused the request, or its response was cut short.

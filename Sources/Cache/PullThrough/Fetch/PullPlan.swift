@@ -205,6 +205,7 @@ package struct PullPlan: Sendable {
             if body.isDigestNamed, present >= end + Self.worthSkipping { return skip(to: present, now) }
             if lostLease, follows(now) { return choose(now) }
             return isWanted || continuesWithoutReaders(received: offset) ? proceed() : rest()
+        case (.read, .filledGap(let present)): return skip(to: present, now)
         case (.compare, .failed(let failure)), (.read, .failed(let failure)):
             sources.failed(failure)
             return choose(now)
@@ -318,7 +319,7 @@ package struct PullPlan: Sendable {
         sources.hasReaders = true
     }
 
-    /// Resumes after bytes that range requests have already fetched.
+    /// Resumes after bytes that peers or range requests have already fetched.
     private mutating func skip(to end: Int64, _ now: Instant) -> Step {
         offset = end
         if offset == total { return .finish(size: offset) }

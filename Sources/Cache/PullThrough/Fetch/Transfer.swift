@@ -19,6 +19,8 @@ struct Transfer {
     /// The response of the last source tried, and its bytes that are not processed yet.
     private var answer: UpstreamResponse?
     private var pending: ByteBuffer?
+    /// The requested end of that response, if it only fills a gap.
+    private var gapEnd: Int64?
     /// The source that was unreachable in the last attempt to resume.
     private var unreachable: (source: Int, failure: UpstreamFailure)?
     /// The current origin of the bytes.
@@ -73,7 +75,7 @@ struct Transfer {
     /// Closes the current response.
     private mutating func relinquish() {
         answer?.body.cancel()
-        (answer, pending) = (nil, nil)
+        (answer, pending, gapEnd) = (nil, nil, nil)
     }
 
     private func failure(_ end: PullPlan.End) -> FetchFailure {
@@ -167,12 +169,17 @@ struct Transfer {
         if let unreachable = unreachable.take(), attempt.from == 0, unreachable.source == attempt.source {
             return .failed(unreachable.failure)
         }
-        if let rest = await PieceRemainder(download, attempt, ingest) { return await open(rest, at: source) }
+        if let received = ReceivedParts(of: download, ingest, before: attempt) {
+            if let rest = await received.pieceRemainder() { return await open(rest, at: source) }
+            gapEnd = received.gapEnd
+        }
         do throws(UpstreamFailure) {
             let answer =
                 attempt.comparesBeginning
                 ? try await proceed(at: source, from: attempt.from)
-                : try await source.rest(from: attempt.from, to: attempt.to, validator: attempt.validator)
+                : try await source.rest(
+                    from: attempt.from, to: attempt.to ?? gapEnd, validator: attempt.validator,
+                    isGap: gapEnd != nil)
             (self.answer, trafficSource) = (answer, .upstream(source.name))
             if answer.metadata.isPublic != nil {
                 download.state.withLock { $0.plan.note(node: attempt.source) }
@@ -207,10 +214,11 @@ struct Transfer {
         return UpstreamResponse(metadata: metadata, body: answer.body)
     }
 
-    /// Resumes in the middle of a piece.
+    /// Completes a partial piece.
     private mutating func open(_ rest: PieceRemainder, at source: any BodySource) async -> PullPlan.Event {
         do throws(UpstreamFailure) {
             let answer = try await rest.open(at: source)
+            gapEnd = rest.end
             (self.answer, trafficSource) = (answer, .upstream(source.name))
             return .answered(offset: answer.metadata.offset, total: answer.metadata.total)
         } catch {
@@ -246,6 +254,7 @@ struct Transfer {
             if let pending, offset + Int64(pending.readableBytes) > range.upperBound {
                 throw .tooLong(upstream: trafficSource.text, limit: range.upperBound)
             }
+            if pending == nil, offset == gapEnd { return .filledGap(present: present(from: offset)) }
             if pending == nil, let total, offset < total {
                 throw .cutShort(upstream: trafficSource.text, received: offset, expected: total)
             }

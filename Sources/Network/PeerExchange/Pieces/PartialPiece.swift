@@ -54,14 +54,6 @@ package struct PartialPiece: Sendable {
     /// The offset of the first missing byte.
     package var contiguousEnd: Int64 { gaps.first?.lowerBound ?? range.upperBound }
 
-    /// Drops the parts after the first gap.
-    package mutating func dropBehindFront() {
-        let contiguousEnd = contiguousEnd
-        parts = parts.filter { $0.key < contiguousEnd }
-        contributors = contributors.filter { $0.key < contiguousEnd }
-        count = contiguousEnd - range.lowerBound
-    }
-
     /// The parts that members sent, in order.
     package var given: [Given] {
         contributors.sorted { $0.key < $1.key }.compactMap { start, node in

@@ -32,6 +32,12 @@ package final class PartialPieceStore: Sendable {
         }
     }
 
+    /// Returns how many bytes are kept of the piece that begins at `start`.
+    package func byteCount(of transfer: TransferKey, at start: Int64) -> Int64 {
+        let key = Key(transfer: transfer, start: start, peer: nil)
+        return pieces.withLock { $0.value(for: key, now: .now)?.count ?? 0 }
+    }
+
     /// Removes and returns the partial piece that begins at `start`.
     package func remove(_ transfer: TransferKey, at start: Int64, from peer: NodeID? = nil) -> PartialPiece? {
         let key = Key(transfer: transfer, start: start, peer: peer)
