@@ -5,6 +5,7 @@ import os
 import random
 import re
 import shutil
+from pathlib import Path
 from typing import Any
 
 from full_stores import MIB, RESERVE, data_directory, leave_room, mount_disk
@@ -44,6 +45,10 @@ def metrics(node: Node) -> str:
 
 def room(node: Node) -> int:
     return shutil.disk_usage(data_directory(node)).free - RESERVE
+
+
+def has_open(node: Node, digest: str) -> bool:
+    return any(os.path.realpath(link).endswith(digest[7:]) for link in Path(f"/proc/{node.process.pid}/fd").iterdir())
 
 
 @needs_root
@@ -170,6 +175,18 @@ class SmallSite(RolloutScenario):
         before = layers(shop)["deltas"]
         self.assertNotIn("whole_layers", self.install(3))
         self.assertEqual(layers(shop)["deltas"], before + 1)
+
+    def test_the_previous_revision_makes_room_while_the_scrub_reads_it(self) -> None:
+        images = tar_releases(3, 4 * MIB)
+        shop = self.start(*images, more='[store]\nscrub_rate = "10 KiB/s"\n')
+        self.install(1)
+        self.install(2)
+        self.limit(shop, 7 * MIB)
+        # After a start, the scrub is the only reader, and takes minutes for the first layer.
+        self.restart(shop)
+        wait_until(lambda: has_open(shop, images[0].layer_digest), "the scrub reads the first layer")
+        self.assertNotIn("whole_layers", self.install(3))
+        self.assertNotIn("corrupt", shop.log)
 
     def test_temporary_files_exceed_the_capacity_only_for_a_while(self) -> None:
         shop = self.start(*tar_releases(2, 23 * MIB), more='[store]\ncapacity = "64 MiB"\n')

@@ -1,4 +1,5 @@
 import Support
+import Synchronization
 
 /// Finds and opens stored blobs, and tracks which of their files are open.
 final class BlobReader: Sendable {
@@ -7,6 +8,11 @@ final class BlobReader: Sendable {
     let packFiles: PackFiles
     let recipes = RecipeHook()
     let openBlobs = OpenBlobs()
+    private let weakSources = Mutex<[WeakSource]>([])
+
+    private struct WeakSource: Sendable {
+        weak let source: BackgroundBlobSource?
+    }
 
     init(environment: StoreEnvironment, cache: HotCache, packFiles: PackFiles) {
         self.environment = environment
@@ -95,14 +101,28 @@ final class BlobReader: Sendable {
                 : "the blob's data in pack file \(location.pack) failed verification")
     }
 
-    /// Opens a blob that is stored as a whole file. Returns nil if the file is missing. Blocks.
-    func source(of row: BlobRow) throws -> FileBlobSource? {
-        try openIfThere(environment.layout.blob(row.digest)).map {
-            FileBlobSource(digest: row.digest, size: row.size, file: $0, files: environment.files)
+    /// Opens a whole file for background work. Returns nil if the file is missing. Blocks.
+    func source(of row: BlobRow) throws -> BackgroundBlobSource? {
+        let source = BackgroundBlobSource(row)
+        // Register it first, so that an eviction either closes the file or has already deleted it.
+        weakSources.withLock { sources in
+            sources.removeAll { $0.source == nil }
+            sources.append(WeakSource(source: source))
         }
+        let isOpen = try source.open {
+            try openIfThere(environment.layout.blob(row.digest)).map {
+                FileBlobSource(digest: row.digest, size: row.size, file: $0, files: environment.files)
+            }
+        }
+        return isOpen ? source : nil
     }
 
-    /// Whether anything other than the memory cache has the blob's file open.
+    /// Returns the sources through which background work is reading a blob.
+    func backgroundSources(of digest: Digest) -> [BackgroundBlobSource] {
+        weakSources.withLock { $0.compactMap(\.source) }.filter { $0.digest == digest }
+    }
+
+    /// Whether anything other than the memory cache and background work has the blob's file open.
     func isInUse(_ digest: Digest) -> Bool {
         cache.releaseFile(digest)
         return openBlobs.isOpen(digest)

@@ -1,8 +1,13 @@
 import Deflate
 import Support
 
+/// A `BlobSource` whose bytes should have a known digest.
+protocol VerifiableBlobSource: BlobSource {
+    var digest: Digest { get }
+}
+
 /// A `BlobSource` that reads a blob's file. Reads block.
-struct FileBlobSource: BlobSource {
+struct FileBlobSource: VerifiableBlobSource {
     let digest: Digest
     let size: Int64
     let file: OpenFile
@@ -19,7 +24,9 @@ struct FileBlobSource: BlobSource {
         }
         throw StoreError.damaged(digest, what: "its file is truncated")
     }
+}
 
+extension VerifiableBlobSource {
     /// Hashes the whole file. `pace` receives the size of each read; if it returns false, the result is nil.
     func actualDigest(pace: (Int) -> Bool) throws -> Digest? {
         var hasher = DigestHasher(digest.algorithm)

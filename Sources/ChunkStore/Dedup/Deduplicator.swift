@@ -68,6 +68,9 @@ final class Deduplicator: Sendable {
                 let attempt: DeduplicationOutcome?
                 do {
                     attempt = try await deduplicateOnce(digest, leastSaving, pace)
+                } catch ChunkingError.stopped {
+                    // The blob was evicted.
+                    return .notAFile
                 } catch is CancellationError {
                     if !isClosing() { await dropCopied() }
                     throw CancellationError()
@@ -103,7 +106,7 @@ final class Deduplicator: Sendable {
     private func deduplicateOnce(
         _ digest: Digest, _ leastSaving: DeduplicationThreshold, _ pace: @escaping @Sendable (Int) -> Bool
     ) async throws -> DeduplicationOutcome? {
-        let found = try await thread.run { () -> (BlobRow, FileBlobSource)? in
+        let found = try await thread.run { () -> (BlobRow, BackgroundBlobSource)? in
             guard let row = try self.index.readers.readHere({ try $0.blob(digest) }), row.location == .file,
                 let source = try self.blobReader.source(of: row)
             else { return nil }
@@ -186,7 +189,7 @@ final class Deduplicator: Sendable {
     }
 
     private func commit(
-        _ row: BlobRow, _ source: FileBlobSource, _ plan: ChunkPlan, _ marks: [CompressedCheckpoint],
+        _ row: BlobRow, _ source: BackgroundBlobSource, _ plan: ChunkPlan, _ marks: [CompressedCheckpoint],
         _ copier: ChunkCopier, _ sparesSoleCopy: Bool, _ pace: @escaping @Sendable (Int) -> Bool
     ) async throws -> DeduplicationOutcome? {
         let copied: ChunkCopier.Copied
@@ -226,7 +229,7 @@ final class Deduplicator: Sendable {
     /// Verifies the recipe by reading the whole blob back through it.
     /// - Returns: false if chunks were removed or found corrupt in the meantime.
     private func rebuild(
-        _ recipe: Recipe, in runs: ChunkRuns, _ source: FileBlobSource,
+        _ recipe: Recipe, in runs: ChunkRuns, _ source: BackgroundBlobSource,
         _ pace: @escaping @Sendable (Int) -> Bool
     ) async throws -> Bool {
         var rebuilt: Digest?

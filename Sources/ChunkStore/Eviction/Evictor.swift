@@ -302,7 +302,7 @@ final class Evictor: SpaceReclaimer {
     func drop(_ victim: BlobRow, pins known: PinnedContent) async throws -> Bool {
         guard await known.originals.checkRemoteCopy(of: victim.digest) else { return false }
         let faults = faults
-        return try await index.writer.transaction(frees: true) { stage -> [ReferenceName]? in
+        let removed = try await index.writer.transaction(frees: true) { stage -> [ReferenceName]? in
             // Keep the blob if it was pinned, replaced or deduplicated since it was chosen.
             let pins =
                 faults.contains(.evictPinned)
@@ -322,7 +322,12 @@ final class Evictor: SpaceReclaimer {
             self.blobWriter.cache.removed(victim.digest, names)
             self.blobWriter.events.unnamed(names)
             self.blobWriter.events.send(.evicted(victim.digest, size: victim.size))
-        } != nil
+        }
+        guard removed != nil else { return false }
+        for source in blobReader.backgroundSources(of: victim.digest) {
+            try await environment.pool.run { source.close() }
+        }
+        return true
     }
 
     /// Passes the hits since the last call to the policy.

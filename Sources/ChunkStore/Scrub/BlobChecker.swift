@@ -1,3 +1,4 @@
+import Deflate
 import Support
 
 /// Reads blobs from disk in full and verifies them against their digests.
@@ -86,6 +87,9 @@ struct BlobChecker: Sendable {
                     case .record: try checkRecord(row, with: connection, pace)
                     case .recipe: try checkRecipe(row, with: connection, pace)
                     }
+            } catch ChunkingError.stopped {
+                // The blob was evicted.
+                finding = .changed
             } catch StoreError.damaged(_, let what) {
                 finding = .damaged(what)
             } catch StoreError.file(let error) where error.isDamage {
@@ -98,7 +102,7 @@ struct BlobChecker: Sendable {
 
     private func checkFile(_ row: BlobRow, _ pace: (Int) -> Bool) throws -> BlobCheckResult {
         guard let source = try blobReader.source(of: row) else { return .damaged("its file is missing") }
-        let size = try storing { () throws(FileError) in try environment.files.size(of: source.file) }
+        let size = try source.fileSize()
         guard size == row.size else { return .damaged("its file has \(size) bytes instead of \(row.size)") }
         guard let digest = try source.actualDigest(pace: pace) else { return .stopped }
         return digest == row.digest ? .sound : .damaged("its file has digest \(digest)")
