@@ -255,10 +255,41 @@ class Damage(BucketScenario):
         node = self.office()
         image = self.push(node, "v1", large("a"))
         with bucket_nodes.paused(node):
-            for key in self.keys(""):
-                self.s3.delete(key)
-        wait_until(lambda: self.keys("log/records-"), "the node writes its records again", 20)
-        self.assertEqual(self.s3.get(f"{self.prefix}/version"), b"edgenode bucket 1\n", f"{self.keys('')}\n{node.log}")
+            self.delete_everything()
+        self.assert_filled(image)
+
+    def test_an_emptied_bucket_is_filled_again_although_a_write_of_a_segment_arrives_late(self):
+        gateway, writes, is_repairing, is_emptied = self.serve(Gateway(self.s3)), [], threading.Event(), threading.Event()
+
+        def hook(request):
+            # The copy is so slow that the node takes it for lost, and writes the segment again.
+            if is_segment_write(request):
+                writes.append(request.path)
+                if len(writes) == 2:
+                    is_repairing.set()
+                    is_emptied.wait(60)
+            elif request.command == "PUT" and "/log/copy-" in request.path:
+                is_repairing.wait(60)
+
+        gateway.hook = hook
+        node = self.office(port=gateway.port)
+        image = self.push(node, "v1", large("a"))
+        self.assertEqual(len(writes), 2)
+        with bucket_nodes.paused(node):
+            self.delete_everything()
+            is_emptied.set()
+            wait_until(lambda: self.keys("log/records-"), "the late write arrives")
+        self.assert_filled(image)
+
+    def delete_everything(self):
+        for key in self.keys(""):
+            self.s3.delete(key)
+
+    def assert_filled(self, image):
+        """The node may write the objects in any order."""
+        needed = {f"{self.prefix}/version", *map(self.blob_key, [image.digest, *image.blobs])}
+        wait_until(lambda: needed <= set(self.keys("")) and self.keys("log/records-"), "the node fills the bucket again", 30)
+        self.assertEqual(self.s3.get(f"{self.prefix}/version"), b"edgenode bucket 1\n")
         self.assert_pullable(self.office(), image)
 
 

@@ -27,6 +27,7 @@ final class BucketOwnership: Sendable {
     private let location: String
     private let hadRecords: Bool
     private let current = Mutex<(role: BucketRole, facts: Facts)?>(nil)
+    private let hasLostOwners = Atomic(false)
 
     init(_ remote: BucketStore, for hosted: LocalReplica, file: BucketStateFile) async {
         (self.remote, self.hosted, self.file) = (remote, hosted, file)
@@ -41,6 +42,9 @@ final class BucketOwnership: Sendable {
     var role: BucketRole? { current.withLock { $0?.role } ?? savedRole }
 
     var mayWrite: Bool { role == .owner || role == .writer }
+
+    /// Whether all owners have disappeared since the last call, as they do when the bucket is emptied.
+    func takeLostOwners() -> Bool { hasLostOwners.exchange(false, ordering: .relaxed) }
 
     private var savedRole: BucketRole? {
         let state = file.state
@@ -97,6 +101,7 @@ final class BucketOwnership: Sendable {
             try await owners.add(identity.name)
             for name in names.intersection(identity.formerNames) { try await owners.remove(name) }
         } else if names.isEmpty, savedRole == .owner {
+            hasLostOwners.store(true, ordering: .relaxed)
             try await remote.noteExpiry()
             try await owners.add(identity.name)
         } else if isEmpty {

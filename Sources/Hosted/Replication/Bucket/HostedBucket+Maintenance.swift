@@ -101,18 +101,7 @@ extension HostedBucket {
         try await remote.expire(BucketStore.verified, after: BucketBlobs.markerLifetime)
         let age = bucket.settings.collectAfter
         try await remote.expire(BucketStore.uploads, after: age)
-        let expected = hosted.memory.withLock { memory in
-            memory.state.uses.digests.filter { memory.bucket?.has($0) == true }
-        }
-        let stored = try await bucket.list(BucketStore.blobs).compactMap { entry in
-            BucketStore.digest(ofKey: entry.key).map { (digest: $0, entry: entry) }
-        }
-        try await read()
-        for digest in Set(expected).subtracting(stored.map(\.digest))
-        where try await bucket.size(of: BucketStore.key(of: digest)) == nil {
-            setLost(digest, true)
-        }
-        await saveLosses()
+        let stored = try await auditBlobs()
         if let logProblem { throw BucketError(.refused, logProblem) }
         // 0.3.0 accepted prefixes that were in use, and an OCI layout names its blobs as edgenode does.
         for key in ["oci-layout", "index.json"] where try await bucket.size(of: key) != nil {

@@ -1,6 +1,7 @@
 import BucketStore
 import HostedLog
 import Logging
+import ObjectStorage
 import Support
 import Synchronization
 
@@ -116,6 +117,24 @@ extension HostedBucket {
         return losses
     }
 
+    /// Lists the bucket's blobs, and notes the needed ones that are missing.
+    @discardableResult
+    func auditBlobs() async throws -> [(digest: Digest, entry: Bucket.Entry)] {
+        let expected = hosted.memory.withLock { memory in
+            memory.state.uses.digests.filter { memory.bucket?.has($0) == true }
+        }
+        let stored = try await bucket.list(BucketStore.blobs).compactMap { entry in
+            BucketStore.digest(ofKey: entry.key).map { (digest: $0, entry: entry) }
+        }
+        try await read()
+        for digest in Set(expected).subtracting(stored.map(\.digest))
+        where try await bucket.size(of: BucketStore.key(of: digest)) == nil {
+            setLost(digest, true)
+        }
+        await saveLosses()
+        return stored
+    }
+
     /// Reading the rules needs a further permission. `edgenode doctor` reports if it is missing.
     private func checkLifecycle() async {
         guard role != nil else { return }
@@ -125,11 +144,12 @@ extension HostedBucket {
         } catch { remote.logger.debug("cannot read the lifecycle rules: \(error)") }
     }
 
-    /// Looks for lost records, harmful lifecycle rules and blobs that others have repaired, until the task is cancelled.
+    /// Looks for lost objects, harmful lifecycle rules and blobs that others have repaired, until the task is cancelled.
     func watchForLosses() async {
         let longest = Duration.seconds(600)
         var next = (audit: ContinuousClock.now, lifecycle: ContinuousClock.now, blobs: ContinuousClock.now)
         var (backoff, needsAudit) = (Backoff(initial: .seconds(2), maximum: longest), false)
+        var mayBeEmptied = false
         await PeriodicTask.run(every: .milliseconds(500)) {
             guard remote.failure == nil, isRead else { return }
             if next.lifecycle <= .now {
@@ -137,6 +157,13 @@ extension HostedBucket {
                 next.lifecycle = .now + longest
             }
             do {
+                // The log does not show that the bucket was emptied if a write of a segment arrived afterwards.
+                if ownership.takeLostOwners() { mayBeEmptied = true }
+                if mayBeEmptied {
+                    try await remote.open(again: true)
+                    try await auditBlobs()
+                    mayBeEmptied = false
+                }
                 if try await log.takeVanished() { needsAudit = true }
                 if needsAudit, next.audit <= .now {
                     // The compactions of other nodes look the same, so audits get rarer while they find nothing.
