@@ -3,6 +3,7 @@
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
+from bucket_nodes import paused
 from cluster import ClusterScenario, status
 from harness import wait_until
 from upstreams import Image, module_zip
@@ -55,9 +56,18 @@ class Changes(ClusterScenario):
             node.start()
         self.expect(others[0].ask("GET", layer), 503)
 
+    def test_a_node_without_seeds_that_is_killed_right_after_meeting_its_peer_finds_it_again(self):
+        first, second = self.cluster(2, registry(2))
+        first.stop()
+        # The peer does not come looking for it.
+        with paused(second):
+            first.start()
+            wait_until(lambda: status(first).get("peers"), "the node knows its peer", 5)
+        self.wait_for_peers([first, second])
+        self.assertIsNone(self.expect(first.push("site/app", "v1", Image("a")), 201).headers.get("Warning"))
+
     def test_the_first_push_after_a_restart_is_replicated_to_a_peer_that_has_just_failed_to_connect(self):
-        # The second node has a seed, so it finds the first even if it is killed before it has saved its members.
-        busy, restarted = self.cluster(2, registry(2))
+        restarted, busy = self.cluster(2, registry(2))
         for number in range(4):
             restarted.stop()
             is_up = threading.Event()

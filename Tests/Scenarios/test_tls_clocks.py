@@ -18,9 +18,7 @@ def restart_with_clock(node, offset):
     library = node.folder / "clock.so"
     if not library.exists():
         subprocess.run(["gcc", "-shared", "-fPIC", "-o", library, ROOT / "scripts/cluster/clock.c"], check=True)
-    # A killed node may not have saved its newest members, and would refuse their expired invitations.
-    node.process.terminate()
-    node.process.wait(30)
+    node.stop()
     node.environment.update(LD_PRELOAD=str(library), CLOCK_OFFSET=str(int(offset)))
     node.start()
 

@@ -9,6 +9,8 @@ import struct FoundationEssentials.Date
 public struct GossipCore: Sendable {
     /// The maximum number of requests answered per datagram; a node normally sends one or two.
     package static let answerLimit = 8
+    /// Up to this many members, each new one is saved at once. Every save writes all members.
+    private static let promptSaveLimit = 100
 
     package var cluster: ClusterView
     private(set) var prober: Prober
@@ -91,6 +93,8 @@ public struct GossipCore: Sendable {
             cluster.spreadHint(of: cluster.own.tag, cluster.own.log.sequence)
         case .exchangeRequest(let bytes, let node, let token):
             let reply = answer(bytes, from: node)
+            // The service holds the reply back while a new member is being saved.
+            persistIfDue()
             cluster.effects.append(.reply(token: token, reply))
         case .exchangeAnswer(let token, let result): finishExchange(token, result)
         case .ask(let id, let wantsLease, let suspecting, let token):
@@ -147,11 +151,16 @@ public struct GossipCore: Sendable {
         owners.tick(&cluster)
         inventories.pull(&cluster)
         cluster.gossip()
-        if cluster.hasUnsavedChanges, cluster.now >= nextPersist {
-            cluster.hasUnsavedChanges = false
-            nextPersist = cluster.now + .seconds(5)
-            cluster.effects.append(.persist(stateToKeep))
-        }
+        persistIfDue()
+    }
+
+    /// Saves new members at once, and other changes at most every five seconds.
+    private mutating func persistIfDue() {
+        let isUrgent = cluster.hasUnsavedMembers && cluster.members.count <= Self.promptSaveLimit
+        guard cluster.hasUnsavedChanges, isUrgent || cluster.now >= nextPersist else { return }
+        (cluster.hasUnsavedChanges, cluster.hasUnsavedMembers) = (false, false)
+        nextPersist = cluster.now + .seconds(5)
+        cluster.effects.append(.persist(stateToKeep))
     }
 
     /// Notifies the components of members that became reachable or unreachable.

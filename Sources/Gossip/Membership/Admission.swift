@@ -51,6 +51,10 @@ extension ClusterView {
             return false
         }
         hasUnsavedChanges = true
+        let isSaved = known.map {
+            members[$0].status != .left && members[$0].certifiedRecord.record.endpoints == record.endpoints
+        }
+        if isSaved != true { hasUnsavedMembers = true }
         // The nodes of a simulation share one copy.
         certifiedRecord = configuration.memo?.shared(certifiedRecord) ?? certifiedRecord
         if let known {

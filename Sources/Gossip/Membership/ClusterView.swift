@@ -47,6 +47,8 @@ package struct ClusterView: Sendable {
 
     /// Whether state that must survive a restart has changed.
     var hasUnsavedChanges = true
+    /// Whether those changes include a member or an address that this node would not find after a restart.
+    var hasUnsavedMembers = false
     /// Whether a newer revocation list is in effect. It is persisted and sent to other members before
     /// anything else.
     var hasNewRevocations = false

@@ -234,9 +234,14 @@ public final class GossipService: Sendable {
     /// Broadcasts this node's `MemberRecord.names` if they have changed.
     package func announce(names: [UInt8]) { loop.execute { self.input(.names(names)) } }
 
-    /// Returns the response to another member's TCP request.
+    /// Returns the response to another member's TCP request. A new member gets it once it is saved, so that
+    /// this node finds the member again after a crash. A stalled disk delays the response by only a second.
     public func answerExchange(_ bytes: [UInt8], from node: NodeID) async -> [UInt8] {
-        await answer(in: \.replies, orIfStopped: []) { .exchangeRequest(bytes, from: node, token: $0) }
+        let reply = await answer(in: \.replies, orIfStopped: []) {
+            .exchangeRequest(bytes, from: node, token: $0)
+        }
+        await file.finish(within: .seconds(1))
+        return reply
     }
 
     /// Returns the time since a member's last datagram, or nil if none has arrived.

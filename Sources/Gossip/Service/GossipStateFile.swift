@@ -8,6 +8,8 @@ final class GossipStateFile: Sendable {
     private struct State {
         var waiting: [UInt8]?
         var writer: Task<Void, Never>?
+        /// Fulfilled when `writer` has nothing left to write.
+        var idle: OneShot<Void>?
         var isFailing = false
     }
 
@@ -35,12 +37,23 @@ final class GossipStateFile: Sendable {
     func write(_ bytes: [UInt8]) {
         state.withLock { state in
             state.waiting = bytes
-            if state.writer == nil { state.writer = Task.detached { await Thread.run { self.writeAll() } } }
+            guard state.writer == nil else { return }
+            let idle = OneShot<Void>()
+            state.idle = idle
+            state.writer = Task.detached {
+                await Thread.run { self.writeAll() }
+                idle.fulfil(())
+            }
         }
     }
 
     /// Waits until all pending writes have finished, even if the calling task is cancelled.
     func finish() async { await state.withLock { $0.writer }?.value }
+
+    /// Like `finish`, but gives up after `timeout`, and when the calling task is cancelled.
+    func finish(within timeout: Duration) async {
+        _ = try? await state.withLock { $0.idle }?.value(within: timeout)
+    }
 
     /// Returns the bytes to write next. After nil, the next `write` starts a new writer.
     private func dequeue() -> [UInt8]? {
