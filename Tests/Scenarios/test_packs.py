@@ -5,6 +5,7 @@ import io
 import random
 import struct
 import threading
+import time
 import zipfile
 from contextlib import closing
 
@@ -173,9 +174,25 @@ class Images(PackScenario):
         self.relay.take()
         self.create(source="site/other:1")
         self.wait()
-        # BlobLinker confirms stored blobs in the background, and sends a HEAD request if it is ahead of the pack.
-        self.assertEqual([path for method, path, _ in self.relay.requests if self.relay.is_object(path) and method != "HEAD"], [])
+        self.assertEqual(self.relay.take(), (2, []))
         self.assertNotIn(image.layer, self.relay.packs[-1][1])
+
+    def test_private_layers_that_the_site_has_are_confirmed_only_by_the_pack(self):
+        self.office(more='[[registry.hosted]]\nname = "site"\npush = ["token:ci"]\npull = ["token:a"]\n' + token_table("ci", "admin") + token_table("a"))
+        parts = [f"layer {number}".encode() for number in range(40)]
+        image = Image("many", parts[0], layers=[descriptor(part, TAR) for part in parts])
+        image.blobs.update({digest_of(part): part for part in parts})
+        rule = '[[access.rule]]\ncontent = "oci/site"\ngrant = "private"\nwho = "token:till"\n'
+        shop = self.relayed_shop(rule + token_table("till"), start=False)
+        shop.environment["EDGENODE_UPSTREAM_PARENT_TOKEN_FILE"] = str(shop.write("token", "edgenode_a"))
+        shop.start()
+        # The delay leaves time for single requests between the two packs.
+        self.relay.edit = lambda request, pack: time.sleep(0.5) or pack
+        for repository in "site/first", "site/second":
+            self.expect(self.hq.push(repository, "1", image, token("ci")), 201)
+            self.create(source=f"{repository}:1")
+            self.wait()
+            self.assertEqual(self.relay.take(), (2, []))
 
     def test_a_large_layer_has_its_own_request(self):
         self.office()

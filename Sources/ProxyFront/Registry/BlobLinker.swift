@@ -7,8 +7,8 @@ import RegistryCore
 import Support
 import Upstream
 
-/// Links already cached content that a new manifest lists to the manifest's repository, before any client
-/// requests it.
+/// Links already cached content that a client's new manifest lists to the manifest's repository, before any
+/// client requests it.
 ///
 /// A client that has a layer from another image does not request it again. Without a link, other clients
 /// could not pull that layer from this repository while the upstream is unreachable.

@@ -1,3 +1,4 @@
+import Bandwidth
 import ChunkStore
 import HTTPFront
 import OCI
@@ -212,7 +213,8 @@ struct RequestedManifest: RegistryResource {
         {
             access.accepted(credential, admitted)
         }
-        guard let requester, content.source != .local else { return }
+        // A prefetch requests every part itself, and a rollout gets their confirmations in one pack.
+        guard let requester, content.source != .local, !Flow.isPrefetch else { return }
         RequestChain.detached { await linker.linkParts(of: content, for: admitted, as: requester) }
     }
 

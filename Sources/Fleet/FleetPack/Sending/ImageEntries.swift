@@ -60,7 +60,8 @@ struct ImageEntries {
         return frames
     }
 
-    /// A site that stores a private manifest at once confirms those of its blobs that it has in other repositories.
+    /// When a site of 0.5.0 stores a private manifest, it confirms the blobs that it has in other repositories. Later
+    /// releases wait for the file pack.
     private mutating func addMetadata(of listed: [Descriptor]) async {
         for blob in listed where hasRoom {
             let file = PackRequest.File(resource: .blob(image: position, blob.digest), form: .metadata)
