@@ -3,7 +3,7 @@
 import json
 import shlex
 
-from harness import ROOT
+from harness import ROOT, wait_until
 from tutorials import Tutorial
 
 HUB, HUB_ADDRESS = "registry-1.docker.io", "203.0.113.1"
@@ -45,7 +45,13 @@ def follow_first_cache(case, machine, has_service=True):
                 commands = commands.replace(command, replacement)
         return machine.run("su -l reader -c " + shlex.quote(f"set -eo pipefail\n{commands}"))
 
-    for heading in "Start the node", "Point docker at the node", "Pull an image", "Prefetch an image", "Pull during an outage":
+    for heading in "Start the node", "Point docker at the node":
+        tutorial.run_step(shell, heading)
+    tutorial.run(shell, "Pull an image", 0)
+    # A pull does not wait for the node's disk, and `ls` shows the image as incomplete until the disk has it.
+    wait_until(lambda: "\nedgenode_ingests_in_flight 0" in machine.run("curl -fsS http://127.0.0.1:4890/metrics"), "the image is stored")
+    tutorial.run(shell, "Pull an image", 1)
+    for heading in "Prefetch an image", "Pull during an outage":
         tutorial.run_step(shell, heading)
     case.assertIn("<html", machine.run("curl -fsSL -H 'Accept: text/html' http://127.0.0.1:4890/"))
     tutorial.run_step(shell, "Clean up")
