@@ -9,7 +9,7 @@ from rollouts import progress, site_of
 from sites import SiteScenario, ask_tls
 from upstreams import INDEX, Image, Index, descriptor, digest_of
 
-NODE, TILL, OTHER_TILL, OUTSIDER = "10.9.0.2", "10.9.0.7", "10.9.0.8", "198.51.100.7"
+NODE, TILL, OTHER_TILL = "10.9.0.2", "10.9.0.7", "10.9.0.8"
 
 
 def ip(line: str) -> None:
@@ -22,10 +22,10 @@ def platforms(node: Node, tag: str) -> str:
 
 
 class Release(Index):
-    """An index with one image for each of three architectures."""
+    """An index with one image for each of four architectures. `layers` replaces the layers of some."""
 
-    def __init__(self, seed: str) -> None:
-        self.images = {name: Image(seed + name) for name in ("amd64", "arm64", "s390x")}
+    def __init__(self, seed: str, **layers: bytes) -> None:
+        self.images = {name: Image(seed + name, layers.get(name)) for name in ("amd64", "arm64", "s390x", "riscv64")}
         entries = [
             {**descriptor(image.manifest, image.type), "platform": {"os": "linux", "architecture": name}}
             for name, image in self.images.items()
@@ -34,19 +34,19 @@ class Release(Index):
         self.digest, self.type, self.blobs = digest_of(self.manifest), INDEX, {}
 
 
-class ObservedClients(SiteScenario):
+class ClientsScenario(SiteScenario):
     def setUp(self) -> None:
-        isolate(self, "10.9.0.0/24", "198.51.100.0/24")
+        isolate(self, "10.9.0.0/24", "192.168.50.0/24", "198.51.100.0/24")
         ip(f"address add {NODE}/32 dev lo")
         self.head_office()
         self.shop = self.enrolled_shop("shop-a")
 
-    def release(self, tag: str) -> Release:
-        release = Release(tag)
+    def release(self, tag: str, *options: str, **layers: bytes) -> Release:
+        release = Release(tag, **layers)
         for image in release.images.values():
             self.expect(self.hq.push("site/till", image.digest, image, self.hq.ci), 201)
         self.expect(self.hq.push("site/till", tag, release, self.hq.ci), 201)
-        self.hq.command("rollout", "create", "till", "--to", "shop-*", "--from", f"site/till:{tag}")
+        self.hq.command("rollout", "create", "till", "--to", "shop-*", "--from", f"site/till:{tag}", *options)
         self.hq.command("rollout", "wait", "till", "--timeout", "60s")
         return release
 
@@ -59,6 +59,8 @@ class ObservedClients(SiteScenario):
     def health(self) -> dict:
         return site_of(self.hq, "shop-a")["nodes"][0]["health"]
 
+
+class ObservedClients(ClientsScenario):
     def test_pulls_and_their_failures_are_reported_and_survive_a_restart(self) -> None:
         release = self.release("1")
         self.assertEqual((progress(self.hq, "shop-a")["clients"], self.health()["served_bytes"]), (0, 0))
@@ -112,19 +114,6 @@ class ObservedClients(SiteScenario):
             self.assertIn(message, " ".join(self.shop.command(command, check=False).stdout.split()))
         self.assertEqual(self.pull("1"), 200)
         wait_until(lambda: "cannot pull" not in self.health().get("problem", ""), "the problem ends")
-
-    def test_a_revision_that_the_clients_may_not_pull_is_not_complete(self) -> None:
-        self.release("1")
-        self.assertEqual(self.get("/client-config?name=till", OUTSIDER), 200)
-        self.assertEqual(self.pull("1", OUTSIDER), 401)
-        wait_until(lambda: progress(self.hq, "shop-a")["state"] == "failed", "the check fails")
-        self.assertIn(f"no known client, such as {OUTSIDER}", progress(self.hq, "shop-a")["detail"])
-
-        rule = '[[access.rule]]\ncontent = "oci/site/till"\ngrant = "private"\nwho = "network:198.51.100.0/24"\n'
-        self.shop.write("cluster.toml", (self.shop.folder / "cluster.toml").read_text() + rule)
-        self.shop.command("reload")
-        wait_until(lambda: progress(self.hq, "shop-a")["state"] == "complete", "the check passes")
-        self.assertEqual(self.pull("1", OUTSIDER), 200)
 
     def test_an_own_certificate_passes_until_it_is_replaced_by_an_expired_one(self) -> None:
         def openssl(line: str) -> None:

@@ -6,7 +6,7 @@ struct ClientTableTests {
     private static let start: Int64 = 1_800_000_000
     private static let day: Int64 = 86_400
 
-    private var table = ClientTable()
+    private var table = ClientTable(at: start)
     private var now = start
 
     init() {
@@ -44,7 +44,14 @@ struct ClientTableTests {
         return table.problems(at: now)
     }
 
-    private var platforms: [String] { table.platforms(besides: "linux/amd64", at: now) }
+    private var platforms: [String] {
+        var reviewed = table
+        reviewed.review(at: now)
+        let chosen = reviewed.stored.platforms?.choose(besides: "linux/amd64", for: "app") {
+            table.openRollouts($0)?.contains("app") != false
+        }
+        return chosen?.chosen.filter { $0 != "linux/amd64" } ?? []
+    }
 
     @Test mutating func countsTheClientsOfTheActiveRevision() {
         table.watch(Self.revision("1"), of: "app", isNew: true)
@@ -65,7 +72,7 @@ struct ClientTableTests {
         table.watch(Self.revision("1"), of: "app", isNew: true)
         #expect(table.clientCount(of: "app") == nil)
         table.watch(Self.revision("2"), of: "app", isNew: true)
-        var restarted = ClientTable(table.stored)
+        var restarted = ClientTable(table.stored, at: now)
         restarted.watch(Self.revision("2"), of: "app", isNew: false)
         #expect(restarted.clientCount(of: "app") == 0)
     }
@@ -179,14 +186,62 @@ struct ClientTableTests {
         #expect(platforms == ["linux/arm64"])
     }
 
-    @Test mutating func platformsAreLimitedToThoseOfTheMostClients() {
-        let declared = [
-            "s390x", "aarch64", "arm64", "arm/v6", "arm/v6", "riscv64", "amd64", "vax", "vax", "vax",
-        ]
+    @Test mutating func earlierPlatformsKeepTheirPlace() {
+        let declared = ["amd64", "vax", "aarch64", "arm/v6", "s390x", "s390x", "s390x"]
         for (number, name) in declared.enumerated() {
             setUp("platform=linux/\(name)", from: "10.0.1.\(number)")
         }
-        #expect(platforms == ["linux/arm/v6", "linux/arm64"])
+        #expect(platforms == ["linux/arm64", "linux/arm/v6"])
+    }
+
+    @Test mutating func aFloodOfRecordsDisplacesNoPlatform() {
+        table.watch(Self.revision("1"), of: "app", isNew: true)
+        setUp("client=a&name=till")
+        pull("arm64-1")
+        table.noteUninstall(ClientContact(query: "client=a&name=till"), from: "10.0.0.9")
+        now += 1
+        for number in 0..<1100 {
+            let address = "10.1.\(number / 256).\(number % 256)"
+            pull(["s390x-1", "riscv64-1", "arm64-1"][number % 3], by: address)
+            if number % 3 == 2 { pull("s390x-1", by: address) }
+        }
+        #expect(table.stored.clients["10.0.0.7"] == nil)
+        #expect(platforms == ["linux/arm64", "linux/s390x"])
+    }
+
+    @Test mutating func declaredPlatformsDoNotKeepOutOneThatIsPulled() {
+        table.watch(Self.revision("1"), of: "app", isNew: true)
+        setUp("platform=linux/s390x", from: "10.0.1.1")
+        setUp("platform=linux/riscv64", from: "10.0.1.2")
+        pull("arm64-1")
+        pull("s390x-1", by: "10.0.1.1")
+        pull("riscv64-1", by: "10.0.1.2")
+        #expect(platforms == ["linux/s390x", "linux/riscv64", "linux/arm64"])
+    }
+
+    @Test mutating func aCallerThatMayNotPullLeavesNoTrace() {
+        table.watch(Self.revision("1"), of: "app", isNew: true)
+        setUp("name=early&platform=linux/s390x&applied=failed", from: "192.168.50.6")
+        pull("index-1", by: "192.168.50.6")
+        table.openRollouts = { $0.hasPrefix("10.") ? ["app"] : [] }
+        let before = table.stored
+        setUp("name=guest&platform=linux/riscv64&applied=failed", from: "192.168.50.7")
+        pull("riscv64-1", by: "192.168.50.7")
+        #expect(table.stored == before)
+        #expect(platforms.isEmpty && table.clientCount(of: "app") == 0)
+        #expect(problems().isEmpty)
+        table.notePull(of: "arm64-1", by: "192.168.50.8", logins: ["app"], host: nil, at: now)
+        #expect(platforms == ["linux/arm64"] && table.clientCount(of: "app") == 1)
+    }
+
+    @Test mutating func aClientOfOneRolloutHasNoEffectOnAnother() {
+        table.watch(Self.revision("1", registry: "quay.io"), of: "app", isNew: true)
+        table.watch(Self.revision("2"), of: "tools", isNew: true)
+        table.openRollouts = { _ in ["tools"] }
+        setUp("name=kiosk&refresh=no")
+        pull("arm64-2")
+        #expect(platforms.isEmpty && table.clientCount(of: "tools") == 1)
+        #expect(problems().isEmpty)
     }
 
     @Test mutating func aPlatformEndsAfterThreeRevisionsAndFiveWeeks() {

@@ -16,8 +16,20 @@ struct StoredClientsTests {
         #expect(till.name == "till-1" && till.refreshes && till.nodes == ["10.9.0.2"])
         #expect(till.setupFailure?.reason == "disk full")
         #expect(till.pulled == stored.observed && till.pulled.count == 1)
-        #expect(till.platforms.current(at: till.lastSeen) == ["linux/amd64", "linux/arm64"])
+        let claims = ClientTable(stored, at: till.lastSeen).stored.platforms
+        #expect(
+            claims?.choose(besides: nil, for: "till") { _ in true }.chosen == ["linux/amd64", "linux/arm64"])
         #expect(stored.failures.summary(at: till.lastSeen + 60).map(\.name) == ["site/till:typo"])
+    }
+
+    @Test func readsTheClaimsOfPlatforms() throws {
+        let stored = try #require(
+            try StateFile(Self.directory + "/../platform-claims/clients.json").read(ClientTable.Stored.self))
+        let claims = try #require(stored.platforms)
+        #expect(
+            claims.choose(besides: nil, for: "till") { _ in true }.chosen == ["linux/s390x", "linux/arm64"])
+        #expect(claims.choose(besides: nil, for: "till") { _ in false }.chosen == ["linux/arm64"])
+        #expect(stored.clients["198.51.100.7"]?.logins == ["till"])
     }
 
     @Test func readsAReportWithPulls() throws {

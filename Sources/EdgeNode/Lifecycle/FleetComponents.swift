@@ -42,7 +42,8 @@ struct FleetComponents: Sendable {
         enrollmentProblem = serving.configuration.enrollmentFailure?.description
         let keeper = ImageKeeper(pins: pins, file: folder.keptImages, pauseImage: .unknown, logger: logger)
         let clients = ClientMonitor(
-            directory: folder.fleet, serving.configuration, key: "\(key.id)", logger: logger)
+            directory: folder.fleet, serving.configuration, access: serving.clients.accessControls.access,
+            key: "\(key.id)", logger: logger)
         parts = FleetParts(key: key, keeper: keeper, pins: pins, clients: clients, persistent: persistent)
         service = FleetService(
             directory: folder.fleet, records: records, Self.environment(serving, parts),
@@ -59,7 +60,7 @@ struct FleetComponents: Sendable {
 
     /// Applies a new configuration.
     func configure(_ serving: ServingComponents, _ persistent: PersistentComponents) {
-        clients.configure(serving.configuration)
+        clients.configure(serving.configuration, access: serving.clients.accessControls.access)
         service.configure(Self.environment(serving, parts), Self.office(serving, persistent))
     }
 

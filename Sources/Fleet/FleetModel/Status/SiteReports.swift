@@ -49,6 +49,7 @@ struct SiteReports {
         var node = FleetStatus.Node(
             key: key, name: report.name, state: .ok, lastSeenSeconds: Int(max(0, now - last.seen) / 1000),
             health: report.health)
+        node.health?.failedPulls = report.health.failedPulls?.map(\.withoutAdvice)
         node.clockSkewSeconds = report.origin.map { Int($0.time - last.received / 1000) }
         node.timeZone = report.origin?.timeZone
         node.address = report.origin?.address ?? enrolledAddress(of: key)
@@ -223,7 +224,7 @@ struct SiteReports {
                         ? "" : "run edgenode fleet approve, or ")
                     + "create the rollout again")
         } else if let entry, entry.serial >= rollout.id, entry.progress.state != .untargeted, !missesCanary {
-            return entry.progress
+            return entry.progress.ignoringClients(isCandidate: !rollout.promoted)
         } else if missesCanary || !rollout.targets(claimed) {
             progress.detail =
                 "fleet.site or fleet.labels on node \(source.node.name) differs from the site list"

@@ -1,4 +1,6 @@
+import FleetModel
 import FleetPlan
+import OCI
 import SiteClients
 
 extension FleetEnvironment {
@@ -8,6 +10,12 @@ extension FleetEnvironment {
         guard let installed else { return node.clients.stopWatching(rollout) }
         await node.clients.watch(
             installed.active.content, after: installed.previous?.content, of: rollout, isNew: isNew,
-            prefetcher)
+            resources: (try? installed.active.content.resources(prefetcher)) ?? [:], prefetcher)
+    }
+
+    /// Returns the platforms that the clients of a release add to those of the configuration.
+    func addedPlatforms(for content: Rollout.Content, of rollout: String) -> [Platform] {
+        guard let resources = try? content.resources(prefetcher), !resources.isEmpty else { return [] }
+        return node.clients.addedPlatforms(for: rollout, resources)
     }
 }

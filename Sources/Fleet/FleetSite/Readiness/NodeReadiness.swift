@@ -58,12 +58,11 @@ struct NodeReadiness {
 
     /// The installer's last result is lost at a restart, and may be about a newer revision, so this checks again.
     private func readiness(ofActive revision: Rollout) async throws -> Readiness {
-        var current = environment
-        current.prefetcher.platforms = environment.node.clients.platforms
         guard try await isStored(revision.content) else {
             return answer(.waiting, revision, "active, but some of its content is missing at the site")
         }
-        do { try await revision.content.checkClients(of: name, current) } catch let failure as ContentFailure
+        do { try await revision.content.checkClients(of: name, environment) } catch let failure
+            as ContentFailure
         {
             return answer(.failed, revision, cause("failed: clients cannot pull it", failure.description))
         }
@@ -137,7 +136,7 @@ struct NodeReadiness {
         do {
             return try await prefetcher.examine(content.imageReferences, files)
         } catch let failure as ContentFailure where failure.kind == .notFound {
-            prefetcher.platforms = environment.node.clients.platforms
+            prefetcher.platforms += environment.addedPlatforms(for: content, of: name)
             return try await prefetcher.examine(content.imageReferences, files)
         }
     }

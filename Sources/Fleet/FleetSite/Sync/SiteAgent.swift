@@ -175,38 +175,57 @@ actor SiteAgent {
         workers[name] = (signed.rollout.serial, Task { await work(on: signed.rollout) })
     }
 
-    private nonisolated func installer(for rollout: Rollout) -> RolloutInstaller {
-        var current = environment.value
-        current.prefetcher.platforms = current.node.clients.platforms
-        return RolloutInstaller(rollout: rollout, environment: current, library: library, records: records) {
-            let detailed = self.addingFigures(to: $0, of: rollout)
-            self.progress.update { $0.record(detailed, of: rollout) }
+    /// Tries to install a rollout, with as many of the clients' platforms as possible.
+    /// - Parameter limit: can limit the attempt.
+    private nonisolated func install(
+        _ rollout: Rollout, _ fallback: inout PlatformFallback, _ limit: (inout SitePlan) -> Void = { _ in }
+    ) async throws(CancellationError) -> PlatformFallback.Result {
+        let current = environment.value
+        let active = records.records.value[rollout.name]?.active.content
+        let added = current.addedPlatforms(for: rollout.content, of: rollout.name)
+        return try await fallback.run(
+            configured: current.prefetcher.platforms, added: added, isActive: active == rollout.content
+        ) { (platforms, isQuiet) async throws(CancellationError) -> PlatformFallback.Result in
+            var narrowed = current
+            narrowed.prefetcher.platforms = platforms
+            var installer = RolloutInstaller(
+                rollout: rollout, environment: narrowed, library: library, records: records
+            ) {
+                guard !isQuiet else { return }
+                let detailed = self.addingFigures(to: $0, of: rollout)
+                self.progress.update { $0.record(detailed, of: rollout) }
+            }
+            let result = try await installer.run(limit)
+            return PlatformFallback.Result(
+                progress: result, failureKind: installer.failureKind, hasNewLimits: installer.hasNewLimits)
         }
     }
 
     /// Runs a limited attempt for a command.
     private nonisolated func attempt(_ rollout: Rollout, _ limit: (inout SitePlan) -> Void) async throws {
-        var installer = installer(for: rollout)
-        let result = try await installer.run(limit)
+        var fallback = PlatformFallback(attemptLimit: 1)
+        let result = try await install(rollout, &fallback, limit).progress
         if result.state == .failed { throw ContentFailure(.unavailable, result.detail ?? result.label) }
     }
 
     private nonisolated func work(on rollout: Rollout) async {
         progress.update { $0.resetBackoff(of: rollout.name) }
         var last: RolloutProgress?
+        var fallback = PlatformFallback()
         while !Task.isCancelled {
             guard (try? await waitForSettings()) != nil else { return }
             let current = environment.value
             var seen = wakeUps.value
-            var installer = installer(for: rollout)
-            guard let result = try? await installer.run() else { return }
-            if installer.hasNewLimits { continue }
+            guard let outcome = try? await install(rollout, &fallback) else { return }
+            if outcome.hasNewLimits { continue }
+            let result = outcome.progress
+            current.node.clients.setOmittedPlatforms(fallback.omitted, of: rollout.name)
             if records.setIncomingLimits(nil, for: rollout.name) {
                 // Lifting the limit wakes the workers, which must not cut the pause after a failure short.
                 try? await waitForSettings()
                 seen = wakeUps.value
             }
-            let failureKind = result.state == .failed ? installer.failureKind : nil
+            let failureKind = result.state == .failed ? outcome.failureKind : nil
             failureKinds.update { $0[rollout.name] = failureKind }
             let detailed = addingFigures(to: result, of: rollout)
             let pause = progress.update {

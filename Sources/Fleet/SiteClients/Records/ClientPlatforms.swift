@@ -2,16 +2,13 @@ import OCI
 
 /// The platforms that one client uses: the one that it has declared, and those whose images it has pulled.
 struct ClientPlatforms: Codable, Sendable, Equatable {
-    private struct Use: Codable, Sendable, Equatable {
+    struct Use: Codable, Sendable, Equatable {
         var platform: String
         /// The digest of the index from which the client chose the platform. Nil for a declared platform.
         var index: String?
         var time: Int64
         /// The number of revisions that have become active since.
         var revisions = 0
-
-        /// Releases may be months or minutes apart, so both limits have to be exceeded.
-        func isCurrent(at now: Int64) -> Bool { revisions < 3 || now - time < 35 * 86_400 }
     }
 
     private static let useLimit = 3
@@ -23,7 +20,7 @@ struct ClientPlatforms: Codable, Sendable, Equatable {
 
     private var uses: [Use] = []
     /// Whether it has pulled several platforms of one image, as `skopeo copy --all` does. Its pulls then mean nothing.
-    private var copiesImages = false
+    private(set) var copiesImages = false
 
     /// Returns the name under which a platform is counted, or nil if no client runs such images.
     static func name(of platform: Platform) -> String? {
@@ -40,7 +37,13 @@ struct ClientPlatforms: Codable, Sendable, Equatable {
         return platforms
     }
 
-    func current(at now: Int64) -> Set<String> { Set(uses.filter { $0.isCurrent(at: now) }.map(\.platform)) }
+    /// Whether a use still counts after this many revisions and seconds. Releases may be months or minutes apart, so
+    /// both limits have to be exceeded.
+    static func isCurrent(revisions: Int, age: Int64) -> Bool { revisions < 3 || age < 35 * 86_400 }
+
+    func currentUses(at now: Int64) -> [Use] {
+        uses.filter { Self.isCurrent(revisions: $0.revisions, age: now - $0.time) }
+    }
 
     mutating func declare(_ platform: String, at now: Int64) {
         set(Use(platform: platform, index: nil, time: now)) { $0.index == nil }

@@ -33,6 +33,8 @@ struct ClientRecord: Codable, Sendable, Equatable {
     /// By rollout: the fingerprint of the revision that it has pulled last.
     var pulled: [String: String] = [:]
     var platforms = ClientPlatforms()
+    /// The rollouts that it has been able to pull only because of its login.
+    var logins: [String]?
 
     /// The record without the times that every request changes, which are not worth a write to the disk.
     var essence: ClientRecord {

@@ -71,8 +71,10 @@ extension ClientTable {
     private func clients(where isIncluded: (ClientRecord) -> Bool) -> [(
         address: String, record: ClientRecord
     )] {
-        stored.clients.filter { $0.value.isConfirmed && isIncluded($0.value) }.sorted { $0.key < $1.key }
-            .map { (address: $0.key, record: $0.value) }
+        stored.clients.filter { $0.value.isConfirmed && isIncluded($0.value) && isClient($0.key) }.sorted {
+            $0.key < $1.key
+        }
+        .map { (address: $0.key, record: $0.value) }
     }
 
     /// For example, `3 clients (till-1 at 10.0.0.7, 10.0.0.8, ...)`.

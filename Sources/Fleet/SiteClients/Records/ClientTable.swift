@@ -1,5 +1,7 @@
 /// The clients of a node, and what they have pulled (docs/clients.md). It does no I/O and reads no
 /// clock. Times are seconds since 1970.
+///
+/// A caller that may pull none of the active releases is not recorded, and a record from before is not used.
 struct ClientTable: Sendable {
     /// The content of `fleet/clients.json`.
     struct Stored: Codable, Sendable, Equatable {
@@ -8,25 +10,44 @@ struct ClientTable: Sendable {
         var failures = FailedPullLog()
         /// By rollout: the fingerprint of the active revision, if all of its pulls have been observed.
         var observed: [String: String] = [:]
+        /// Nil in the file of release 0.5.0.
+        var platforms: PlatformClaims?
 
         /// Whether the two differ in more than the times of repeated requests.
         func differsEssentially(from other: Stored) -> Bool {
             observed != other.observed || failures.essence != other.failures.essence
+                || platforms?.essence != other.platforms?.essence
                 || clients.mapValues(\.essence) != other.clients.mapValues(\.essence)
         }
     }
 
     static let clientLimit = 1024
     static let lifetime: Int64 = 90 * 86_400
-    /// The most platforms that a site fetches besides its node's.
-    static let platformLimit = 2
 
     var stored = Stored()
     var addresses = SiteAddresses()
     /// By rollout.
     private(set) var revisions: [String: WatchedRevision] = [:]
 
-    init(_ stored: Stored = Stored()) { self.stored = stored }
+    /// Returns the rollouts that an address may pull without a login, or nil if no release tells callers apart.
+    var openRollouts: @Sendable (_ address: String) -> Set<String>? = { _ in nil }
+
+    init(_ stored: Stored = Stored(), at now: Int64) {
+        self.stored = stored
+        self.stored.platforms = stored.platforms ?? PlatformClaims(stored.clients, at: now)
+    }
+
+    // MARK: callers
+
+    /// - Parameter logins: the rollouts that the caller's present login lets it pull.
+    func isClient(_ address: String, logins: Set<String> = []) -> Bool {
+        guard let open = openRollouts(address) else { return true }
+        return !open.isEmpty || !logins.isEmpty || stored.clients[address]?.logins != nil
+    }
+
+    private func mayPull(_ rollout: String, from address: String, _ record: ClientRecord?) -> Bool {
+        openRollouts(address)?.contains(rollout) != false || record?.logins?.contains(rollout) == true
+    }
 
     // MARK: revisions
 
@@ -36,6 +57,7 @@ struct ClientTable: Sendable {
         revisions[rollout] = revision
         guard revision == nil || isNew && previous != revision?.fingerprint else { return }
         stored.observed[rollout] = revision?.fingerprint
+        if revision != nil { stored.platforms?.noteNewRevision() }
         for address in stored.clients.keys {
             stored.clients[address]?.pulled[rollout] = nil
             if revision != nil { stored.clients[address]?.platforms.noteNewRevision() }
@@ -45,29 +67,31 @@ struct ClientTable: Sendable {
     /// Returns the number of clients that have pulled the active revision, or nil if it is unknown.
     func clientCount(of rollout: String) -> Int? {
         guard let revision = revisions[rollout], !revision.manifests.isEmpty else { return nil }
-        let count = stored.clients.values.count { $0.pulled[rollout] == revision.fingerprint }
+        let count = stored.clients.count { address, record in
+            record.pulled[rollout] == revision.fingerprint && mayPull(rollout, from: address, record)
+        }
         return count > 0 || stored.observed[rollout] == revision.fingerprint ? count : nil
     }
 
-    /// Returns each platform once for every client that uses it.
-    func usedPlatforms(at now: Int64) -> [String] {
-        stored.clients.values.flatMap { $0.platforms.current(at: now) }
-    }
+    // MARK: platforms
 
-    /// Returns the platforms other than `own` that the most clients use.
-    func platforms(besides own: String?, at now: Int64) -> [String] {
-        let names = usedPlatforms(at: now).filter { $0 != own }
-        let counts = Dictionary(names.map { ($0, 1) }, uniquingKeysWith: +)
-        return counts.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.prefix(Self.platformLimit).map(\.key)
+    private mutating func claim(
+        _ platform: String, isPulled: Bool, by address: String, logins: Set<String>, at now: Int64
+    ) {
+        stored.platforms?.note(platform, isPulled: isPulled, by: address, logins: logins, at: now) {
+            [openRollouts] in openRollouts($0)?.isEmpty != true
+        }
     }
 
     // MARK: settings
 
     /// - Parameter hosts: the names or addresses at which the client will look for nodes.
     mutating func noteSettings(
-        _ contact: ClientContact, from client: String, hosts: [String], registries: [String], at now: Int64
+        _ contact: ClientContact, from client: String, logins: Set<String> = [], hosts: [String],
+        registries: [String], at now: Int64
     ) {
         let address = addresses.key(of: client)
+        guard isClient(address, logins: logins) else { return }
         var record = removeRecord(of: contact, at: address) ?? ClientRecord(lastSeen: now)
         record.lastSeen = now
         record.settingsTime = now
@@ -80,19 +104,24 @@ struct ClientTable: Sendable {
         record.scriptVersion =
             contact.refreshes == nil ? ClientRecord.currentScriptVersion : contact.scriptVersion
         if contact.isFromScript { record.isConfirmed = true }
-        if let platform = contact.platform { record.platforms.declare(platform, at: now) }
+        record.add(logins: logins)
+        if let platform = contact.platform {
+            record.platforms.declare(platform, at: now)
+            claim(platform, isPulled: false, by: address, logins: Set(record.logins ?? []), at: now)
+        }
         if contact.applied == "ok" {
             record.setupFailure = nil
         } else if let reason = contact.applied, abs(now - (record.setupFailure?.time ?? 0)) >= 3600 {
             // A reason that differs at each refresh would cause a report each time.
             record.setupFailure = ClientRecord.SetupFailure(reason: reason, time: now)
         }
-        record.review(addresses, registries: requiredRegistries, at: now)
+        record.review(addresses, registries: requiredRegistries(of: address, record), at: now)
         insert(record, at: address)
     }
 
     mutating func noteUninstall(_ contact: ClientContact, from client: String) {
-        _ = removeRecord(of: contact, at: addresses.key(of: client))
+        let address = addresses.key(of: client)
+        if isClient(address) { _ = removeRecord(of: contact, at: address) }
     }
 
     /// Removes and returns a client's record, which is under another address if the client has moved.
@@ -122,16 +151,36 @@ struct ClientTable: Sendable {
 
     /// Records that a client has received a manifest.
     /// - Parameter host: the host for which it has sent the request.
-    mutating func notePull(of digest: String, by client: String, host: String?, at now: Int64) {
+    mutating func notePull(
+        of digest: String, by client: String, logins: Set<String> = [], host: String?, at now: Int64
+    ) {
         let address = addresses.key(of: client)
+        guard isClient(address, logins: logins) else { return }
         if stored.clients[address] == nil { insert(ClientRecord(lastSeen: 0), at: address) }
         guard let slot = stored.clients.index(forKey: address) else { return }
         stored.clients.values[slot].noteArrival(from: address, requesting: host, addresses, at: now)
+        stored.clients.values[slot].add(logins: logins)
         for (rollout, revision) in revisions {
-            guard let manifest = revision.manifests[digest] else { continue }
+            guard let manifest = revision.manifests[digest],
+                mayPull(rollout, from: address, stored.clients.values[slot])
+            else { continue }
             if manifest.isNew { stored.clients.values[slot].pulled[rollout] = revision.fingerprint }
             stored.clients.values[slot].notePull(of: manifest, at: now)
+            guard let platform = manifest.platform else { continue }
+            if stored.clients.values[slot].platforms.copiesImages {
+                stored.platforms?.withdrawPulls(of: address)
+            } else {
+                claim(platform, isPulled: true, by: address, logins: logins, at: now)
+            }
         }
+    }
+
+    /// Records that a client may pull these rollouts with its login.
+    mutating func noteLogins(_ logins: Set<String>, of client: String, at now: Int64) {
+        guard !logins.isEmpty else { return }
+        let address = addresses.key(of: client)
+        if stored.clients[address] == nil { insert(ClientRecord(lastSeen: now), at: address) }
+        stored.clients[address]?.add(logins: logins)
     }
 
     /// A client that got an index, but not the manifest of its platform, does not have the revision.
@@ -143,22 +192,26 @@ struct ClientTable: Sendable {
 
     // MARK: reviewing
 
-    private var requiredRegistries: Set<String> { Set(revisions.values.flatMap(\.registries)) }
+    private func requiredRegistries(of address: String, _ record: ClientRecord) -> Set<String> {
+        Set(revisions.filter { mayPull($0.key, from: address, record) }.values.flatMap(\.registries))
+    }
 
     /// Drops what has expired, and notes whose settings no longer fit.
     mutating func review(at now: Int64) {
-        let required = requiredRegistries
         stored.failures.expire(at: now)
-        stored.clients = stored.clients.compactMapValues { [addresses] record in
-            guard now - record.lastSeen < Self.lifetime else { return nil }
-            var record = record
-            record.review(addresses, registries: required, at: now)
-            return record
+        stored.platforms?.expire(at: now)
+        for (address, var record) in stored.clients {
+            record.review(addresses, registries: requiredRegistries(of: address, record), at: now)
+            stored.clients[address] = now - record.lastSeen < Self.lifetime ? record : nil
         }
     }
 }
 
 extension ClientRecord {
+    fileprivate mutating func add(logins added: Set<String>) {
+        if !added.isEmpty { logins = added.union(logins ?? []).sorted() }
+    }
+
     fileprivate mutating func noteArrival(
         from address: String, requesting host: String?, _ addresses: SiteAddresses, at now: Int64
     ) {

@@ -60,13 +60,25 @@ struct FailedPullLog: Codable, Sendable, Equatable {
         }
     }
 
+    /// Returns the log without the failures of other addresses.
+    func filter(_ isClient: (String) -> Bool) -> FailedPullLog {
+        var log = self
+        log.entries = entries.compactMapValues { entry in
+            var entry = entry
+            entry.clients = entry.clients.filter { isClient($0.key) }
+            return entry.clients.isEmpty ? nil : entry
+        }
+        return log
+    }
+
     /// Returns the failures with the most clients, and among equals the newest. Retries do not change the order.
     func summary(at now: Int64) -> [FailedPull] {
         let due = entries.sorted { $0.key < $1.key }.map(\.value).filter { $0.start <= now }
         let merged = Dictionary(grouping: due, by: \.name).map { name, same in
             let clients = Set(same.flatMap(\.clients.keys)).count
             return (
-                start: same[0].start, pull: FailedPull(name: name, reason: same[0].reason, clients: clients)
+                start: same[0].start,
+                pull: FailedPull(name: name, reason: same[0].reason, clients: clients).withoutAdvice
             )
         }
         return merged.sorted {

@@ -10,8 +10,6 @@ import Upstream
 struct CertificateCheck {
     /// The registry name for which clients connect to an enrolled node.
     var name: HostName?
-    /// The addresses of which an enrolled node's certificate has to cover one. Empty if no client needs any.
-    var addresses: [String] = []
     private let configuration: NodeConfiguration
     private let origin: UpstreamOrigin
     private let time: Int64?
@@ -41,26 +39,11 @@ struct CertificateCheck {
         if let defect = chain.defect(under: authority) {
             return "clients reject the node's certificate (\(defect)); \(renewal)"
         }
-        guard configuration.mode.isEnrolled else { return nil }
-        if let address = uncoveredAddress(chain.leaf) {
-            return
-                "clients reject the node's certificate at its address \(address); at the head office, run: "
-                + "edgenode site set \(configuration.fleet.site) --certificate-name \(address)"
-        }
-        guard let name else { return nil }
+        guard configuration.mode.isEnrolled, let name else { return nil }
         let named = try await self.chain(for: name)
         if named.leaf.covers(name), named.defect(under: authority) == nil { return nil }
         return
             "clients reject the node's certificate for \(name); \(renewal), and then run the setup command on the clients again"
-    }
-
-    private func uncoveredAddress(_ certificate: Certificate) -> HostName? {
-        let own = addresses.filter { !$0.contains(":") }.compactMap { HostName($0) }
-        // Clients may use a name or a virtual address instead.
-        let hasOthers =
-            !configuration.https.names.isEmpty
-            || configuration.siteProfile?.site.certificateNames.isEmpty == false
-        return hasOthers || own.contains(where: certificate.covers) ? nil : own.first
     }
 
     private struct Chain {

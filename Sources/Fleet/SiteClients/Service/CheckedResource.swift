@@ -16,8 +16,6 @@ struct CheckedResource {
     let resource: AccessResource
     /// Whether any of the parts is private.
     private(set) var isPrivate = false
-    /// Whether clients can pull it with their own accounts at its registry.
-    private(set) var acceptsOwnAccounts = false
     /// The path and query of each request.
     private(set) var targets: [String] = []
 
@@ -45,11 +43,10 @@ struct CheckedResource {
         -> CheckedResource
     {
         let store = prefetcher.store
-        let (canonical, upstream) = try prefetcher.directory.canonical(image)
+        let (canonical, _) = try prefetcher.directory.canonical(image)
         let stored = canonical.repository
         var checked = CheckedResource(
             name: "\(stored)" + (image.tag.map { ":\($0)" } ?? ""), resource: .repository(stored))
-        checked.acceptsOwnAccounts = upstream.passesCredentials
         let plain = (path: image.repository.name.text, namespace: image.repository.registry.text)
         let hosted =
             image.repository.registry.isShort

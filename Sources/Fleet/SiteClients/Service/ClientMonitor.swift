@@ -1,3 +1,4 @@
+import Access
 import FleetModel
 import Glibc
 import HTTPFront
@@ -16,8 +17,8 @@ package final class ClientMonitor: Sendable {
     /// What an installed revision and its check depend on, besides the configuration.
     private struct Conditions: Equatable {
         let addresses: [String]
-        let platforms: [Platform]
-        let hasRemoteClients: Bool
+        /// By rollout.
+        let platforms: [String?: [Platform]]
     }
 
     private static let reviewInterval = Duration.seconds(3)
@@ -36,6 +37,9 @@ package final class ClientMonitor: Sendable {
     let isActive = Atomic(false)
     let hasFailures = Atomic(false)
     private let settings: Mutex<NodeConfiguration>
+    private let audience: Mutex<ReleaseAudience>
+    /// By rollout: the platforms of clients that its revision lacks, each with the reason.
+    private let omittedPlatforms = Mutex<[String: [String: String]]>([:])
     private let neighborPlatforms = Mutex<[String: [String]]>([:])
     private let key: String
     private let file: StateFile
@@ -43,13 +47,17 @@ package final class ClientMonitor: Sendable {
 
     /// Blocks.
     /// - Parameter key: this node's public key.
-    package init(directory: String, _ configuration: NodeConfiguration, key: String, logger: Logger) {
+    package init(
+        directory: String, _ configuration: NodeConfiguration, access: AccessRules, key: String,
+        logger: Logger
+    ) {
         let file = StateFile("\(directory)/clients.json")
         var stored = ClientTable.Stored()
         do { stored = try file.read(ClientTable.Stored.self) ?? stored } catch {
             logger.error("\(file.path) is corrupt; clients are unknown until their next request: \(error)")
         }
-        table = Mutex(ClientTable(stored))
+        table = Mutex(ClientTable(stored, at: Int64(time(nil))))
+        audience = Mutex(ReleaseAudience(access, releases: [:]))
         settings = Mutex(configuration)
         self.file = file
         self.key = key
@@ -61,7 +69,31 @@ package final class ClientMonitor: Sendable {
     var configuration: NodeConfiguration { settings.withLock { $0 } }
     var now: Int64 { Int64(time(nil)) }
 
-    package func configure(_ configuration: NodeConfiguration) { settings.withLock { $0 = configuration } }
+    package func configure(_ configuration: NodeConfiguration, access: AccessRules) {
+        settings.withLock { $0 = configuration }
+        changeAudience { ReleaseAudience(access, releases: $0.releases) }
+    }
+
+    private func changeAudience(_ change: (ReleaseAudience) -> ReleaseAudience) {
+        audience.withLock { audience in
+            let next = change(audience)
+            audience = next
+            table.withLock { $0.openRollouts = { next.rollouts(of: $0) } }
+        }
+    }
+
+    private func setResources(_ resources: RolloutResources, of rollout: String) {
+        changeAudience {
+            ReleaseAudience($0.access, releases: $0.releases.merging([rollout: resources]) { $1 })
+        }
+    }
+
+    /// Returns the rollouts that a request may pull only because of its login.
+    func logins(of request: Request, from client: String, isServed: Bool = false) -> Set<String> {
+        guard request.bringsCredentials || request.clientCertificate != nil else { return [] }
+        let address = table.withLock { $0.addresses.key(of: client) }
+        return audience.withLock { $0 }.rollouts(byLoginOf: request, from: address, isServed: isServed)
+    }
 
     /// Tells the check of rollouts where clients connect.
     package func setListeners(_ addresses: [SocketAddress]) { listener.withLock { $0 = addresses.first } }
@@ -85,17 +117,20 @@ package final class ClientMonitor: Sendable {
     /// - Parameter isNew: whether the revision becomes active now.
     package func watch(
         _ active: Rollout.Content, after previous: Rollout.Content?, of rollout: String, isNew: Bool,
-        _ prefetcher: Prefetcher
+        resources: RolloutResources, _ prefetcher: Prefetcher
     ) async {
         let hostedName = HostedName(configuration, prefetcher.directory)
         let revision = await WatchedRevision(
             active, after: previous, hostedName: hostedName?.text, prefetcher)
+        setResources(resources, of: rollout)
         update { $0.watch(revision, of: rollout, isNew: isNew) }
     }
 
     package func stopWatching(_ rollout: String) {
         update { $0.watch(nil, of: rollout, isNew: false) }
+        setResources([:], of: rollout)
         checks.withLock { $0[rollout] = nil }
+        setOmittedPlatforms([:], of: rollout)
     }
 
     /// Returns the number of clients that have pulled a rollout's active revision, or nil if it is unknown.
@@ -103,11 +138,13 @@ package final class ClientMonitor: Sendable {
 
     /// Nil while the monitor is idle.
     package var failedPulls: [FailedPull]? {
-        isActive.load(ordering: .relaxed) ? table.withLock { $0.stored.failures.summary(at: now) } : nil
+        guard isActive.load(ordering: .relaxed) else { return nil }
+        let current = table.withLock { $0 }
+        return current.stored.failures.filter { current.isClient($0) }.summary(at: now)
     }
 
     package var problems: [String] {
-        isActive.load(ordering: .relaxed) ? table.withLock { $0.problems(at: now) } : []
+        isActive.load(ordering: .relaxed) ? table.withLock { $0.problems(at: now) } + platformProblems : []
     }
 
     /// The one of `problems` that names the clients with the script of an earlier release.
@@ -115,13 +152,21 @@ package final class ClientMonitor: Sendable {
 
     // MARK: platforms
 
+    /// - Parameter resources: the content of a release. Without any, every client counts.
+    private func chosenPlatforms(for rollout: String?, _ resources: RolloutResources) -> (
+        chosen: [String], excess: [String]
+    ) {
+        let (audience, claims) = (audience.withLock { $0 }, table.withLock { $0.stored.platforms })
+        return (claims ?? PlatformClaims()).choose(
+            besides: ClientPlatforms.name(of: .ofThisMachine), for: rollout
+        ) {
+            resources.isEmpty || audience.mayPull(resources, from: $0)
+        }
+    }
+
     /// The platforms of this node's own clients. They may include the node's, which a neighbor may not share.
     package var clientPlatforms: [String] {
-        let own = ClientPlatforms.name(of: .ofThisMachine)
-        return table.withLock { table in
-            table.platforms(besides: own, at: now)
-                + table.usedPlatforms(at: now).filter { $0 == own }.prefix(1)
-        }
+        chosenPlatforms(for: nil, audience.withLock { $0 }.resources).chosen
     }
 
     /// Records the `clientPlatforms` of another node of the site, whose clients come here when it fails.
@@ -130,15 +175,34 @@ package final class ClientMonitor: Sendable {
         neighborPlatforms.withLock { $0[node] = valid }
     }
 
-    /// The platforms that rollouts fetch.
-    package var platforms: [Platform] {
-        let listed = settings.withLock { $0.fleet.listedPlatforms }
-        guard listed.isEmpty else { return listed }
+    /// Returns the platforms that a release is fetched for besides those of `FleetSettings.platforms`, in the order of
+    /// their precedence. Each node of the site limits those of its own clients.
+    package func addedPlatforms(for rollout: String?, _ resources: RolloutResources) -> [Platform] {
+        guard settings.withLock({ $0.fleet.listedPlatforms.isEmpty }) else { return [] }
         let others = neighborPlatforms.withLock { $0.sorted { $0.key < $1.key }.flatMap(\.value) }
         var seen: Set = [ClientPlatforms.name(of: .ofThisMachine)]
-        let names = (clientPlatforms + others).filter { seen.insert($0).inserted }
-        return [.ofThisMachine]
-            + names.prefix(ClientTable.platformLimit).sorted().compactMap { Platform(parsing: $0) }
+        return (chosenPlatforms(for: rollout, resources).chosen + others).filter { seen.insert($0).inserted }
+            .compactMap { Platform(parsing: $0) }
+    }
+
+    /// Records why a rollout is complete without some of the `addedPlatforms`.
+    package func setOmittedPlatforms(_ reasons: [String: String], of rollout: String) {
+        omittedPlatforms.withLock { $0[rollout] = reasons.isEmpty ? nil : reasons }
+    }
+
+    private var platformProblems: [String] {
+        let remedy = "; to choose the platforms, set fleet.platforms"
+        var problems = omittedPlatforms.withLock { $0 }.flatMap { rollout, reasons in
+            reasons.map { "rollout \(rollout) lacks the clients' platform \($0.key) (\($0.value))" + remedy }
+        }.sorted()
+        let resources = audience.withLock { $0 }.resources
+        let excess = chosenPlatforms(for: nil, resources).excess
+        if !resources.isEmpty, !excess.isEmpty, settings.withLock({ $0.fleet.listedPlatforms.isEmpty }) {
+            problems.append(
+                "clients use more platforms than rollouts fetch, which leave out \(excess.joined(separator: ", "))"
+                    + remedy)
+        }
+        return problems
     }
 
     // MARK: settings
@@ -152,7 +216,11 @@ package final class ClientMonitor: Sendable {
         }
         let contact = ClientContact(query: request.query)
         let hosts = nodes.compactMap { try? UpstreamURL(parsing: $0).origin.host }
-        update { $0.noteSettings(contact, from: client, hosts: hosts, registries: registries, at: now) }
+        let logins = logins(of: request, from: client)
+        update {
+            $0.noteSettings(
+                contact, from: client, logins: logins, hosts: hosts, registries: registries, at: now)
+        }
     }
 
     package func noteUninstall(by request: Request) {
@@ -192,15 +260,12 @@ package final class ClientMonitor: Sendable {
     }
 
     private var conditions: Conditions {
-        Conditions(
-            addresses: table.withLock { $0.addresses.own }, platforms: platforms,
-            hasRemoteClients: knownClients.contains { $0 != SiteAddresses.local })
-    }
-
-    /// The addresses of the clients, the most recently seen first.
-    var knownClients: [String] {
-        let confirmed = table.withLock { $0.stored.clients.filter(\.value.isConfirmed).mapValues(\.lastSeen) }
-        return confirmed.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.map(\.key)
+        // The entry without a name is for the rollouts that have no active revision yet.
+        var platforms: [String?: [Platform]] = [nil: addedPlatforms(for: nil, [:])]
+        for (rollout, resources) in audience.withLock({ $0 }).releases {
+            platforms[rollout] = addedPlatforms(for: rollout, resources)
+        }
+        return Conditions(addresses: table.withLock { $0.addresses.own }, platforms: platforms)
     }
 
     /// Blocks.

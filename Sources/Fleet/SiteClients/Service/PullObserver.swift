@@ -16,10 +16,10 @@ package struct PullObserver: Responder {
         let digest: String
         let host: String?
 
-        func note(client: String) {
+        func note(client: String, logins: Set<String> = []) {
             let now = monitor.now
             monitor.table.withLock { table in
-                table.notePull(of: digest, by: client, host: host, at: now)
+                table.notePull(of: digest, by: client, logins: logins, host: host, at: now)
                 guard !table.stored.failures.isEmpty else { return }
                 table.stored.failures.noteSuccess(path, client: table.addresses.key(of: client))
             }
@@ -109,7 +109,7 @@ package struct PullObserver: Responder {
         }
         let host = request.headers["Host"].map { String($0.prefix { $0 != ":" }) }
         let manifest = ServedManifest(monitor: monitor, path: request.target, digest: digest, host: host)
-        manifest.note(client: client)
+        manifest.note(client: client, logins: monitor.logins(of: request, from: client, isServed: true))
         var response = response
         response.reuse = response.reuse.map { Reuse(inner: $0, manifest: manifest) }
         return response
@@ -120,7 +120,11 @@ package struct PullObserver: Responder {
             let failure = PullFailure(request, status: status, reason: reason())
         else { return }
         let now = monitor.now
+        // Refused credentials are not checked again, which would count as a second attempt to guess them.
+        let logins = status == 401 ? [] : monitor.logins(of: request, from: client)
         monitor.update { table in
+            guard table.isClient(table.addresses.key(of: client), logins: logins) else { return }
+            table.noteLogins(logins, of: client, at: now)
             if let digest = failure.digest { table.noteFailedPull(of: digest.description, by: client) }
             table.stored.failures.add(
                 request.target, name: failure.name, reason: failure.reason, isChallenge: status == 401,

@@ -14,7 +14,7 @@ import Synchronization
 import Upstream
 
 /// Requests an installed revision through the node's own listener, as a client would
-/// (docs/clients.md).
+/// (docs/clients.md). Its result depends on the node's configuration and store, never on who has contacted the node.
 package struct ReleaseCheck {
     /// The last result for a rollout.
     enum Outcome: Sendable {
@@ -55,8 +55,9 @@ package struct ReleaseCheck {
         let changes = monitor.changes.value
         var deadline = ContinuousClock.now + Self.settlingTime
         switch monitor.checks.withLock({ $0[rollout] }) {
-        case .passed(content, prefetcher.platforms, changes, let at)?
-        where .now - at < configuration.fleet.interval * Self.period:
+        case .passed(content, let platforms, changes, let at)?
+        where prefetcher.platforms.allSatisfy(platforms.contains)
+            && .now - at < configuration.fleet.interval * Self.period:
             return
         case .failed?: deadline = .now
         default: break
@@ -90,8 +91,6 @@ package struct ReleaseCheck {
                 check.name =
                     content.images.contains { $0.reference?.repository.registry.isShort == true }
                     ? hostedName?.host : nil
-                let addresses = monitor.table.withLock { $0.addresses }
-                check.addresses = hasRemoteClients && addresses.tracksPulls ? addresses.own : []
                 if let failure = try await check.failure() { return failure }
             }
             return try await failure(of: groups, at: origin)
@@ -105,9 +104,12 @@ package struct ReleaseCheck {
     /// Whether a listener on `::` also accepts IPv4, which works where IPv6 is disabled on loopback.
     private var isDualStack: Bool { configuration.node.listen.count == 1 }
 
-    private var hasRemoteClients: Bool {
-        !configuration.node.listen.allSatisfy(\.isLoopback)
-            && monitor.knownClients.contains { $0 != SiteAddresses.local }
+    /// The addresses whose rights the check may use: the node's own, and one in each network that the settings name.
+    private var candidates: [String] {
+        let settings = configuration.access.settings
+        let networks = settings.rules.flatMap(\.who).map(\.text).filter { $0.hasPrefix("network:") }
+        return monitor.table.withLock { $0.addresses.own } + [SiteAddresses.local]
+            + networks.map { network in String(network.dropFirst("network:".count).prefix { $0 != "/" }) }
     }
 
     private func failure(of resources: [CheckedResource], at origin: UpstreamOrigin) async throws -> String? {
@@ -117,24 +119,13 @@ package struct ReleaseCheck {
         tls.trustRoots = .certificates([])
         let client = HTTPClient(eventLoopGroupProvider: .singleton, configuration: .base(tls: tls))
         defer { client.shutdown { _ in } }
-        // The node's own machine says nothing about the rights of other clients.
-        let known = monitor.knownClients.filter { $0 != SiteAddresses.local }
-        let candidates =
-            known.isEmpty ? monitor.table.withLock { $0.addresses.own } + [SiteAddresses.local] : known
+        let candidates = candidates
         for resource in resources {
+            // Content that needs a login cannot be checked.
             guard
                 let address = await firstAdmitted(
                     of: candidates, to: resource, isSecure: origin.scheme == .https)
-            else {
-                // Clients with a login, and those that have yet to appear, may have more rights.
-                guard let client = known.first, !clientsMayLogIn, !resource.acceptsOwnAccounts else {
-                    continue
-                }
-                return
-                    "the access rules let no known client, such as \(client), pull \(resource.name); on that node, "
-                    + "add an [[access.rule]] with content = \"\(resource.resource.pattern ?? "")\", grant = \"private\" and "
-                    + "who = \"network:CIDR\" for the clients' network, and reload"
-            }
+            else { continue }
             for target in resource.targets {
                 var request = HTTPClientRequest(url: "\(origin)\(target)")
                 request.method = .HEAD
@@ -154,22 +145,12 @@ package struct ReleaseCheck {
         return nil
     }
 
-    private var clientsMayLogIn: Bool {
-        let section = configuration.access
-        return !configuration.mode.isEnrolled || section.credentialsFile != nil
-            || !section.settings.users.isEmpty
-            || !section.settings.tokens.isEmpty || !section.identity.providers.isEmpty
-            || configuration.https.clientCAFile != nil || configuration.registry.containerdHosts != nil
-    }
-
     /// Asks the access rules directly, because a refused request would be recorded in the audit log.
     private func firstAdmitted(of addresses: [String], to resource: CheckedResource, isSecure: Bool) async
         -> String?
     {
         for address in addresses {
-            let request = Request(
-                method: .head, target: "/", remoteAddress: try? SocketAddress(ipAddress: address, port: 0),
-                isLoopback: address == SiteAddresses.local, isSecure: isSecure)
+            let request = Request(withoutLoginFrom: address, isSecure: isSecure)
             guard access.allowsAnonymous(request),
                 let admission = try? await access.admit(request, to: resource.resource).verdict().get()
             else { continue }
